@@ -156,14 +156,24 @@ pub struct Session {
 impl Session {
     /// Creates a session with linearizable reads and the permission `Admin`.
     pub fn new(member: Arc<Member>, database: Arc<Database>) -> Session {
-        let busy_timeout = member.options().busy_timeout;
         let account = member.memory().open_account();
+        Session::with(member, database, Permission::Admin, account)
+    }
+
+    /// Creates a session with linearizable reads. Its memory is charged to `account`.
+    pub fn with(
+        member: Arc<Member>,
+        database: Arc<Database>,
+        permission: Permission,
+        account: Arc<Account>,
+    ) -> Session {
+        let busy_timeout = member.options().busy_timeout;
         Session {
             number: 0,
             member,
             database,
             level: Freshness::default(),
-            permission: Permission::Admin,
+            permission,
             account,
             counters: Counters::default(),
             own: None,

@@ -95,6 +95,25 @@ fn some_code_has_one_place() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// A protocol leaves permissions and limits to `ClientSession`. Each folder of the server counts as
+/// a protocol unless it is named here, so a new one is checked too.
+#[test]
+fn a_protocol_applies_no_rule_of_a_session() {
+    let calls = Regex::new(r"\bSession::(new|with)\b|[.:](expire\w*|set_permission)\b").unwrap();
+    let mut wrong = Vec::new();
+    for Source { path, text, .. } in sources().iter().filter(|file| file.place == "server") {
+        let is_allowed = |call: &str| match call {
+            // It grants the permission `Admin`.
+            "Session::new" => false,
+            "Session::with" if path.starts_with("src/server/admin/") => true,
+            _ => path.starts_with("src/server/client/"),
+        };
+        let found = calls.find_iter(text).map(|call| call.as_str());
+        wrong.extend(found.filter(|call| !is_allowed(call)).map(|call| format!("{path}: {call}")));
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
 #[test]
 fn the_words_are_plain() {
     let mut wrong = Vec::new();

@@ -6,11 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::member::Member;
 use quire_client::wire::{SchemaNode, SchemaStatus};
 use quire_client::{Begin, Client, Text};
 use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
-
-use crate::member::Member;
 
 /// Time limit for reading the table of nodes.
 const READ_MAX: Duration = Duration::from_secs(5);
@@ -73,18 +72,14 @@ impl SchemaReporter {
         let reply = all.into_iter().zip(statuses).map(|(node, status)| {
             let own = migrating.filter(|_| node.id == self.member.id());
             let status = own.map_or(status, NodeStatus::Migrating);
-            let words = (status.to_string(), status.message());
-            line(node, words)
+            line(node, &status.to_string(), &status.message())
         });
-        let pending = pending.into_iter().map(|node| {
-            let (status, message) = PENDING;
-            line(node, (status.to_owned(), message.to_owned()))
-        });
+        let pending = pending.into_iter().map(|node| line(node, PENDING.0, PENDING.1));
         Ok(reply.chain(pending).collect())
     }
 }
 
-fn line(node: nodes::NodeRow, (status, message): (String, String)) -> SchemaNode {
+fn line(node: nodes::NodeRow, status: &str, message: &str) -> SchemaNode {
     SchemaNode {
         id: node.id,
         name: Text::from(node.name),

@@ -1,5 +1,14 @@
-//! The rules for clients of all protocols.
+//! The rules for clients of all protocols. A [`Client`] is admitted, counted and audited. Its
+//! [`ClientSession`] runs its SQL within its role and its limits. `memory` charges requests and
+//! results, `records` lists the sessions for operators, and `timing` measures statements.
+//!
+//! *Invariant*: a protocol runs SQL only through a [`ClientSession`].
 
-pub(super) mod denied;
+mod admission;
+pub(super) mod memory;
 pub(super) mod records;
+mod session;
 mod timing;
+
+pub(super) use admission::{Client, ClientError, Protocol};
+pub(super) use session::{BY_OPERATOR, ClientSession, Once, Replica, SessionOptions};

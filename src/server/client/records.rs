@@ -2,15 +2,15 @@
 //!
 //! Each connection writes to its own [`SessionRecord`], which [`SessionRecords`] finds by number.
 //! An operator's request to end a session is noted in the record. The connection's own task
-//! ([`crate::server::dqlite::gateway`]) then cancels the running statement, if there is one. Between two requests,
-//! the task tells the operator what has ended: the statement, the transaction or the connection.
+//! then cancels the running statement, if there is one. Between two requests, the task tells the
+//! operator what has ended: the statement, the transaction or the connection.
 //! An HTTP request that counts as a client has a record too, such as a consumer of changes.
 //!
 //! *Invariant*: a statement locks only the record of its own connection. So statements of different
 //! connections never wait for each other in this module.
 
-use std::any::Any;
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
@@ -18,11 +18,12 @@ use std::time::Duration;
 
 use futures::task::AtomicWaker;
 use parking_lot::Mutex;
-use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
 
 use crate::member::Member;
 use crate::member::write::SlotUse;
+use crate::server::millis;
+use crate::sqlite::Cancel;
 use quire_base::memory::Account;
 use quire_base::{Clock, limits};
 use quire_client::wire::response::NEVER_MS;
@@ -33,7 +34,6 @@ use quire_client::wire::sessions::{
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
 use super::timing::{SlowStatement, Timing};
-use quire_client::Stream;
 
 pub struct SessionRecords {
     open: Mutex<Registry>,
@@ -262,6 +262,32 @@ impl SessionRecord {
         .await;
     }
 
+    /// Runs `work`. If an operator wants the session to end, stops the work through `cancel`.
+    pub(crate) async fn supervise<F: Future>(
+        &self,
+        cancel: &Cancel,
+        mut work: Pin<&mut F>,
+    ) -> F::Output {
+        tokio::select! {
+            biased;
+            done = &mut work => return done,
+            () = self.asked_to_end() => cancel.cancel(),
+        }
+        work.await
+    }
+
+    /// Reports what has ended. After [`Ended::Connection`], the caller must close the connection.
+    pub(crate) fn tell_operators(&self, has_rolled_back: bool, interrupted: bool) -> Ended {
+        let ended = match (has_rolled_back, interrupted) {
+            (true, _) => Ended::Transaction,
+            (false, true) => Ended::Statement,
+            (false, false) => Ended::Connection,
+        };
+        self.finish(false);
+        self.tell_ended(ended);
+        ended
+    }
+
     /// Answers the waiting operators.
     pub fn tell_ended(&self, ended: Ended) {
         let mut state = self.state.lock();
@@ -310,28 +336,11 @@ impl Drop for SessionRecord {
     }
 }
 
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(NEVER_MS)
-}
-
 /// Replaces each run of whitespace and control characters by one space.
 fn in_one_line(sql: &str) -> String {
     let is_blank = |c: char| c.is_whitespace() || c.is_control();
     let words: Vec<&str> = sql.split(is_blank).filter(|word| !word.is_empty()).collect();
     words.join(" ")
-}
-
-/// Describes the origin of a connection.
-pub(crate) fn name_of(stream: &dyn Stream) -> String {
-    let stream: &dyn Any = stream;
-    if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
-        tcp.peer_addr().map_or_else(|_| "gone".to_owned(), |address| address.to_string())
-    } else if let Some(unix) = stream.downcast_ref::<UnixStream>() {
-        let process = unix.peer_cred().ok().and_then(|credentials| credentials.pid());
-        process.map_or_else(|| "this machine".to_owned(), |id| format!("process {id}"))
-    } else {
-        "this process".to_owned()
-    }
 }
 
 #[cfg(test)]

@@ -11,60 +11,44 @@
 //! pieces of [`limits::DUMP_PIECE_BYTES`], and only one piece is in memory at a time, even for a
 //! large database and a slow client.
 
+use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::access::Need;
 use crate::member::{Failure, Member};
+use crate::server::admin::Operation;
 use quire_base::{DatabaseName, limits};
+use quire_client::wire::code;
 use quire_client::wire::files::{FILES_BYTES_MAX, put_file_head, put_files_head};
-use quire_client::wire::{Text, code};
-use quire_store::pages::{PageNo, PagesError, Snapshot};
+use quire_store::pages::{PageNo, Snapshot, Store};
 
 use super::refusal::Refusal;
 
-/// Reason why a dump failed.
-pub(super) enum DumpFailure {
-    /// The dump failed before the answer began.
-    Refused(Refusal),
-    /// The dump failed in the middle of the answer.
-    BrokenOff(String),
-}
-
-impl From<PagesError> for DumpFailure {
-    fn from(error: PagesError) -> DumpFailure {
-        DumpFailure::Refused(Failure::from(error).into())
-    }
-}
-
 pub(super) struct Dumping {
-    snapshot: Arc<Snapshot>,
+    pub snapshot: Arc<Snapshot>,
     /// Name in the answer. The database may be renamed while it is sent.
     name: DatabaseName,
     next: PageNo,
 }
 
 impl Dumping {
-    /// Begins a dump of the database `name`, and returns the start of the answer, up to the first
-    /// page.
-    pub(super) fn begin(member: &Member, name: &Text) -> Result<(Dumping, BytesMut), DumpFailure> {
-        let snapshot = Arc::new(snapshot(member, name)?);
-        let store = snapshot.store();
+    /// Begins a dump, and returns the start of the answer, up to the first page.
+    pub(super) fn begin(store: &Arc<Store>) -> Result<(Dumping, BytesMut), Refusal> {
+        let snapshot = Arc::new(store.snapshot_applied().map_err(Failure::from)?);
         let name = store.name();
         let head = head(&name, snapshot.point().page_count, store.page_size())?;
         Ok((Dumping { snapshot, name, next: 1 }, head))
     }
 
-    pub(super) fn name(&self) -> &str {
-        self.name.as_str()
-    }
-
-    pub(super) fn snapshot(&self) -> &Snapshot {
-        &self.snapshot
+    /// Returns the role that the client needs until the dump has ended.
+    pub(super) fn need(&self) -> Need<'_> {
+        Operation::copy_database(self.name.as_str()).need
     }
 
     /// Returns the next piece of the answer, and true if that piece is the last.
-    pub(super) async fn next(&mut self, member: &Member) -> Result<(BytesMut, bool), DumpFailure> {
+    pub(super) async fn next(&mut self, member: &Member) -> io::Result<(BytesMut, bool)> {
         let store = self.snapshot.store();
         let pages = self.snapshot.point().page_count;
         if self.next > pages {
@@ -78,29 +62,18 @@ impl Dumping {
         let of = self.snapshot.clone();
         let read = member.env().executor.blocking(move || of.read_pages(first, count)).await;
         self.next += count;
-        match read {
-            Some(Ok(piece)) => Ok((Bytes::from(piece).into(), false)),
-            Some(Err(error)) => Err(broken_off(&self.name, &error.to_string())),
-            None => Err(broken_off(&self.name, "the node is stopping")),
-        }
+        let why = match read {
+            Some(Ok(piece)) => return Ok((Bytes::from(piece).into(), false)),
+            Some(Err(error)) => error.to_string(),
+            None => "the node is stopping".to_owned(),
+        };
+        tracing::warn!(database = %self.name, why, "a dump failed; its connection is closed");
+        Err(io::Error::other(why))
     }
 }
 
-fn broken_off(name: &DatabaseName, why: &str) -> DumpFailure {
-    tracing::warn!(database = %name, why, "a dump failed; its connection is closed");
-    DumpFailure::BrokenOff(why.to_owned())
-}
-
-fn snapshot(member: &Member, name: &Text) -> Result<Snapshot, DumpFailure> {
-    let name = name.as_str().and_then(|name| DatabaseName::new(name).ok());
-    let store = name.and_then(|name| member.catalog().by_name(&name));
-    let unknown = || Refusal::new(code::DUMP_NOTFOUND, code::NO_SUCH_DATABASE);
-    let store = store.ok_or_else(|| DumpFailure::Refused(unknown()))?;
-    Ok(store.snapshot_applied()?)
-}
-
 /// Returns the start of the answer, up to the first page.
-fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, DumpFailure> {
+fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, Refusal> {
     let bytes = u64::from(pages) * u64::try_from(page_size).unwrap_or(u64::MAX);
     let (name, log) = (name.as_str().as_bytes(), format!("{name}-wal"));
     let mut out = BytesMut::new();
@@ -111,7 +84,7 @@ fn head(name: &DatabaseName, pages: u32, page_size: usize) -> Result<BytesMut, D
             "{name} has {bytes} bytes, but a dump has at most {gib} GiB: stop a member and copy \
              its file"
         );
-        DumpFailure::Refused(Refusal::new(code::TOOBIG, &text))
+        Refusal::new(code::TOOBIG, text)
     })?;
     put_file_head(&mut out, name, bytes);
     Ok(out)
@@ -129,9 +102,7 @@ mod tests {
         let largest = head(&name, 8_388_607, 4096).ok().unwrap();
         assert_eq!(largest[..8], [6, 0xFE, 0xFF, 0xFF, 9, 0, 0, 0], "words");
         let refused = head(&name, 8_388_608, 4096);
-        let Err(DumpFailure::Refused(Refusal { code, text })) = refused else {
-            panic!("not refused")
-        };
+        let Err(Refusal { code, text }) = refused else { panic!("not refused") };
         assert_eq!(code, quire_client::wire::code::TOOBIG);
         assert!(text.starts_with("shop has 34359738368 bytes"), "{text}");
     }

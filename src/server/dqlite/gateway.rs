@@ -11,20 +11,27 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
-use futures::future::poll_immediate;
+use futures::future::{OptionFuture, poll_immediate};
 use futures::stream::{FuturesUnordered, Stream, StreamExt};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::server::client::records::{Ended, SessionRecord};
+use crate::server::client::{Client, Protocol, memory};
+use crate::server::context::ConnectionContext;
+use crate::server::net::accepted::Accepted;
+use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream};
 use crate::sqlite::Cancel;
 use quire_base::limits;
 use quire_base::memory::{Exhausted, Held};
 use quire_base::threads::note_blocking;
+use quire_client::Polling;
 use quire_client::wire::{
     Frame, FrameDecoder, Handshake, Header, Request, Response, WireError, code, request,
 };
@@ -32,11 +39,6 @@ use quire_client::wire::{
 use super::cores::avoid_senders_core;
 use super::peek::Peek;
 use super::request::{DqliteConnection, Progress};
-use crate::server::client::records::{self, SessionRecord};
-use crate::server::context::ConnectionContext;
-use crate::server::net::accepted::{Accepted, Origin};
-use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream};
-use quire_client::Polling;
 
 struct Socket {
     stream: WatchedStream,
@@ -111,7 +113,7 @@ enum ConnectionEnd {
     ByClient,
     Stopping,
     /// The node closes this connection to make room for another one.
-    ClosedForAnother,
+    Evicted,
     /// The client was refused and has been given the reason.
     Refused,
     /// An operator ended the session.
@@ -143,6 +145,12 @@ impl Socket {
             Some(flushed) => flushed,
             None => tokio::time::timeout(stall_max, self.stream.flush()).await.map_err(stalled)?,
         }
+    }
+
+    /// Sends the reason for closing the connection. Returns false if that fails.
+    async fn send_last(&mut self, why: &Response, stall_max: Duration) -> bool {
+        let mut out = BytesMut::new();
+        why.encode(&mut out).is_ok() && self.send(&out, stall_max).await.is_ok()
     }
 
     /// Reads once and queues the complete frames. If the connection's memory account has no room
@@ -178,8 +186,7 @@ impl Socket {
     fn take_memory(&mut self) -> Result<(), Exhausted> {
         let ahead: usize = self.ahead.iter().map(frame_bytes).sum();
         let bytes = self.decoder.next_capacity() + self.running_bytes + ahead;
-        let charged = bytes.saturating_sub(limits::REQUEST_BYTES_FREE);
-        self.held.resize_arriving(u64::try_from(charged).unwrap_or(u64::MAX))
+        self.held.resize_arriving(memory::request_charge(bytes).unwrap_or(0))
     }
 
     /// Returns the time by which the incomplete frame must be complete, or have grown by
@@ -250,17 +257,16 @@ fn frame_bytes(frame: &Frame) -> usize {
 pub(crate) async fn serve(
     accepted: Accepted,
     handshake: Handshake,
-    context: ConnectionContext,
+    context: Arc<ConnectionContext>,
     stopping: watch::Receiver<bool>,
     serving: mpsc::Sender<()>,
 ) {
     let Accepted { stream, permit, caller, origin } = accepted;
-    let (from, is_member) = (caller.from.clone(), origin == Origin::Member);
-    let record = context.sessions.add(&context.member, from, is_member, false);
-    let (account, state) = (record.account().clone(), permit.state().clone());
-    let mut client =
-        DqliteConnection::new(&context, handshake, (caller, origin), permit, record.clone());
-    let mut socket = Socket {
+    let client = Client { context: context.clone(), caller, origin, protocol: Protocol::Dqlite };
+    let record = client.register();
+    let state = permit.state().clone();
+    let client = DqliteConnection::new(client, handshake, permit, record.clone());
+    let socket = Socket {
         stream,
         decoder: FrameDecoder::new(limits::FRAME_BYTES_BEFORE_OPEN_MAX),
         peek: Peek::default(),
@@ -271,7 +277,7 @@ pub(crate) async fn serve(
         frame_bytes_max: context.frame_bytes_max,
         wanted_bytes_max: None,
         is_known: client.is_known(),
-        held: account.hold_nothing(),
+        held: record.account().hold_nothing(),
         running_bytes: 0,
         waits_since: None,
         frame_timeout: context.frame_timeout,
@@ -281,71 +287,239 @@ pub(crate) async fn serve(
     // The consensus thread answers no request of an unauthenticated client.
     let requests_max = if socket.is_known { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
     let requests_max = context.clients.as_ref().map(|_| requests_max);
-    let ended =
-        answer_requests(&mut socket, &mut client, &record, stopping.clone(), requests_max).await;
+    let mut gateway = Gateway { socket, client, record };
+    let ended = gateway.answer_requests(stopping.clone(), requests_max).await;
     let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
-        return close(socket, client, ended, &context).await;
+        return gateway.close(ended, &context).await;
     };
     clients.spawn(async move {
         let _serving = serving;
-        match socket.stream.move_here() {
-            Ok(()) => {
-                let ended =
-                    answer_requests(&mut socket, &mut client, &record, stopping, None).await;
-                close(socket, client, ended, &context).await;
-            }
-            Err(error) => {
-                context.closings.note(format!("it could not move to the clients' threads: {error}"))
-            }
+        if let Err(error) = gateway.socket.stream.move_here() {
+            let why = format!("it could not move to the clients' threads: {error}");
+            return context.closings.note(why);
         }
+        let ended = gateway.answer_requests(stopping, None).await;
+        gateway.close(ended, &context).await;
     });
 }
 
-/// Closes a connection. First sends a last answer, if the reason for closing requires one.
-async fn close(
-    mut socket: Socket,
-    mut client: DqliteConnection,
-    ended: io::Result<ConnectionEnd>,
-    context: &ConnectionContext,
-) {
-    // Requests that were only peeked at are still in the socket (see `peek.rs`). Removes them,
-    // because closing a socket with unread bytes resets the connection. An error means that the
-    // client has gone.
-    let _ = socket.peek.take(&socket.stream);
-    match ended {
-        Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
-        Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => answer_ahead(&mut socket).await,
-        Ok(ConnectionEnd::ClosedForAnother) => context.closings.note(CLOSED_FOR_ANOTHER),
-        Ok(ConnectionEnd::Refused) => {
-            client.close();
-            let_read(socket).await;
-        }
-        Ok(ConnectionEnd::TooLong(TooLong { bytes, bytes_max })) => {
-            let error = WireError::TooLong { bytes, bytes_max };
-            context.closings.note(format!("a client broke the protocol: {error}"));
-            client.close();
-            let_read(socket).await;
-        }
-        Err(error) => match error.kind() {
-            io::ErrorKind::OutOfMemory => {
-                client.close();
-                refuse(socket, &Response::failure(code::NOMEM, &error.to_string())).await;
-                context.closings.note(format!("no memory for a request: {error}"));
-            }
-            io::ErrorKind::InvalidData => {
-                context.closings.note(format!("a client broke the protocol: {error}"));
-            }
-            io::ErrorKind::TimedOut => context.closings.note(error.to_string()),
-            _ => tracing::debug!(%error, "a client's connection ended"),
-        },
-    }
+struct Gateway {
+    socket: Socket,
+    client: DqliteConnection,
+    record: Arc<SessionRecord>,
 }
 
-/// Sends the reason for closing the connection, even if a request has only partly arrived.
-async fn refuse(mut socket: Socket, why: &Response) {
-    let mut out = BytesMut::new();
-    if why.encode(&mut out).is_ok() && socket.send(&out, limits::REFUSAL_READ_MAX).await.is_ok() {
-        let_read(socket).await;
+impl Gateway {
+    /// Answers requests until the connection ends or moves. With `light_max`, answers at most that
+    /// many requests, and only light ones ([`is_light`]). Any further request moves the connection
+    /// to the clients' threads.
+    async fn answer_requests(
+        &mut self,
+        mut stopping: watch::Receiver<bool>,
+        light_max: Option<u32>,
+    ) -> io::Result<ConnectionEnd> {
+        let permit = self.socket.permit.clone();
+        // All connections wait for the same stop signal, and polling it takes a lock that they
+        // share. `FuturesUnordered` polls it again only after the signal has fired, not for each
+        // request. An error of `wait_for` means that the sender was dropped, so the node has
+        // stopped too.
+        let stop = async { drop(stopping.wait_for(|stop| *stop).await) };
+        let mut stop = FuturesUnordered::from_iter([stop]);
+        let mut answered = 0;
+        let (mut polling, mut was_polled) = (Polling::default(), false);
+        // Set if an operator asked to end the session while the last request ran.
+        let mut interrupted = false;
+        loop {
+            if self.client.has_database() {
+                note_blocking();
+            }
+            if self.record.is_asked_to_end() {
+                let interrupted = std::mem::take(&mut interrupted);
+                let ended = match self.client.session() {
+                    Some(session) => session.end_for_operator(interrupted),
+                    None => self.record.tell_operators(false, interrupted),
+                };
+                if ended == Ended::Connection {
+                    return Ok(ConnectionEnd::ByOperator);
+                }
+            }
+            // The `select!` below does this too, but it is skipped while more requests are queued.
+            if let Some(session) = self.client.session() {
+                session.roll_back_if_overdue();
+            }
+            self.socket.take_frames()?;
+            if let (Some(max), Some(next)) = (light_max, self.socket.ahead.front())
+                && (answered == max || !is_light(next))
+            {
+                return Ok(ConnectionEnd::Moves);
+            }
+            // Only a socket without an open database may be closed to make room for another socket.
+            let may_close = !self.client.has_database();
+            let Some(frame) = self.socket.ahead.pop_front() else {
+                if let Some(too_long) = self.socket.too_long {
+                    match Box::pin(self.answer_too_long(too_long)).await? {
+                        true => continue,
+                        false => return Ok(ConnectionEnd::TooLong(too_long)),
+                    }
+                }
+                if self.socket.ended {
+                    return Ok(ConnectionEnd::ByClient);
+                }
+                if self.client.holds_write_slot() {
+                    self.socket.peek.take(&self.socket.stream)?;
+                }
+                let stream = self.socket.stream.stream();
+                if was_polled && self.client.holds_write_slot() {
+                    avoid_senders_core(stream);
+                }
+                was_polled = self.client.holds_write_slot()
+                    && polling.poll(stream, &mut self.socket.decoder);
+                if was_polled {
+                    continue;
+                }
+                let idle = OptionFuture::from(self.client.session().map(|it| it.supervise_idle()));
+                tokio::select! {
+                    biased;
+                    read = self.socket.read_more() => read?,
+                    () = stopped_and_quiet(&mut stop) => return Ok(ConnectionEnd::Stopping),
+                    Some(()) = idle => {}
+                    () = self.record.asked_to_end(), if may_close => {}
+                    () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
+                }
+                continue;
+            };
+            self.socket.running_bytes = frame_bytes(&frame);
+            tokio::select! {
+                biased;
+                sent = self.answer(frame) => sent?,
+                () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
+            }
+            answered += 1;
+            interrupted = self.record.is_asked_to_end();
+            self.socket.running_bytes = 0;
+            if self.client.is_refused {
+                return Ok(ConnectionEnd::Refused);
+            }
+            permit.keep(self.client.has_database());
+        }
+    }
+
+    /// Answers a request that is above the size limit. Returns true if the connection goes on: the
+    /// node then skips the request. So an open transaction continues, as after any other failed
+    /// statement.
+    async fn answer_too_long(&mut self, TooLong { bytes, bytes_max }: TooLong) -> io::Result<bool> {
+        self.socket.peek.is_wanted = false;
+        self.socket.peek.take(&self.socket.stream)?;
+        let (is_raised, mut out) =
+            (bytes_max >= self.socket.frame_bytes_max as u64, BytesMut::new());
+        let refusal = self.client.refuse_too_long(bytes, bytes_max, is_raised);
+        refusal.encode(&mut out).map_err(io::Error::other)?;
+        self.send_part(&Cancel::default(), &out).await?;
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        let skips = self.client.has_database() && bytes <= limits::FRAME_BYTES_MAX;
+        self.socket.skip_bytes = if skips { bytes } else { 0 };
+        Ok(skips)
+    }
+
+    /// Answers a request. Each message of the answer is sent before the next one is built.
+    async fn answer(&mut self, frame: Frame) -> io::Result<()> {
+        let cancel = Cancel::default();
+        let mut out = BytesMut::new();
+        let request = Request::decode(&frame);
+        let may_peek = request.as_ref().is_ok_and(|request| self.client.is_dqlite_read(request));
+        if !may_peek {
+            self.socket.peek.is_wanted = false;
+            self.socket.peek.take(&self.socket.stream)?;
+        }
+        let mut progress = {
+            let first = pin!(self.client.answer(request, &cancel, &mut out));
+            run_while_reading(&mut self.socket, &self.record, &cancel, first).await?
+        };
+        // The client may send a large request as soon as it has this answer.
+        self.socket.is_known = self.socket.is_known || self.client.is_known();
+        while let Progress::Part = progress {
+            self.send_part(&cancel, &out).await?;
+            out.clear();
+            let more = pin!(self.client.answer_more(&cancel, &mut out));
+            progress = run_while_reading(&mut self.socket, &self.record, &cancel, more).await?;
+        }
+        if let Progress::Failed(error) = progress {
+            return Err(error);
+        }
+        if let Progress::All = progress {
+            self.send_part(&cancel, &out).await?;
+            // After a read-only query, the next request is probably another such query. So the next
+            // read of the socket only peeks (see `peek.rs`).
+            self.socket.peek.is_wanted = may_peek && self.socket.decoder.buffered_bytes() == 0;
+        }
+        Ok(())
+    }
+
+    /// Sends a part of an answer. Fails if the client reads nothing for `WRITE_STALL_MAX`. Fails
+    /// earlier if other sessions have waited too long for the client's transaction. If an operator
+    /// ends the session, fails unless the rest of the part is sent within `SHUTDOWN_CLOSE_MAX`.
+    async fn send_part(&mut self, cancel: &Cancel, part: &[u8]) -> io::Result<()> {
+        let stalled = |why| io::Error::new(io::ErrorKind::TimedOut, why);
+        let mut sending = pin!(self.socket.send(part, limits::WRITE_STALL_MAX));
+        let stall = OptionFuture::from(self.client.session().map(|it| it.supervise_send()));
+        tokio::select! {
+            biased;
+            sent = &mut sending => return sent,
+            Some(()) = stall => {}
+            () = self.record.asked_to_end() => {}
+        }
+        if !self.record.is_asked_to_end() {
+            let why = "the client did not read its answer while other sessions waited for its \
+                       transaction";
+            return Err(stalled(why));
+        }
+        cancel.cancel();
+        // An operator ended the session. The client gets a short time to read the rest of this
+        // part, because an error message can only follow a complete part.
+        let sent = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, sending).await;
+        sent.map_err(|_| stalled("an operator ended the session"))?
+    }
+
+    /// Closes a connection. First sends a last answer, if the reason for closing requires one.
+    async fn close(self, ended: io::Result<ConnectionEnd>, context: &ConnectionContext) {
+        let Gateway { mut socket, mut client, .. } = self;
+        // Requests that were only peeked at are still in the socket (see `peek.rs`). Removes them,
+        // because closing a socket with unread bytes resets the connection. An error means that the
+        // client has gone.
+        let _ = socket.peek.take(&socket.stream);
+        match ended {
+            Ok(ConnectionEnd::ByClient | ConnectionEnd::Moves) => {}
+            Ok(ConnectionEnd::Stopping | ConnectionEnd::ByOperator) => {
+                // The idle client reads this as the answer to its next request. Go's database/sql
+                // retries after "not leader", but not if it only finds the connection closed.
+                let why = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
+                socket.send_last(&why, limits::SHUTDOWN_CLOSE_MAX).await;
+            }
+            Ok(ConnectionEnd::Evicted) => context.closings.note(CLOSED_FOR_ANOTHER),
+            // The client has no database.
+            Ok(ConnectionEnd::Refused) => let_read(socket).await,
+            Ok(ConnectionEnd::TooLong(TooLong { bytes, bytes_max })) => {
+                let error = WireError::TooLong { bytes, bytes_max };
+                context.closings.note(format!("a client broke the protocol: {error}"));
+                client.close();
+                let_read(socket).await;
+            }
+            Err(error) => match error.kind() {
+                io::ErrorKind::OutOfMemory => {
+                    client.close();
+                    let why = Response::failure(code::NOMEM, &error.to_string());
+                    if socket.send_last(&why, limits::REFUSAL_READ_MAX).await {
+                        let_read(socket).await;
+                    }
+                    context.closings.note(format!("no memory for a request: {error}"));
+                }
+                io::ErrorKind::InvalidData => {
+                    context.closings.note(format!("a client broke the protocol: {error}"));
+                }
+                io::ErrorKind::TimedOut => context.closings.note(error.to_string()),
+                _ => tracing::debug!(%error, "a client's connection ended"),
+            },
+        }
     }
 }
 
@@ -361,128 +535,6 @@ async fn let_read(socket: Socket) {
     }
 }
 
-/// Sends "not leader" to an idle client before its connection is closed. The client reads this
-/// error as the answer to its next request. Go's database/sql retries after "not leader", but would
-/// not retry if it only found the connection closed.
-async fn answer_ahead(socket: &mut Socket) {
-    let mut out = BytesMut::new();
-    let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
-    if not_leader.encode(&mut out).is_ok() {
-        let _ = socket.send(&out, limits::SHUTDOWN_CLOSE_MAX).await;
-    }
-}
-
-/// Answers requests until the connection ends or moves. With `light_max`, answers at most that many
-/// requests, and only light ones ([`is_light`]). Any further request moves the connection to the
-/// clients' threads.
-async fn answer_requests(
-    socket: &mut Socket,
-    client: &mut DqliteConnection,
-    record: &SessionRecord,
-    mut stopping: watch::Receiver<bool>,
-    light_max: Option<u32>,
-) -> io::Result<ConnectionEnd> {
-    let permit = socket.permit.clone();
-    // All connections wait for the same stop signal, and polling it takes a lock that they share.
-    // `FuturesUnordered` polls it again only after the signal has fired, not for each request. An
-    // error of `wait_for` means that the sender was dropped, so the node has stopped too.
-    let stop = async { drop(stopping.wait_for(|stop| *stop).await) };
-    let mut stop = FuturesUnordered::from_iter([stop]);
-    let mut answered = 0;
-    let (mut polling, mut was_polled) = (Polling::default(), false);
-    // Set if an operator asked to end the session while the last request ran.
-    let mut interrupted = false;
-    loop {
-        if client.has_database() {
-            note_blocking();
-        }
-        if record.is_asked_to_end() {
-            let ended = client.end(std::mem::take(&mut interrupted));
-            record.tell_ended(ended);
-            if ended == records::Ended::Connection {
-                return Ok(ConnectionEnd::ByOperator);
-            }
-        }
-        // Rolls back a transaction that has blocked other sessions for too long. The `select!`
-        // below does that too, but it is skipped while more requests are queued.
-        if client.is_overdue() {
-            client.expire();
-        }
-        socket.take_frames()?;
-        if let (Some(max), Some(next)) = (light_max, socket.ahead.front())
-            && (answered == max || !is_light(next))
-        {
-            return Ok(ConnectionEnd::Moves);
-        }
-        // Only a socket without an open database may be closed to make room for another socket.
-        let may_close = !client.has_database();
-        let Some(frame) = socket.ahead.pop_front() else {
-            if let Some(too_long) = socket.too_long {
-                match Box::pin(answer_too_long(socket, client, record, too_long)).await? {
-                    true => continue,
-                    false => return Ok(ConnectionEnd::TooLong(too_long)),
-                }
-            }
-            if socket.ended {
-                return Ok(ConnectionEnd::ByClient);
-            }
-            if client.holds_write_slot() {
-                socket.peek.take(&socket.stream)?;
-            }
-            let stream = socket.stream.stream();
-            if was_polled && client.holds_write_slot() {
-                avoid_senders_core(stream);
-            }
-            was_polled = client.holds_write_slot() && polling.poll(stream, &mut socket.decoder);
-            if was_polled {
-                continue;
-            }
-            tokio::select! {
-                biased;
-                read = socket.read_more() => read?,
-                () = stopped_and_quiet(&mut stop) => return Ok(ConnectionEnd::Stopping),
-                () = record.asked_to_end() => {}
-                () = client.expire_when_idle() => {}
-                () = permit.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
-            }
-            continue;
-        };
-        socket.running_bytes = frame_bytes(&frame);
-        tokio::select! {
-            biased;
-            sent = answer(socket, client, record, frame) => sent?,
-            () = permit.closed(), if may_close => return Ok(ConnectionEnd::ClosedForAnother),
-        }
-        answered += 1;
-        interrupted = record.is_asked_to_end();
-        socket.running_bytes = 0;
-        if client.is_refused() {
-            return Ok(ConnectionEnd::Refused);
-        }
-        permit.keep(client.has_database());
-    }
-}
-
-/// Answers a request that is above the size limit. Returns true if the connection goes on: the node
-/// then skips the request. So an open transaction continues, as after any other failed statement.
-async fn answer_too_long(
-    socket: &mut Socket,
-    client: &mut DqliteConnection,
-    record: &SessionRecord,
-    TooLong { bytes, bytes_max }: TooLong,
-) -> io::Result<bool> {
-    socket.peek.is_wanted = false;
-    socket.peek.take(&socket.stream)?;
-    let (is_raised, mut out) = (bytes_max >= socket.frame_bytes_max as u64, BytesMut::new());
-    let refusal = client.refuse_too_long(bytes, bytes_max, is_raised);
-    refusal.encode(&mut out).map_err(io::Error::other)?;
-    send_part(socket, client, record, &Cancel::default(), &out).await?;
-    let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-    let skips = client.has_database() && bytes <= limits::FRAME_BYTES_MAX;
-    socket.skip_bytes = if skips { bytes } else { 0 };
-    Ok(skips)
-}
-
 /// Waits until the node stops and the client has been idle for a moment. After the stop signal,
 /// `stop` is an ended stream, so later calls only sleep.
 async fn stopped_and_quiet(stop: &mut (impl Stream + Unpin)) {
@@ -490,89 +542,15 @@ async fn stopped_and_quiet(stop: &mut (impl Stream + Unpin)) {
     tokio::time::sleep(limits::SHUTDOWN_QUIET).await;
 }
 
-/// Answers a request. Each message of the answer is sent before the next one is built.
-async fn answer(
-    socket: &mut Socket,
-    client: &mut DqliteConnection,
-    record: &SessionRecord,
-    frame: Frame,
-) -> io::Result<()> {
-    let cancel = Cancel::default();
-    let mut out = BytesMut::new();
-    let request = Request::decode(&frame);
-    let may_peek = request.as_ref().is_ok_and(|request| client.is_dqlite_read(request));
-    if !may_peek {
-        socket.peek.is_wanted = false;
-        socket.peek.take(&socket.stream)?;
-    }
-    let mut progress = {
-        // This future is large. Pinning it here avoids moving it into `run_while_reading`.
-        let first = std::pin::pin!(client.answer(request, &cancel, &mut out));
-        run_while_reading(socket, record, &cancel, first).await?
-    };
-    // The client may send a large request as soon as it has this answer.
-    socket.is_known = socket.is_known || client.is_known();
-    loop {
-        match progress {
-            Progress::All => {
-                send_part(socket, client, record, &cancel, &out).await?;
-                // After a read-only query, the next request is probably another such query. So the
-                // next read of the socket only peeks (see `peek.rs`).
-                socket.peek.is_wanted = may_peek && socket.decoder.buffered_bytes() == 0;
-                return Ok(());
-            }
-            Progress::Part => {}
-            // Sends nothing. The Interrupt is the next request, and its `Response::Empty` also ends
-            // the answer to this query.
-            Progress::Interrupted => return Ok(()),
-            Progress::Close(why) => return Err(io::Error::new(io::ErrorKind::InvalidData, why)),
-            Progress::BrokenOff(why) => return Err(io::Error::other(why)),
-        }
-        send_part(socket, client, record, &cancel, &out).await?;
-        out.clear();
-        progress =
-            run_while_reading(socket, record, &cancel, client.answer_more(&cancel, &mut out))
-                .await?;
-    }
-}
-
-/// Sends a part of an answer. Fails if the client reads nothing for `WRITE_STALL_MAX`. Fails
-/// earlier if other sessions have waited too long for the client's transaction. If an operator ends
-/// the session, fails unless the rest of the part is sent within `SHUTDOWN_CLOSE_MAX`.
-async fn send_part(
-    socket: &mut Socket,
-    client: &mut DqliteConnection,
-    record: &SessionRecord,
-    cancel: &Cancel,
-    part: &[u8],
-) -> io::Result<()> {
-    let stalled = |why| io::Error::new(io::ErrorKind::TimedOut, why);
-    let mut sending = std::pin::pin!(socket.send(part, limits::WRITE_STALL_MAX));
-    tokio::select! {
-        biased;
-        sent = &mut sending => return sent,
-        () = client.in_the_way() => {
-            let why = "the client did not read its answer while other sessions waited for its \
-                       transaction";
-            return Err(stalled(why));
-        }
-        () = record.asked_to_end() => cancel.cancel(),
-    }
-    // An operator ended the session. The client gets a short time to read the rest of this part,
-    // because an error message can only follow a complete part.
-    let sent = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, sending).await;
-    sent.map_err(|_| stalled("an operator ended the session"))?
-}
-
 /// Runs `work` and keeps reading the socket until it is done. An Interrupt, the end of the
-/// connection, or an operator cancels the work.
+/// connection, or an operator cancels the work. It is pinned because it is too large to move.
 async fn run_while_reading<T>(
     socket: &mut Socket,
     record: &SessionRecord,
     cancel: &Cancel,
-    work: impl Future<Output = T>,
+    work: Pin<&mut impl Future<Output = T>>,
 ) -> io::Result<T> {
-    let mut work = std::pin::pin!(work);
+    let mut work = pin!(record.supervise(cancel, work));
     loop {
         if socket.interrupted() || socket.ended {
             cancel.cancel();
@@ -587,7 +565,6 @@ async fn run_while_reading<T>(
         tokio::select! {
             biased;
             done = &mut work => return Ok(done),
-            () = record.asked_to_end(), if !cancel.is_cancelled() => cancel.cancel(),
             read = socket.read_more(), if reads => read.inspect_err(|_| cancel.cancel())?,
         }
     }

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-
 use crate::member::Member;
 use crate::raft::ChangeFailure;
+use crate::server::context::ConnectionContext;
 use quire_base::{Role, address};
 use quire_client::wire::{Request, Text, code};
 
@@ -28,14 +27,10 @@ impl From<ChangeFailure> for Refusal {
 }
 
 /// Runs a change in its own task, so that it finishes even if the client disconnects. A leadership
-/// transfer pauses all writes, and would leave them paused if it stopped half-way. `running` limits
+/// transfer pauses all writes, and would leave them paused if it stopped half-way. `changes` limits
 /// the number of such tasks.
-pub(super) async fn change(
-    member: &Arc<Member>,
-    running: &Arc<Semaphore>,
-    request: Request,
-) -> Result<(), Refusal> {
-    let (member, permit) = (member.clone(), running.clone().acquire_owned().await);
+pub(super) async fn change(context: &ConnectionContext, request: Request) -> Result<(), Refusal> {
+    let (member, permit) = (context.member.clone(), context.changes.clone().acquire_owned().await);
     let task = tokio::spawn(async move {
         let _permit = permit;
         run(&member, request).await
@@ -67,7 +62,7 @@ async fn run(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
 
 /// Checks that other nodes can dial the address of a new member.
 async fn check_address(address: &Text) -> Result<&str, Refusal> {
-    let refuse = |why: String| Refusal { code: code::ERROR, text: why };
+    let refuse = |why: String| Refusal::new(code::ERROR, why);
     let address = address.as_str().ok_or_else(|| refuse("the address is not UTF-8".to_owned()))?;
     address::check(address).map_err(refuse)?;
     if address::has_host_name(address) {

@@ -19,9 +19,8 @@ use rustix::net::{RecvFlags, recv};
 use tokio::io::{AsyncReadExt, Interest};
 use tokio::net::TcpStream;
 
-use quire_client::wire::FrameDecoder;
-
 use crate::server::net::sockets::WatchedStream;
+use quire_client::wire::FrameDecoder;
 
 /// Most bytes of one peek, including earlier requests that are still in the socket. The rest of a
 /// longer request is read as usual.

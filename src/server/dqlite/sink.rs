@@ -10,28 +10,13 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use rusqlite::ffi;
 
+use crate::server::client::memory::{charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
-use quire_base::memory::{Account, Exhausted, Held};
+use quire_base::memory::{Account, Held};
 use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
-
-/// Size limit of a result with `Delivery::Hold`.
-pub(crate) const HELD_BYTES_MAX: usize = 64 << 20;
-
-/// Memory for rows is charged to the client's memory account in multiples of this size.
-const STEP_BYTES: usize = 64 << 10;
-
-/// A result up to this size is not charged to the client's account. A charge is slow, because it
-/// updates a counter that all threads share.
-pub(crate) const BYTES_FREE: usize = 4 << 10;
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
-
-pub(crate) fn too_large_to_hold() -> SqlError {
-    let what = "the result exceeds 64 MiB, the limit inside a transaction that writes: read fewer \
-                rows at a time";
-    SqlError::new(ffi::SQLITE_TOOBIG, what)
-}
 
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
@@ -89,12 +74,7 @@ impl RowsSink {
             _ => 0,
         });
         let bytes = self.out.len() + 2 * self.names_bytes + bytes.sum::<usize>();
-        if bytes <= BYTES_FREE || bytes as u64 <= self.held.bytes() {
-            return Ok(());
-        }
-        let refused =
-            |exhausted: Exhausted| SqlError::new(ffi::SQLITE_NOMEM, &exhausted.to_string());
-        self.held.resize(bytes.next_multiple_of(STEP_BYTES) as u64).map_err(refused)
+        charge_result(&mut self.held, bytes)
     }
 
     fn begin_message(&mut self) {
@@ -106,12 +86,7 @@ impl RowsSink {
 
     /// Ends a message that has reached its size limit. More rows may follow.
     fn end_part(&mut self) -> Result<(), SqlError> {
-        if self.delivery == Delivery::Quick {
-            return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
-        }
-        if self.out.len() > HELD_BYTES_MAX && self.delivery == Delivery::Hold {
-            return Err(too_large_to_hold());
-        }
+        check_full(self.delivery, self.out.len())?;
         let internal = |_| SqlError::new(ffi::SQLITE_INTERNAL, "rows could not be encoded");
         self.encoder.finish(&mut self.out, End::Part).map_err(internal)?;
         (self.begun, self.full) = (false, true);

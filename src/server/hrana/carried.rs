@@ -6,10 +6,9 @@
 //! *Invariant*: a new stream runs a statement only if the lost stream would have given the same
 //! result.
 
+use crate::server::http::unused::makes_temporary;
 use crate::sqlite::pragma::{self, Setting};
 use quire_base::sql::{self, Verb};
-
-use crate::server::http::unused::makes_temporary;
 
 /// Bits of the first byte. Members of 0.14 send zeros, so their streams are never replaced.
 const REPLACEABLE: u8 = 1;

@@ -4,12 +4,10 @@
 
 use std::borrow::Cow;
 
-use crate::member::Failure;
-use crate::sqlite::SqlError;
+use crate::server::client::ClientError;
+use crate::server::http::statement::{JsonSession, sql_error};
 use crate::sqlite::tokens::{offset, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
-
-use crate::server::http::statement::JsonSession;
 
 /// Condition with which drizzle-kit leaves out the tables of libSQL's server.
 const WITHOUT_SERVER_TABLES: &str = r"NOT LIKE 'libsql\_%' ESCAPE";
@@ -48,11 +46,11 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-fn refused(why: &str) -> Failure {
-    SqlError::new(rusqlite::ffi::SQLITE_ERROR, &format!("ALTER COLUMN: {why}")).into()
+fn refused(why: &str) -> ClientError {
+    sql_error(rusqlite::ffi::SQLITE_ERROR, &format!("ALTER COLUMN: {why}"))
 }
 
-fn needs_rebuild(what: &str) -> Failure {
+fn needs_rebuild(what: &str) -> ClientError {
     refused(&format!(
         "{what} cannot be changed this way: in one migrate() call, create a new table, copy the \
          rows, drop the old table and rename the new one"
@@ -99,7 +97,7 @@ impl<'a> AlterColumn<'a> {
     }
 
     /// Returns the table's CREATE statement with the new definition of the column.
-    fn changed(&self, create: &str) -> Result<String, Failure> {
+    fn changed(&self, create: &str) -> Result<String, ClientError> {
         let has_name = |definition: &str| {
             tokens(definition)
                 .next()
@@ -125,7 +123,7 @@ impl<'a> AlterColumn<'a> {
     }
 
     /// Changes the column, or changes nothing.
-    pub(super) async fn run(&self, session: &mut JsonSession) -> Result<(), Failure> {
+    pub(super) async fn run(&self, session: &mut JsonSession) -> Result<(), ClientError> {
         let (begin, keep, undo) = match session.session.client_has_transaction() {
             true => (
                 "SAVEPOINT alter_column",
@@ -147,7 +145,7 @@ impl<'a> AlterColumn<'a> {
             for sql in resume.into_iter().chain(undo) {
                 // These fail if the first error has ended the transaction.
                 if session.run(sql).await.is_err() {
-                    session.session.expire("ALTER COLUMN failed");
+                    session.session.roll_back("ALTER COLUMN failed");
                 }
             }
         }
@@ -156,7 +154,7 @@ impl<'a> AlterColumn<'a> {
 
     /// Makes the table again under its own name, so views and other tables need no change. libSQL
     /// only edits the schema's text, which can leave rows that break the new definition.
-    async fn rebuild(&self, session: &mut JsonSession) -> Result<(), Failure> {
+    async fn rebuild(&self, session: &mut JsonSession) -> Result<(), ClientError> {
         let name = || vec![self.table.clone().into()];
         let find = "SELECT s.name, s.sql, l.wr FROM main.sqlite_schema s, pragma_table_list l \
             WHERE l.schema = 'main' AND l.type = 'table' AND s.type = 'table' \
@@ -208,7 +206,7 @@ impl<'a> AlterColumn<'a> {
         &self,
         session: &mut JsonSession,
         has_rowid: bool,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<Vec<String>, ClientError> {
         let list = "SELECT name, pk, hidden FROM pragma_table_xinfo(?, 'main')";
         let all =
             session.select::<(String, i64, i64)>(list, vec![self.table.clone().into()]).await?;

@@ -34,11 +34,8 @@ impl Pipeline {
         let texts = self.requests.iter().flat_map(|request| {
             let steps = request.batch.iter().flat_map(|batch| &batch.steps);
             let stmts = request.stmt.iter().chain(steps.map(|step| &step.stmt));
-            let script = (request.kind == RequestKind::Sequence).then_some((
-                &request.sql,
-                request.sql_id,
-                true,
-            ));
+            let is_script = request.kind == RequestKind::Sequence;
+            let script = is_script.then_some((&request.sql, request.sql_id, true));
             stmts.map(|stmt| (&stmt.sql, stmt.sql_id, false)).chain(script)
         });
         texts.flat_map(move |(sql, id, is_script)| {

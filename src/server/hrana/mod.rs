@@ -24,19 +24,17 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::Response;
-
-use quire_base::Permission;
-use quire_base::sql::{self, Control};
+use futures::FutureExt as _;
 
 use super::http::forward::Unanswered;
-use super::http::output::respond;
+use super::http::output::{Output, respond};
 use super::http::problem::{
-    Answer, CODE_HEADER, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED,
-    TRANSACTION_LOST, typed,
+    Answer, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST, typed,
 };
 use super::http::request::HttpRequest;
 use super::http::statement::JsonSession;
 use messages::{Cursor, Pipeline, RequestKind};
+use quire_base::sql::{self, Control};
 use run::Run;
 pub(super) use streams::Streams;
 use streams::{Baton, Stream, StreamEnd};
@@ -46,16 +44,15 @@ const CLOSED: &str =
     r#"{"results":[{"type":"ok","response":{"type":"close"}}],"baton":null,"base_url":null}"#;
 
 pub(super) async fn pipeline(State(streams): State<Arc<Streams>>, call: HttpRequest) -> Answer {
-    call.require_on_database(Permission::Read).await?;
-    call.take_permit()?;
+    call.admit().await?;
     let pipeline: Arc<Pipeline> = Arc::new(call.read_json().await?);
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
     let closes = pipeline.requests.iter().any(|request| request.kind == RequestKind::Close);
     let only_closes = closes && pipeline.requests.len() == 1;
     let wanted = Wanted { baton: baton.as_ref(), only_closes, closes };
-    let answer = with_stream(&streams, &call, wanted, |run| {
+    let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let pipeline = pipeline.clone();
-        respond(JSON, move |out| async move { run.pipeline(&pipeline, out).await })
+        async move { run.pipeline(&pipeline, out).await }
     });
     match (answer.await, &baton) {
         (Err(problem), _) if only_closes && problem.code != "BATON_INVALID" => {
@@ -95,14 +92,13 @@ fn fail_each(
 }
 
 pub(super) async fn cursor(State(streams): State<Arc<Streams>>, call: HttpRequest) -> Answer {
-    call.require_on_database(Permission::Read).await?;
-    call.take_permit()?;
+    call.admit().await?;
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
     let wanted = Wanted { baton: baton.as_ref(), only_closes: false, closes: false };
-    let answer = with_stream(&streams, &call, wanted, |run| {
+    let answer = with_stream(&streams, &call, wanted, "text/plain", |run, out| {
         let cursor = cursor.clone();
-        respond("text/plain", move |out| async move { run.cursor(&cursor.batch, out).await })
+        async move { run.cursor(&cursor.batch, out).await }
     });
     answer.await
 }
@@ -116,28 +112,30 @@ struct Wanted<'a> {
     closes: bool,
 }
 
-/// Answers with `answer` on the wanted stream, or has the stream's member answer. If the stream is
+/// Answers with `work` on the wanted stream, or has the stream's member answer. If the stream is
 /// gone, the leader replaces it.
-async fn with_stream<F: Future<Output = Answer>>(
+async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'static>(
     streams: &Arc<Streams>,
     call: &HttpRequest,
     wanted: Wanted<'_>,
-    answer: impl Fn(Run) -> F,
+    content_type: &'static str,
+    work: impl Fn(Run, Output) -> F,
 ) -> Answer {
+    let answer = |run| {
+        // The request keeps its permit and its memory until a long answer has ended.
+        let (call, work) = (call.clone(), &work);
+        respond(content_type, move |out| work(run, out).inspect(move |_| drop(call)))
+    };
     let mut gone = None;
     if let Some(baton) = wanted.baton {
         let end = if baton.node == call.member().id() {
-            match Box::pin(streams.take(call, baton, wanted.only_closes)).await? {
-                Ok(stream) => return answer(Run::new(call.clone(), stream, false)).await,
+            match Box::pin(streams.take(&call.client, baton, wanted.only_closes)).await? {
+                Ok(stream) => return answer(Run::new(stream, false)).await,
                 Err(end) => end,
             }
         } else {
             match Box::pin(call.forward(baton.node)).await {
-                Ok(answer)
-                    if answer.headers().get(CODE_HEADER).is_none_or(|it| it != NOT_LEADER) =>
-                {
-                    return Ok(answer);
-                }
+                Ok(answer) => return Ok(answer),
                 Err(Unanswered::Lost) => return Err(run::unknown("the stream's member is gone")),
                 _ if call.is_local() => StreamEnd::MemberGone,
                 _ => StreamEnd::LeaderChanged,
@@ -149,13 +147,14 @@ async fn with_stream<F: Future<Output = Answer>>(
         gone = Some((baton.carried, end));
     }
     let here = || async {
-        let session = JsonSession::open(call, &call.database()?).await?;
-        let ticket = (!wanted.closes).then(|| streams.reserve(call)).transpose()?;
+        let session =
+            JsonSession::open(&call.client, &call.database()?, call.session_options()).await?;
+        let ticket = (!wanted.closes).then(|| streams.reserve(&call.client)).transpose()?;
         let mut stream = Stream::new(session, ticket);
         if let Some((carried, end)) = gone {
-            Box::pin(stream.replace(call, carried, end)).await?;
+            Box::pin(stream.replace(carried, end)).await?;
         }
-        answer(Run::new(call.clone(), stream, true)).await
+        answer(Run::new(stream, true)).await
     };
     if call.is_local() { here().await } else { call.at_leader(here).await }
 }

@@ -14,6 +14,12 @@ use axum::http::StatusCode;
 
 use crate::member::Failure;
 use crate::member::session::Answer;
+use crate::server::client::ClientError;
+use crate::server::http::output::Output;
+use crate::server::http::problem::{Problem, STREAM_EXPIRED};
+use crate::server::http::sink::{JsonSink, RowForm};
+use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
+use crate::server::http::unused::unused;
 use crate::sqlite::{Ran, Value, json};
 use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};
@@ -22,12 +28,6 @@ use super::carried::{Carried, reads_counters};
 use super::dialect::{AlterColumn, for_sqlite};
 use super::messages::{Batch, Pipeline, RequestKind, Stmt, StreamRequest};
 use super::streams::{Stream, StreamEnd};
-use crate::server::http::output::Output;
-use crate::server::http::problem::{Problem, STREAM_EXPIRED};
-use crate::server::http::request::HttpRequest;
-use crate::server::http::sink::{JsonSink, RowForm};
-use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
-use crate::server::http::unused::unused;
 
 /// Longest error message of a step. The errors of a batch are kept until its end.
 const MESSAGE_BYTES_MAX: usize = 2000;
@@ -36,7 +36,6 @@ const MESSAGE_BYTES_MAX: usize = 2000;
 const NO_BATON: &str = "{\"baton\":null,\"base_url\":null}\n";
 
 pub(super) struct Run {
-    call: HttpRequest,
     stream: Stream,
     /// True when this request has opened the stream.
     is_new: bool,
@@ -67,9 +66,9 @@ pub(super) fn unknown(why: &str) -> Problem {
 }
 
 impl Run {
-    pub(super) fn new(call: HttpRequest, stream: Stream, is_new: bool) -> Run {
+    pub(super) fn new(stream: Stream, is_new: bool) -> Run {
         let (broken, unused) = (None, Vec::new());
-        Run { call, stream, is_new, has_committed: false, is_closed: false, broken, unused }
+        Run { stream, is_new, has_committed: false, is_closed: false, broken, unused }
     }
 
     pub(super) async fn pipeline(
@@ -86,11 +85,7 @@ impl Run {
             out.put(if at == 0 { "{" } else { ",{" });
             match self.request(request, &mut out).await {
                 Ok(()) => out.put("\"type\":\"ok\"}"),
-                Err(problem) => {
-                    out.put("\"type\":\"error\",\"error\":");
-                    json::put(&mut out.bytes, &problem);
-                    out.put("}");
-                }
+                Err(problem) => out.put_json("\"type\":\"error\",\"error\":", &problem, "}"),
             }
             self.flush_if_full(&mut out).await?;
         }
@@ -131,9 +126,7 @@ impl Run {
             if !out.has_begun() {
                 return Err(problem);
             }
-            out.put("{\"type\":\"error\",\"error\":");
-            json::put(&mut out.bytes, &problem);
-            out.put("}\n");
+            out.put_json("{\"type\":\"error\",\"error\":", &problem, "}\n");
         } else if !out.has_begun() {
             self.is_closed = stays_blank || self.is_blank();
             out.bytes.splice(..first_line, self.first_line(self.stream.state()));
@@ -192,10 +185,11 @@ impl Run {
     }
 
     /// Turns a statement's failure into its error. A change of leader breaks the stream.
-    fn explain(&mut self, failure: Failure, out: &Output) -> Problem {
+    fn explain(&mut self, error: ClientError, out: &Output) -> Problem {
+        let ClientError::Failed(failure) = error else { return self.fail(error.into()) };
         let is_lost = match failure {
             Failure::NotLeader | Failure::LeadershipLost => true,
-            Failure::TransactionEnded(_) => self.stream.session.has_lost_leader(&self.call),
+            Failure::TransactionEnded(_) => self.stream.session.session.has_lost_leader(),
             _ => false,
         };
         if !is_lost {
@@ -220,57 +214,51 @@ impl Run {
         if self.is_closed {
             return Err(StreamEnd::Closed.problem());
         }
-        self.stream.session.follow_rules(&self.call).map_err(|problem| self.fail(problem))
+        self.stream.session.session.check_role().map_err(|denied| self.fail(denied.into()))
     }
 
     /// Runs one request. Writes its field `response` with a comma, even if it fails half-way.
     async fn request(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Problem> {
         self.check_usable()?;
         let missing = || wrong("a request lacks a field that its type needs");
-        let done = match request.kind {
+        match request.kind {
             RequestKind::Execute => {
                 let shown = Shown::Between(r#""response":{"type":"execute","result":"#, "},");
-                self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out)
-                    .await
-                    .map(|()| "")
+                self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out).await?;
             }
             RequestKind::Batch => {
-                Box::pin(self.batch(request.batch.as_ref().ok_or_else(missing)?, out))
-                    .await
-                    .map(|()| "")
+                Box::pin(self.batch(request.batch.as_ref().ok_or_else(missing)?, out)).await?;
             }
             RequestKind::Sequence => {
                 let text = self.text(request.sql.as_deref(), request.sql_id)?;
-                Box::pin(self.sequence(&text, out))
-                    .await
-                    .map(|()| r#""response":{"type":"sequence"},"#)
+                Box::pin(self.sequence(&text, out)).await?;
+                out.put(r#""response":{"type":"sequence"},"#);
             }
             RequestKind::Describe => {
                 let text = self.text(request.sql.as_deref(), request.sql_id)?;
-                Box::pin(self.describe(&text, out)).await.map(|()| "")
+                Box::pin(self.describe(&text, out)).await?;
             }
             RequestKind::StoreSql => {
                 let (id, sql) = request.sql_id.zip(request.sql.as_deref()).ok_or_else(missing)?;
-                self.store(id, sql).map(|()| r#""response":{"type":"store_sql"},"#)
+                self.store(id, sql)?;
+                out.put(r#""response":{"type":"store_sql"},"#);
             }
             RequestKind::CloseSql => {
                 let removed = self.stream.texts.remove(&request.sql_id.ok_or_else(missing)?);
                 let held = &mut self.stream.texts_held;
                 held.resize(held.bytes() - removed.map_or(0, |text| text.len() as u64))?;
-                Ok(r#""response":{"type":"close_sql"},"#)
+                out.put(r#""response":{"type":"close_sql"},"#);
             }
             RequestKind::GetAutocommit => {
-                Ok(match self.stream.session.session.client_has_transaction() {
-                    true => r#""response":{"type":"get_autocommit","is_autocommit":false},"#,
-                    false => r#""response":{"type":"get_autocommit","is_autocommit":true},"#,
-                })
+                let before = r#""response":{"type":"get_autocommit","is_autocommit":"#;
+                out.put_json(before, &!self.stream.session.session.client_has_transaction(), "},");
             }
             RequestKind::Close => {
                 self.is_closed = true;
-                Ok(r#""response":{"type":"close"},"#)
+                out.put(r#""response":{"type":"close"},"#);
             }
-        };
-        done.map(|response| out.put(response))
+        }
+        Ok(())
     }
 
     fn text<'a>(&self, sql: Option<&'a str>, id: Option<i32>) -> Result<Text<'a>, Problem> {
@@ -293,10 +281,8 @@ impl Run {
             return Err(self.fail(wrong("an SQL text is already stored with this sql_id")));
         }
         if texts.len() >= limits::PREPARED_STATEMENTS_MAX {
-            return Err(Problem::bad(
-                "SQL_STORE_TOO_MANY",
-                "this stream has too many stored texts",
-            ));
+            let why = "this stream has too many stored texts";
+            return Err(Problem::bad("SQL_STORE_TOO_MANY", why));
         }
         texts_held.resize(texts_held.bytes() + sql.len() as u64)?;
         texts.insert(id, sql.into());
@@ -329,7 +315,7 @@ impl Run {
         }
         out.bytes.extend_from_slice(&answer.sink().columns);
         out.put(if let Shown::Between(..) = shown { "],\"rows\":[" } else { "]}\n" });
-        let ran = self.stream.session.send_rows(&self.call, answer, out).await;
+        let ran = self.stream.session.send_rows(answer, out).await;
         match (shown, &ran) {
             (Shown::Between(..), Ok(ran)) => put_counts("],", &sql, ran, "}", out),
             (Shown::Between(..), Err(_)) => out.put("]}"),
@@ -359,9 +345,9 @@ impl Run {
         }
         let session = &mut self.stream.session;
         let answer = match AlterColumn::parse(sql) {
-            Some(alter) => Box::pin(alter.run(session)).await.map(|()| {
-                Answer::Done(Ran::default(), JsonSink::new(form, session.record.account()))
-            }),
+            Some(alter) => Box::pin(alter.run(session))
+                .await
+                .map(|()| Answer::Done(Ran::default(), session.sink(form))),
             None => session.start(&for_sqlite(sql), params, form).await,
         };
         self.follow_transaction(sql, answer.as_ref().err());
@@ -399,31 +385,30 @@ impl Run {
     }
 
     /// Notes what a statement has done to the transaction.
-    fn follow_transaction(&mut self, sql: &str, failure: Option<&Failure>) {
-        let session = &mut self.stream.session;
-        let breaks_constraint = matches!(failure, Some(Failure::Sql(error))
+    fn follow_transaction(&mut self, sql: &str, failure: Option<&ClientError>) {
+        let session = &mut self.stream.session.session;
+        let breaks_constraint = matches!(failure, Some(ClientError::Failed(Failure::Sql(error)))
             if error.primary() == rusqlite::ffi::SQLITE_CONSTRAINT);
         if breaks_constraint && sql::control(sql) == Some(Control::Commit) {
-            session.session.demand_rollback();
-        } else if !session.session.client_has_transaction() {
+            // The client expects its transaction to be open still, as it is in SQLite.
+            session.demand_rollback("its COMMIT failed");
+        } else if !session.client_has_transaction() {
             let is_harmless =
                 sql::is_read_only(sql) || sql::control(sql) == Some(Control::Rollback);
             // With ON CONFLICT FAIL, a statement commits the rows before its error.
             self.has_committed |= !is_harmless && (failure.is_none() || breaks_constraint);
-            session.is_read_only = false;
+            session.set_read_only(false);
         } else if failure.is_none() && sql::control(sql) == Some(Control::Begin) {
             // libSQL's own syntax. SQLite takes the word for the transaction's name.
-            session.is_read_only =
-                sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY"));
+            session
+                .set_read_only(sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY")));
         }
     }
 
     async fn batch(&mut self, batch: &Batch, out: &mut Output) -> Result<(), Problem> {
         out.put(r#""response":{"type":"batch","result":{"step_results":["#);
         let errors = self.steps(batch, false, out).await;
-        out.put("],\"step_errors\":");
-        json::put(&mut out.bytes, errors.as_deref().unwrap_or_default());
-        out.put("}},");
+        out.put_json("],\"step_errors\":", &errors.as_deref().unwrap_or_default(), "}},");
         errors.map(drop)
     }
 
@@ -440,7 +425,7 @@ impl Run {
             return Err(self.fail(wrong("a condition names a step that does not come before it")));
         }
         let (mut succeeded, mut errors) = (Vec::new(), Vec::new());
-        let mut held = self.stream.session.record.account().hold_nothing();
+        let mut held = self.stream.session.session.record.account().hold_nothing();
         for (at, step) in batch.steps.iter().enumerate() {
             self.check_usable()?;
             let is_autocommit = !self.stream.session.session.client_has_transaction();
@@ -464,9 +449,11 @@ impl Run {
                 }
                 errors.push(error);
             } else if let Some(problem) = error {
-                out.put(&format!(r#"{{"type":"step_error","step":{at},"error":"#));
-                json::put(&mut out.bytes, &problem);
-                out.put("}\n");
+                out.put_json(
+                    &format!(r#"{{"type":"step_error","step":{at},"error":"#),
+                    &problem,
+                    "}\n",
+                );
             }
             self.flush_if_full(out).await.map_err(|problem| self.fail(problem))?;
         }
@@ -485,7 +472,7 @@ impl Run {
 
     async fn describe(&mut self, sql: &str, out: &mut Output) -> Result<(), Problem> {
         let session = &mut self.stream.session;
-        let sink = JsonSink::new(RowForm::Hrana, session.record.account());
+        let sink = session.sink(RowForm::Hrana);
         // Like ALTER COLUMN, this statement writes, and has neither parameters nor columns.
         let text = AlterColumn::parse(sql).map_or_else(|| for_sqlite(sql), |_| "ANALYZE".into());
         let described = session.session.describe_columns(&text, sink).await;
@@ -493,14 +480,15 @@ impl Run {
         let mut params = vec![serde_json::json!({ "name": null }); described.parameters];
         for (name, number) in sql::parameter_list(sql).into_iter().filter(|(name, _)| *name != "?")
         {
-            params
-                .get_mut(number.wrapping_sub(1))
-                .into_iter()
-                .for_each(|it| it["name"] = name.into());
+            if let Some(param) = params.get_mut(number.wrapping_sub(1)) {
+                param["name"] = name.into();
+            }
         }
-        out.put(r#""response":{"type":"describe","result":{"params":"#);
-        json::put(&mut out.bytes, &params);
-        out.put(",\"cols\":[");
+        out.put_json(
+            r#""response":{"type":"describe","result":{"params":"#,
+            &params,
+            ",\"cols\":[",
+        );
         out.bytes.extend_from_slice(&sink.columns);
         let (explain, readonly) = (described.explain, described.readonly);
         out.put(&format!(r#"],"is_explain":{explain},"is_readonly":{readonly}}}}},"#));
@@ -534,9 +522,10 @@ fn values_of(stmt: &Stmt, sql: &str) -> Result<Vec<Value>, Problem> {
 
 fn put_counts(before: &str, sql: &str, ran: &Ran, after: &str, out: &mut Output) {
     out.put(before);
-    out.put("\"affected_row_count\":");
-    json::put(&mut out.bytes, &changes(sql, ran));
-    out.put(",\"last_insert_rowid\":");
-    json::put(&mut out.bytes, &ran.wrote.then(|| ran.last_insert_rowid.to_string()));
-    out.put(after);
+    out.put_json("\"affected_row_count\":", &changes(sql, ran), "");
+    out.put_json(
+        ",\"last_insert_rowid\":",
+        &ran.wrote.then(|| ran.last_insert_rowid.to_string()),
+        after,
+    );
 }

@@ -18,14 +18,14 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::member::Member;
 use crate::metrics::{Counter, Gauge, Series, series};
+use crate::server::client::Client;
+use crate::server::http::problem::{Problem, STREAM_EXPIRED, TRANSACTION_LOST};
+use crate::server::http::statement::JsonSession;
 use crate::tls::random_text;
 use quire_base::memory::Held;
 use quire_base::{NodeId, limits};
 
 use super::carried::Carried;
-use crate::server::http::problem::{Problem, STREAM_EXPIRED, TRANSACTION_LOST};
-use crate::server::http::request::HttpRequest;
-use crate::server::http::statement::JsonSession;
 
 /// Number of ended streams for which the reason is remembered.
 const ENDED_MAX: usize = 4096;
@@ -107,10 +107,8 @@ impl StreamEnd {
     pub(super) fn problem(self) -> Problem {
         let code = if self == StreamEnd::LeaderChanged { TRANSACTION_LOST } else { STREAM_EXPIRED };
         let why = self.label_and_reason().1;
-        Problem::bad(
-            code,
-            format!("the stream has ended, and any open transaction was rolled back: {why}"),
-        )
+        let what = "the stream has ended, and any open transaction was rolled back";
+        Problem::bad(code, format!("{what}: {why}"))
     }
 }
 
@@ -163,8 +161,8 @@ impl Streams {
     }
 
     /// Makes an entry for a new stream, before the stream runs anything.
-    pub(super) fn reserve(self: &Arc<Streams>, call: &HttpRequest) -> Result<Ticket, Problem> {
-        let user = call.context().access.rules().user_of(&call.caller).to_owned();
+    pub(super) fn reserve(self: &Arc<Streams>, client: &Client) -> Result<Ticket, Problem> {
+        let user = client.context.access.rules().user_of(&client.caller).to_owned();
         let (mut table, share) = (self.table.lock(), limits::STREAMS_MAX / 4 * 3);
         let of_user = || table.open.values().filter(|entry| entry.user == user).count();
         if table.open.len() >= limits::STREAMS_MAX
@@ -184,7 +182,7 @@ impl Streams {
     /// Returns the reason for its end if the stream is gone, and a new one may replace it.
     pub(super) async fn take(
         &self,
-        call: &HttpRequest,
+        client: &Client,
         baton: &Baton,
         only_closes: bool,
     ) -> Result<Result<Stream, StreamEnd>, Problem> {
@@ -193,11 +191,11 @@ impl Streams {
             return Ok(Err(StreamEnd::MemberGone));
         }
         let mut last_sequence = baton.sequence;
-        let (rules, (give, given)) = (call.context().access.rules(), oneshot::channel());
+        let (rules, (give, given)) = (client.context.access.rules(), oneshot::channel());
         if let Some(entry) = self.table.lock().open.get_mut(&baton.id) {
             let is_due = entry.sequence == baton.sequence
                 || only_closes && entry.sequence == baton.sequence + 1;
-            if entry.user != rules.user_of(&call.caller) {
+            if entry.user != rules.user_of(&client.caller) {
                 return Err(Problem::bad("BATON_INVALID", "the baton belongs to another user"));
             }
             if !is_due || entry.ask.try_send(give).is_err() {
@@ -218,10 +216,11 @@ impl Streams {
                 found => Ok(Err(found.map_or(StreamEnd::Idle, |(.., end)| *end))),
             };
         };
-        if stream.session.has_lost_leader(call) {
+        if stream.session.session.has_lost_leader() {
             stream.note_end(StreamEnd::LeaderChanged);
             return Ok(Err(StreamEnd::LeaderChanged));
         }
+        stream.session.session.authenticate(client);
         Ok(Ok(stream))
     }
 }
@@ -249,7 +248,7 @@ impl Drop for Ticket {
 
 impl Stream {
     pub(super) fn new(session: JsonSession, ticket: Option<Ticket>) -> Stream {
-        let texts_held = session.record.account().hold_nothing();
+        let texts_held = session.session.record.account().hold_nothing();
         let (texts, carried) = (BTreeMap::new(), Carried::default());
         Stream { session, texts, texts_held, ticket, carried, lost: None, has_lost_counters: false }
     }
@@ -257,17 +256,15 @@ impl Stream {
     /// Gives this new stream the state of a stream that is gone.
     pub(super) async fn replace(
         &mut self,
-        call: &HttpRequest,
         carried: Carried,
         end: StreamEnd,
     ) -> Result<(), Problem> {
-        self.session.follow_rules(call)?;
         for pragma in carried.pragmas() {
             self.session.run(&pragma).await?;
         }
         (self.carried, self.has_lost_counters) = (carried, carried.has_counters);
         if carried.in_transaction || carried.is_irreplaceable {
-            self.session.session.inherit_lost_transaction(end.label_and_reason().1);
+            self.session.session.demand_rollback(end.label_and_reason().1);
             self.lost = Some(end);
         }
         Ok(())
@@ -286,19 +283,13 @@ impl Stream {
 
     /// Waits for the stream's next request, or ends the stream.
     pub(super) async fn wait(mut self) {
-        let mut idle = std::pin::pin!(tokio::time::sleep(limits::STREAM_IDLE_MAX));
-        let end = loop {
-            let (Some(ticket), session) = (&mut self.ticket, &mut self.session) else { return };
-            tokio::select! {
-                biased;
-                // If the request has gone meanwhile, the stream ends here.
-                Some(give) = ticket.asked.recv() => return drop(give.send(self)),
-                () = session.session.expire_when_idle(session.waited) => {
-                    session.record.finish(false);
-                }
-                () = session.record.asked_to_end() => break StreamEnd::ByOperator,
-                () = &mut idle => break StreamEnd::Idle,
-            }
+        let Some(ticket) = &mut self.ticket else { return };
+        let end = tokio::select! {
+            biased;
+            // If the request has gone meanwhile, the stream ends here.
+            Some(give) = ticket.asked.recv() => return drop(give.send(self)),
+            () = self.session.session.supervise_idle() => StreamEnd::ByOperator,
+            () = tokio::time::sleep(limits::STREAM_IDLE_MAX) => StreamEnd::Idle,
         };
         self.note_end(end);
     }

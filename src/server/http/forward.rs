@@ -3,7 +3,7 @@
 //!
 //! The member sends the caller's proof along, and the receiver judges that proof again.
 //!
-//! *Invariant*: [`Unanswered::NotSent`] only if no byte of the request has left this node.
+//! *Invariant*: [`Unanswered::NotExecuted`] only if the request was not sent, or was refused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,9 +16,8 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 
-use quire_base::NodeId;
-
 use crate::server::context::ConnectionContext;
+use quire_base::NodeId;
 
 /// Window of a connection between members: the largest possible. So one slow client cannot hold up
 /// the others. The window of each request is the real limit.
@@ -40,7 +39,7 @@ pub(crate) struct Forwarder {
 }
 
 pub(crate) enum Unanswered {
-    NotSent,
+    NotExecuted,
     /// The member may have executed the request.
     Lost,
 }
@@ -56,12 +55,12 @@ impl Forwarder {
             Some(sender) => sender,
             None => {
                 let connect = tokio::time::timeout(PING_EVERY, Box::pin(self.connect(context, to)));
-                connect.await.ok().flatten().ok_or(Unanswered::NotSent)?
+                connect.await.ok().flatten().ok_or(Unanswered::NotExecuted)?
             }
         };
         context.member.metrics().forwarded.inc();
         sender.try_send_request(request).await.map_err(|mut error| match error.take_message() {
-            Some(_) => Unanswered::NotSent,
+            Some(_) => Unanswered::NotExecuted,
             None => Unanswered::Lost,
         })
     }

@@ -62,12 +62,16 @@ pub(super) struct Http {
 }
 
 impl Http {
-    pub(super) fn new(context: ConnectionContext, stopping: watch::Receiver<bool>) -> Arc<Http> {
+    pub(super) fn new(
+        context: Arc<ConnectionContext>,
+        stopping: watch::Receiver<bool>,
+    ) -> Arc<Http> {
         let durations = &context.member.metrics().request_duration_seconds;
         let durations =
             ["sql", "other"].map(|kind| series(durations, &[("door", "http"), ("kind", kind)]));
         let router = TowerToHyperService::new(routes::router(&context.member));
-        Arc::new(Http { services: Services::new(context, stopping), router, durations })
+        let services = Arc::new(Services { context, stopping, forwarder: Default::default() });
+        Arc::new(Http { services, router, durations })
     }
 
     /// Serves one connection until it ends.

@@ -10,9 +10,10 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::member::Session;
+use crate::server::admin::tables;
+use crate::server::client::Once;
 use crate::sqlite::{AllRows, Cancel, Request, Value};
-use quire_base::{DatabaseId, DatabaseName, ReadLevel, RequestId, limits};
+use quire_base::{DatabaseId, DatabaseName, RequestId, limits};
 
 use super::problem::Problem;
 use super::request::{HttpRequest, KEY_HEADER};
@@ -47,10 +48,8 @@ impl Position {
 
     pub(super) fn parse(text: &str) -> Option<Position> {
         let (history, offset) = text.split_once('-').filter(|(history, _)| history.len() == 16)?;
-        Some(Position {
-            history: u64::from_str_radix(history, 16).ok()?,
-            offset: offset.parse().ok()?,
-        })
+        let history = u64::from_str_radix(history, 16).ok()?;
+        Some(Position { history, offset: offset.parse().ok()? })
     }
 }
 
@@ -76,32 +75,29 @@ impl Key {
         let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
         let key = key.to_str().unwrap_or_default().trim_matches('"');
         if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
-            return Err(Problem::bad(
-                "KEY_INVALID",
-                "an Idempotency-Key has 1 to 255 characters of ASCII",
-            ));
+            let why = "an Idempotency-Key has 1 to 255 characters of ASCII";
+            return Err(Problem::bad("KEY_INVALID", why));
         }
         // The user is part of the id, because a repeat gets the stored answer.
-        let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.caller));
+        let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.client.caller));
         let after = key.split_once('.').and_then(|(position, _)| Position::parse(position));
         Ok(Some(Key { id: RequestId(hash(id.as_bytes())), after }))
     }
 
-    /// Gives the key to the session's next statement.
-    pub(super) fn give_to(&self, call: &HttpRequest, session: &mut Session) -> Result<(), Problem> {
-        let history = || Position::new(call, session.database_id(), 0, 0).history;
+    /// Returns the key as a request id for `database`.
+    pub(super) fn once(&self, call: &HttpRequest, database: DatabaseId) -> Result<Once, Problem> {
+        let history = || Position::new(call, database, 0, 0).history;
         if self.after.is_some_and(|after| after.history != history()) {
             return Err(Request::forgotten().into());
         }
-        session.set_request_after(self.id, Duration::ZERO, self.after.map(|after| after.offset));
-        Ok(())
+        let position = self.after.map(|after| after.offset);
+        Ok(Once { id: self.id, age: Duration::ZERO, sent_after: None, position })
     }
 }
 
 /// Returns the end of the remembered requests, as this member has applied them.
 pub(super) async fn position(call: &HttpRequest, name: &DatabaseName) -> Option<Position> {
-    let mut session = Session::new(call.member().clone(), call.member().find_database(name)?);
-    session.set_level(ReadLevel::Local);
+    let mut session = tables::reader(call.member(), name)?;
     let overhead = vec![Value::Integer(limits::REQUEST_OVERHEAD_BYTES.cast_signed())];
     let rows = session.query(END, overhead, &Cancel::default(), AllRows::default()).await;
     // The table does not exist before the first key. An earlier position is always safe.

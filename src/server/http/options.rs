@@ -30,14 +30,17 @@ const TOKEN: Rule = (
 const KEY: Rule = (&["idempotencykey"], "send the header Idempotency-Key to /db/NAME/query");
 const DATABASE: Rule = (&["database", "db"], "name the database in the path: /db/NAME/");
 
+/// Returns each name with its value, which may be empty.
+pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
+    uri.query().unwrap_or_default().split('&').map(|it| it.split_once('=').unwrap_or((it, "")))
+}
+
 /// Reads the option `key`. A missing option means no, and one without a value means yes. An
 /// unclear option is refused: it never counts as yes.
 pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     let refuse = |why: &str| Problem::bad("BAD_REQUEST", format!("the option {key} {why}"));
-    let pairs = uri.query().unwrap_or_default().split('&');
-    let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "true")));
     let mut found = None;
-    for (_, value) in pairs.filter(|(name, _)| *name == key) {
+    for (_, value) in all(uri).filter(|(name, _)| *name == key) {
         let is_on = match value.to_ascii_lowercase().as_str() {
             "" | "true" | "1" | "yes" | "on" => true,
             "false" | "0" | "no" | "off" => false,

@@ -11,6 +11,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use crate::sqlite::json;
 use quire_base::limits;
 
 use super::problem::{Answer, Problem, typed};
@@ -33,6 +34,13 @@ impl Output {
     #[inline]
     pub(crate) fn put(&mut self, text: &str) {
         self.bytes.extend_from_slice(text.as_bytes());
+    }
+
+    /// Writes `value` as JSON, between two texts.
+    pub(crate) fn put_json(&mut self, before: &str, value: &impl serde::Serialize, after: &str) {
+        self.put(before);
+        json::put(&mut self.bytes, value);
+        self.put(after);
     }
 
     /// True once the status 200 is sent.

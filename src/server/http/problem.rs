@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::access::Denied;
 use crate::member::Failure;
+use crate::server::client::ClientError;
 use crate::sqlite::{Request, SqlError};
 use quire_base::memory::Exhausted;
 
@@ -140,6 +141,17 @@ impl From<Denied> for Problem {
             Denied::Outdated => (StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE"),
         };
         Problem::new(status, code, denied)
+    }
+}
+
+impl From<ClientError> for Problem {
+    fn from(error: ClientError) -> Problem {
+        match error {
+            ClientError::Denied(denied) => denied.into(),
+            ClientError::NotServing(why) => Problem::unavailable(NOT_LEADER, why),
+            ClientError::TooManyClients(why) => Problem::unavailable("TOO_MANY_CLIENTS", why),
+            ClientError::Failed(failure) => failure.into(),
+        }
     }
 }
 

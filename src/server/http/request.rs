@@ -28,17 +28,18 @@ use tokio::time::Instant;
 use crate::access::{Access, Caller, Need};
 use crate::member::{Failure, Member};
 use crate::metrics::series;
+use crate::server::client::records::SessionRecord;
+use crate::server::client::{Client, Protocol, Replica, SessionOptions, memory};
+use crate::server::context::ConnectionContext;
+use crate::server::net::accepted::Origin;
+use crate::server::net::sockets::ConnectionPermit;
 use quire_base::memory::Held;
-use quire_base::{DatabaseName, Freshness, NodeId, Permission, address, limits};
+use quire_base::{DatabaseName, Freshness, NodeId, Permission, ReadLevel, address, limits};
 
 use super::forward::{Forwarder, Unanswered};
 use super::options;
 use super::output::{Output, PIECE_BYTES, respond};
 use super::problem::{Answer, CODE_HEADER, JSON, NOT_LEADER, Problem};
-use crate::server::client::records::SessionRecord;
-use crate::server::context::ConnectionContext;
-use crate::server::net::accepted::Origin;
-use crate::server::net::sockets::ConnectionPermit;
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 const CALLER_HEADER: &str = "quire-caller";
@@ -46,7 +47,7 @@ const CALLER_HEADER: &str = "quire-caller";
 pub(crate) const KEY_HEADER: &str = "idempotency-key";
 
 /// Database of a URL without one.
-pub(crate) const MAIN: &str = "main";
+const MAIN: &str = "main";
 
 /// Pause between two attempts to reach a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(25);
@@ -63,9 +64,9 @@ const ITEM_BYTES: usize = 128;
 
 /// The parts of a node that all HTTP connections share.
 pub(crate) struct Services {
-    pub context: ConnectionContext,
+    pub context: Arc<ConnectionContext>,
     pub stopping: watch::Receiver<bool>,
-    forwarder: Forwarder,
+    pub forwarder: Forwarder,
 }
 
 pub(crate) struct HttpConnection {
@@ -87,7 +88,7 @@ pub(crate) struct HttpRequest(Arc<RequestParts>);
 pub(crate) struct RequestParts {
     connection: Arc<HttpConnection>,
     pub head: Parts,
-    pub caller: Caller,
+    pub client: Client,
     /// The variable part of the route's path, if it has one.
     pub name: Option<String>,
     pub is_forwarded: bool,
@@ -114,11 +115,6 @@ impl UnreadBody {
         UnreadBody(Arc::new(Mutex::new(Some(body))))
     }
 
-    fn take(&self, limit: Duration) -> BodyReader {
-        let body = self.0.lock().take().unwrap_or_default();
-        BodyReader { body, home: self.clone(), limit, time_left: limit, bytes: 0 }
-    }
-
     /// Reads and drops the rest of the body, within a time limit. Otherwise the request would be
     /// reset, and a client that is still sending would not show the answer.
     pub(crate) async fn discard(&self, access: &Arc<Access>, version: Version) {
@@ -131,15 +127,6 @@ impl UnreadBody {
             let access = access.clone();
             tokio::spawn(async move { access.let_stranger_wait(DISCARD_AFTER_MAX, read).await });
         }
-    }
-}
-
-impl Services {
-    pub(crate) fn new(
-        context: ConnectionContext,
-        stopping: watch::Receiver<bool>,
-    ) -> Arc<Services> {
-        Arc::new(Services { context, stopping, forwarder: Forwarder::default() })
     }
 }
 
@@ -156,7 +143,7 @@ impl<S: Send + Sync> FromRequest<S> for HttpRequest {
         let forwarded =
             head.headers.get(CALLER_HEADER).filter(|_| connection.origin == Origin::Member);
         let is_forwarded = forwarded.is_some();
-        let caller = match forwarded {
+        let caller: Caller = match forwarded {
             Some(caller) => serde_json::from_slice(caller.as_bytes()).map_err(malformed)?,
             None => {
                 check_head(&connection, &head)?;
@@ -164,18 +151,23 @@ impl<S: Send + Sync> FromRequest<S> for HttpRequest {
                 identify(&connection, &head).await?
             }
         };
-        let (unread, held) = (head.extensions.remove().unwrap_or_default(), Mutex::default());
-        let (body, permit) = (OnceLock::new(), OnceLock::new());
+        let origin = match connection.origin {
+            // A member passes requests on. Those of its control socket have a trusted caller.
+            Origin::Member if caller.is_trusted() => Origin::Control,
+            Origin::Member => Origin::Client,
+            origin => origin,
+        };
+        let context = connection.services.context.clone();
         Ok(HttpRequest(Arc::new(RequestParts {
+            unread: head.extensions.remove().unwrap_or_default(),
             connection,
             head,
-            caller,
+            client: Client { context, caller, origin, protocol: Protocol::Http },
             name,
             is_forwarded,
-            unread,
-            body,
-            held,
-            permit,
+            body: OnceLock::new(),
+            held: Mutex::default(),
+            permit: OnceLock::new(),
             record: Mutex::default(),
         })))
     }
@@ -267,7 +259,7 @@ fn measure(json: &[u8]) -> (usize, usize) {
 
 impl RequestParts {
     pub(crate) fn context(&self) -> &ConnectionContext {
-        &self.connection.services.context
+        &self.client.context
     }
 
     pub(crate) fn member(&self) -> &Arc<Member> {
@@ -286,9 +278,7 @@ impl RequestParts {
 
     /// Returns a value of the URL's query. A key without a value has the empty text.
     pub(crate) fn option(&self, key: &str) -> Option<&str> {
-        let mut pairs =
-            self.head.uri.query()?.split('&').map(|it| it.split_once('=').unwrap_or((it, "")));
-        pairs.find_map(|(name, value)| (name == key).then_some(value))
+        options::all(&self.head.uri).find_map(|(name, value)| (name == key).then_some(value))
     }
 
     pub(crate) fn flag(&self, key: &str) -> Result<bool, Problem> {
@@ -300,38 +290,38 @@ impl RequestParts {
         self.name.as_ref().is_some_and(|name| name.ends_with("@local"))
     }
 
-    pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
+    /// Returns the database of the path, which may be no valid name.
+    pub(crate) fn database_text(&self) -> &str {
         let name = self.name.as_deref().unwrap_or(MAIN);
-        let name = DatabaseName::new(name.strip_suffix("@local").unwrap_or(name));
-        name.map_err(|error| Problem::bad("BAD_REQUEST", error))
+        name.strip_suffix("@local").unwrap_or(name)
     }
 
-    /// Fails unless the caller has what it needs. Returns its permission.
-    pub(crate) async fn require(&self, need: Need<'_>) -> Result<Permission, Problem> {
-        Ok(self.context().access.admit(&self.caller, need).await?)
+    pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
+        DatabaseName::new(self.database_text()).map_err(|error| Problem::bad("BAD_REQUEST", error))
     }
 
-    /// Like [`RequestParts::require`], for the database of the path.
-    pub(crate) async fn require_on_database(
-        &self,
-        needed: Permission,
-    ) -> Result<DatabaseName, Problem> {
+    /// Returns the options that the path asks for. Only `main` is created by its first use.
+    pub(crate) fn session_options(&self) -> SessionOptions {
+        let (replica, level) = match self.is_local() {
+            true => (Replica::ReadOnly, ReadLevel::Local.into()),
+            false => (Replica::Leader, ReadLevel::Linearizable.into()),
+        };
+        let creates = self.name.as_ref().is_none_or(|name| name == MAIN);
+        SessionOptions { replica, level, creates, is_single_request: false }
+    }
+
+    /// Fails unless the client may read the database of the path, and this node has room for it.
+    pub(crate) async fn admit(&self) -> Result<DatabaseName, Problem> {
         let name = self.database()?;
-        self.require(Need::On(name.as_str(), needed)).await?;
+        self.client.require(Need::On(name.as_str(), Permission::Read)).await?;
+        self.take_permit()?;
         Ok(name)
-    }
-
-    pub(crate) fn audit(&self, act: impl std::fmt::Display) {
-        self.context().access.audit(&self.caller, act);
     }
 
     /// Counts this request as a client until the request has ended. Administration does not count.
     pub(crate) fn take_permit(&self) -> Result<(), Problem> {
         if self.permit.get().is_none() {
-            // A member passes the requests of its control socket on with a trusted caller.
-            let is_counted = self.connection.origin == Origin::Client || !self.caller.is_trusted();
-            let permit = is_counted.then(|| self.connection.permit.for_request()).transpose();
-            let permit = permit.map_err(|why| Problem::unavailable("TOO_MANY_CLIENTS", why))?;
+            let permit = self.client.take_permit(&self.connection.permit)?;
             self.permit.get_or_init(|| permit);
         }
         Ok(())
@@ -341,8 +331,7 @@ impl RequestParts {
     fn list(&self) -> Option<Arc<SessionRecord>> {
         self.permit.get()?;
         let add = || {
-            let from = self.caller.from.clone();
-            let record = self.context().sessions.add(self.member(), from, false, true);
+            let record = self.client.register();
             record.note_database(self.database().as_ref().map_or("", DatabaseName::as_str));
             record.begin(&format!("{} {}", self.head.method, self.head.uri.path()));
             record
@@ -391,19 +380,11 @@ impl RequestParts {
         }
     }
 
-    /// Fails unless this node serves the databases to clients now.
-    pub(crate) fn check_serves(&self) -> Result<(), Problem> {
-        let (member, refuse) = (self.member(), |why| Problem::unavailable(NOT_LEADER, why));
-        member.check_belongs().map_err(|failure| refuse(failure.to_string()))?;
-        let shut = member
-            .refusal_reason()
-            .map(|why| format!("node {} lets no clients in yet: {why}", member.id()));
-        shut.map(refuse).map_or(Ok(()), Err)
-    }
-
     /// Takes the body, to read it piece by piece.
     pub(crate) fn take_body(&self) -> BodyReader {
-        self.unread.take(self.context().frame_timeout)
+        let body = self.unread.0.lock().take().unwrap_or_default();
+        let limit = self.context().frame_timeout;
+        BodyReader { body, unread: self.unread.clone(), limit, time_left: limit, bytes: 0 }
     }
 
     /// Reads the whole body. The caller must be known by now.
@@ -438,11 +419,11 @@ impl RequestParts {
 
     /// Charges `bytes` to the memory for clients, until the request has ended.
     fn hold(&self, bytes: usize) -> Result<(), Problem> {
-        if bytes > limits::REQUEST_BYTES_FREE {
+        if let Some(bytes) = memory::request_charge(bytes) {
             let mut held = self.held.lock();
             let held =
                 held.get_or_insert_with(|| self.member().memory().open_account().hold_nothing());
-            held.resize_arriving(bytes as u64)?;
+            held.resize_arriving(bytes)?;
         }
         Ok(())
     }
@@ -495,11 +476,8 @@ impl HttpRequest {
                 }
             } else if let Some((leader, _)) = member.leadership().leader {
                 match Box::pin(self.forward(leader)).await {
-                    Ok(answer)
-                        if answer.headers().get(CODE_HEADER).is_some_and(|it| it == NOT_LEADER) => {
-                    }
                     Ok(answer) => return Ok(answer),
-                    Err(Unanswered::NotSent) => {}
+                    Err(Unanswered::NotExecuted) => {}
                     Err(Unanswered::Lost) if self.head.method == Method::GET => {}
                     Err(Unanswered::Lost) => {
                         return Err(Problem::unknown("the leader did not answer"));
@@ -519,7 +497,7 @@ impl HttpRequest {
     /// Passes the request, with the body that was read, on to the member `to`.
     pub(crate) async fn forward(&self, to: NodeId) -> Result<Response, Unanswered> {
         if self.is_forwarded {
-            return Err(Unanswered::NotSent);
+            return Err(Unanswered::NotExecuted);
         }
         let path = self.head.uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request =
@@ -529,21 +507,27 @@ impl HttpRequest {
                 request = request.header(name, value);
             }
         }
-        let caller = serde_json::to_vec(&self.caller).unwrap_or_default();
-        let caller =
-            HeaderValue::from_maybe_shared(Bytes::from(caller)).map_err(|_| Unanswered::NotSent)?;
+        let caller = serde_json::to_vec(&self.client.caller).unwrap_or_default();
+        let caller = HeaderValue::from_maybe_shared(Bytes::from(caller))
+            .map_err(|_| Unanswered::NotExecuted)?;
         let body = Full::new(self.body.get().cloned().unwrap_or_default());
-        let request =
-            request.header(CALLER_HEADER, caller).body(body).map_err(|_| Unanswered::NotSent)?;
+        let request = request
+            .header(CALLER_HEADER, caller)
+            .body(body)
+            .map_err(|_| Unanswered::NotExecuted)?;
         let services = &self.connection.services;
         let sent = self.unless_ended(services.forwarder.send(&services.context, to, request));
         let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
+        if head.headers.get(CODE_HEADER).is_some_and(|code| code == NOT_LEADER) {
+            return Err(Unanswered::NotExecuted);
+        }
         // The request keeps its permit until the answer has passed.
         let call = self.clone();
         let mut response = if body.size_hint().upper().is_some_and(|it| it <= PIECE_BYTES as u64) {
             Response::new(Body::new(body.map_err(move |error| (error, &call).0)))
         } else {
-            // A task passes a long answer on. So the request can end while its client does not read.
+            // A task passes a long answer on. So the request can end while its client does not
+            // read.
             let pass = |mut out: Output| async move {
                 loop {
                     let next = async {
@@ -571,7 +555,7 @@ impl HttpRequest {
 pub(crate) struct BodyReader {
     body: Body,
     /// Gets the rest of the body when the reader is dropped.
-    home: UnreadBody,
+    unread: UnreadBody,
     limit: Duration,
     /// Time that the node still waits for the client. The node's own work does not count.
     time_left: Duration,
@@ -581,7 +565,7 @@ pub(crate) struct BodyReader {
 
 impl Drop for BodyReader {
     fn drop(&mut self) {
-        *self.home.0.lock() = Some(std::mem::take(&mut self.body));
+        *self.unread.0.lock() = Some(std::mem::take(&mut self.body));
     }
 }
 

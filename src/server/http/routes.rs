@@ -13,9 +13,9 @@ use axum::http::{StatusCode, Uri};
 use axum::routing::{MethodRouter, delete, get, post, put};
 
 use crate::member::Member;
+use crate::server::hrana::{self, Streams};
 
 use super::problem::Problem;
-use crate::server::hrana::{self, Streams};
 
 fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
     vec![

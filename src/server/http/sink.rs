@@ -1,17 +1,15 @@
-//! Writes rows from SQLite straight into JSON. It is the twin of `server::sink` for HTTP.
+//! Writes rows from SQLite straight into JSON. It is the twin of `dqlite::sink` for HTTP.
 //!
 //! *Invariant*: the memory for a row is charged to the client before the row is written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rusqlite::ffi;
-
+use crate::server::client::memory::{RESULT_BYTES_FREE, charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef, json};
 use quire_base::memory::{Account, Held};
 
 use super::output::PIECE_BYTES;
-use crate::server::dqlite::sink::{BYTES_FREE, HELD_BYTES_MAX, too_large_to_hold};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowForm {
@@ -53,12 +51,7 @@ impl JsonSink {
     }
 
     fn make_room(&mut self, more: usize) -> Result<(), SqlError> {
-        let bytes = self.columns.len() + self.rows.len() + more;
-        if bytes <= BYTES_FREE || bytes as u64 <= self.held.bytes() {
-            return Ok(());
-        }
-        let resized = self.held.resize(bytes.next_multiple_of(PIECE_BYTES) as u64);
-        resized.map_err(|exhausted| SqlError::new(ffi::SQLITE_NOMEM, &exhausted.to_string()))
+        charge_result(&mut self.held, self.columns.len() + self.rows.len() + more)
     }
 }
 
@@ -67,7 +60,7 @@ fn json_bytes_max(value: &ValueRef<'_>) -> usize {
     let escaped =
         |text: &[u8]| text.iter().filter(|byte| **byte < b' ' || b"\"\\".contains(byte)).count();
     match value {
-        ValueRef::Text(text) if text.len() > BYTES_FREE && str::from_utf8(text).is_ok() => {
+        ValueRef::Text(text) if text.len() > RESULT_BYTES_FREE && str::from_utf8(text).is_ok() => {
             48 + text.len() + 5 * escaped(text)
         }
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => 48 + bytes.len() / 3 * 4,
@@ -163,13 +156,8 @@ impl RowSink for JsonSink {
             }
         }
         self.rows.extend_from_slice(end);
-        match self.delivery {
-            Delivery::Quick if self.is_full() => {
-                Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"))
-            }
-            Delivery::Hold if self.rows.len() > HELD_BYTES_MAX => Err(too_large_to_hold()),
-            _ => Ok(()),
-        }
+        let bytes = self.rows.len();
+        if bytes < PIECE_BYTES { Ok(()) } else { check_full(self.delivery, bytes) }
     }
 
     fn begin(&mut self, delivery: Delivery) -> bool {

@@ -1,39 +1,30 @@
-//! A session for HTTP: it runs statements, and sends their rows as JSON.
+//! A [`ClientSession`] that gives its rows as JSON, for HTTP and Hrana.
 //!
-//! *Invariant*: the caller's permission is checked before each statement and each piece of rows. A
-//! statement stops when its request is dropped.
+//! *Invariant*: a statement stops when its request is dropped.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
+use std::pin::pin;
 
 use serde::de::DeserializeOwned;
 
-use crate::access::{Access, Caller, Need};
-use crate::member::session::{Answer, WAITED_TOO_LONG};
-use crate::member::{Failure, Session};
+use crate::member::Failure;
+use crate::member::session::Answer;
+use crate::server::client::{Client, ClientError, ClientSession, Once, Replica, SessionOptions};
 use crate::sqlite::{Cancel, Ran, SqlError, Value};
+use quire_base::DatabaseName;
 use quire_base::sql::{self, Verb};
-use quire_base::{DatabaseName, Permission, ReadLevel};
 
 use super::output::Output;
 use super::problem::Problem;
-use super::request::{HttpRequest, MAIN};
 use super::sink::{JsonSink, RowForm};
-use crate::server::client::denied;
-use crate::server::client::records::{Ended, SessionRecord};
+
+/// The next rows of a statement.
+type Slice = Result<Answer<JsonSink>, ClientError>;
 
 pub(crate) struct JsonSession {
-    pub session: Session,
-    pub record: Arc<SessionRecord>,
-    /// For the log line of a refused statement.
-    asker: (Arc<Access>, Caller),
-    /// Term in which the session began. `None` if it reads this member's own copy.
-    term: Option<u64>,
-    /// Set while the client has asked for a transaction that only reads.
-    pub is_read_only: bool,
-    /// Value of [`Session::waited`] at the end of the last statement.
-    pub waited: Duration,
+    pub session: ClientSession,
+    /// Request id for the next statement.
+    pub once: Option<Once>,
     /// Stops the running statement.
     cancel: Option<Cancel>,
 }
@@ -77,13 +68,9 @@ pub(crate) fn bind(
 
 /// Fails if `positional` has values that no parameter has taken.
 pub(crate) fn check_all_bound(positional: impl Iterator<Item = Value>) -> Result<(), Problem> {
-    match positional.count() {
-        0 => Ok(()),
-        left => Err(Problem::bad(
-            "ARGS_INVALID",
-            format!("there are {left} more values than parameters"),
-        )),
-    }
+    let left = positional.count();
+    let why = || format!("there are {left} more values than parameters");
+    if left == 0 { Ok(()) } else { Err(Problem::bad("ARGS_INVALID", why())) }
 }
 
 /// Fails if a comment hides a part of the script by mistake.
@@ -97,86 +84,34 @@ pub(crate) fn changes(sql: &str, ran: &Ran) -> u64 {
 }
 
 impl JsonSession {
-    /// Opens the database of the request. Only `main` is created by its first use.
     pub(crate) async fn open(
-        call: &HttpRequest,
+        client: &Client,
         name: &DatabaseName,
-    ) -> Result<JsonSession, Problem> {
-        call.check_serves()?;
-        let (context, member) = (call.context(), call.member());
-        let term = if call.is_local() { None } else { Some(member.leading_term()?) };
-        let may_create =
-            || context.access.rules().check(&call.caller, Need::On(MAIN, Permission::Schema));
-        let database = match term {
-            None => {
-                let found =
-                    Box::pin(member.find_on_follower(name, ReadLevel::Local.into())).await?;
-                found.ok_or_else(|| Failure::NoDatabase(name.clone()))?
-            }
-            Some(_) if name.as_str() == MAIN && may_create().is_ok() => {
-                if member.catalog().by_name(name).is_none() {
-                    call.audit(format_args!("create the database {name}"));
-                }
-                member.open_database(name).await?
-            }
-            Some(_) => member.open_existing(name).await?,
-        };
-        let record = context.sessions.add(member, call.caller.from.clone(), false, true);
-        record.note_database(name.as_str());
-        let mut session = Session::new(member.clone(), database);
-        session.set_account(record.account().clone());
-        session.set_number(record.number());
-        session.set_level(if term.is_some() { ReadLevel::Linearizable } else { ReadLevel::Local });
-        Ok(JsonSession {
-            session,
-            record,
-            asker: (context.access.clone(), call.caller.clone()),
-            term,
-            is_read_only: false,
-            waited: Duration::ZERO,
-            cancel: None,
-        })
+        options: SessionOptions,
+    ) -> Result<JsonSession, ClientError> {
+        let session = ClientSession::open(client.clone(), client.register(), name, options).await?;
+        Ok(JsonSession { session, once: None, cancel: None })
     }
 
-    /// True when this node no longer leads in the term in which the session began.
-    pub(crate) fn has_lost_leader(&self, call: &HttpRequest) -> bool {
-        self.term.is_some_and(|term| call.member().leading_term().ok() != Some(term))
-    }
-
-    /// Gives the session the permission that the caller has now.
-    pub(crate) fn follow_rules(&mut self, call: &HttpRequest) -> Result<(), Problem> {
-        let need = Need::On(self.session.name().as_str(), Permission::Read);
-        let permission = call.context().access.check(&call.caller, need)?;
-        let only_reads = self.is_read_only || self.term.is_none();
-        self.session.set_permission(if only_reads { Permission::Read } else { permission });
-        Ok(())
+    pub(crate) fn sink(&self, form: RowForm) -> JsonSink {
+        JsonSink::new(form, self.session.record.account())
     }
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.
-    pub(crate) async fn start(
-        &mut self,
-        sql: &str,
-        params: Vec<Value>,
-        form: RowForm,
-    ) -> Result<Answer<JsonSink>, Failure> {
+    pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> Slice {
         // Statements in a transaction may never wait. Other tasks must get their turn.
         tokio::task::coop::consume_budget().await;
-        if self.session.is_overdue() {
-            self.session.expire(WAITED_TOO_LONG);
-        }
-        self.record.begin(sql);
-        let sink = JsonSink::new(form, self.record.account());
+        let record = self.session.record.clone();
+        let (sink, once) = (self.sink(form), self.once.take());
         let cancel = &*self.cancel.insert(Cancel::default());
-        let answer =
-            unless_ended(&self.record, cancel, self.session.query(sql, params, cancel, sink)).await;
-        if let Some(why) = answer.as_ref().err().and_then(denied::reason) {
-            denied::log(&self.asker.0, &self.asker.1, self.session.name(), sql, why);
-        }
+        let answer = record
+            .supervise(cancel, pin!(self.session.query(sql, params, once, cancel, sink)))
+            .await;
         self.after_slice(answer)
     }
 
     /// Runs a statement without parameters, and ignores its rows.
-    pub(crate) async fn run(&mut self, sql: &str) -> Result<(), Failure> {
+    pub(crate) async fn run(&mut self, sql: &str) -> Result<(), ClientError> {
         self.start(sql, Vec::new(), RowForm::None).await.map(drop)
     }
 
@@ -185,18 +120,16 @@ impl JsonSession {
         &mut self,
         sql: &str,
         params: Vec<Value>,
-    ) -> Result<Vec<T>, Failure> {
+    ) -> Result<Vec<T>, ClientError> {
         let answer = self.start(sql, params, RowForm::Arrays).await?;
         let (_, sink) = self.hold_rows(answer).await?;
         let rows = serde_json::from_slice(&[b"[", &sink.rows[..], b"]"].concat());
-        Ok(rows
-            .map_err(|error| SqlError::new(rusqlite::ffi::SQLITE_MISMATCH, &error.to_string()))?)
+        rows.map_err(|error| sql_error(rusqlite::ffi::SQLITE_MISMATCH, &error.to_string()))
     }
 
     /// Writes the rows of `answer`, and all further rows of its statement.
     pub(crate) async fn send_rows(
         &mut self,
-        call: &HttpRequest,
         mut answer: Answer<JsonSink>,
         out: &mut Output,
     ) -> Result<Ran, Problem> {
@@ -208,7 +141,6 @@ impl JsonSession {
                 Answer::Done(ran, _) => return Ok(ran),
                 Answer::More(sink) => sink,
             };
-            self.follow_rules(call)?;
             answer = Box::pin(self.read_on(sink)).await?;
         }
     }
@@ -217,7 +149,7 @@ impl JsonSession {
     pub(crate) async fn hold_rows(
         &mut self,
         mut answer: Answer<JsonSink>,
-    ) -> Result<(Ran, JsonSink), Failure> {
+    ) -> Result<(Ran, JsonSink), ClientError> {
         loop {
             answer = match answer {
                 Answer::Done(ran, sink) => return Ok((ran, sink)),
@@ -229,9 +161,10 @@ impl JsonSession {
         }
     }
 
-    async fn read_on(&mut self, sink: JsonSink) -> Result<Answer<JsonSink>, Failure> {
+    async fn read_on(&mut self, sink: JsonSink) -> Slice {
         let cancel = &*self.cancel.get_or_insert_default();
-        let next = unless_ended(&self.record, cancel, self.session.next_rows(cancel, sink)).await;
+        let record = self.session.record.clone();
+        let next = record.supervise(cancel, pin!(self.session.next_rows(cancel, sink))).await;
         self.after_slice(next)
     }
 
@@ -244,51 +177,31 @@ impl JsonSession {
             tokio::select! {
                 biased;
                 sent = out.flush() => sent,
-                () = self.session.blocks_others_too_long(self.waited) => Err(Problem::not_read()),
-                () = self.record.asked_to_end() => Err(Problem::not_read()),
+                () = self.session.supervise_send() => Err(Problem::not_read()),
             }
         };
         Box::pin(flush).await
     }
 
-    fn after_slice(
-        &mut self,
-        answer: Result<Answer<JsonSink>, Failure>,
-    ) -> Result<Answer<JsonSink>, Failure> {
-        self.waited = self.session.waited();
+    fn after_slice(&mut self, answer: Slice) -> Slice {
         if !matches!(answer, Ok(Answer::More(_))) {
             self.cancel = None;
-            if self.record.is_asked_to_end() {
-                let has_rolled_back = self.session.expire("an operator ended it");
-                self.record.tell_ended(if has_rolled_back {
-                    Ended::Transaction
-                } else {
-                    Ended::Statement
-                });
+            if self.session.record.is_asked_to_end() {
+                self.session.end_for_operator(true);
             }
-            self.record.finish(self.session.in_transaction());
+            self.session.finish();
         }
+        let is_local = self.session.replica == Replica::ReadOnly;
         match answer {
-            Err(Failure::NotLeader) if self.term.is_none() => {
+            Err(ClientError::Failed(Failure::NotLeader)) if is_local => {
                 let why = "@local only reads, and has no transactions: leave it out of the URL";
-                Err(SqlError::new(rusqlite::ffi::SQLITE_READONLY, why).into())
+                Err(sql_error(rusqlite::ffi::SQLITE_READONLY, why))
             }
             answer => answer,
         }
     }
 }
 
-/// Runs `work`. An operator can cancel it.
-async fn unless_ended<T>(
-    record: &SessionRecord,
-    cancel: &Cancel,
-    work: impl Future<Output = T>,
-) -> T {
-    let mut work = std::pin::pin!(work);
-    tokio::select! {
-        biased;
-        done = &mut work => return done,
-        () = record.asked_to_end() => cancel.cancel(),
-    }
-    work.await
+pub(crate) fn sql_error(code: i32, why: &str) -> ClientError {
+    Failure::from(SqlError::new(code, why)).into()
 }

@@ -3,7 +3,7 @@
 //!
 //! *Invariant*: a PRAGMA that sets the default passes. So does one that ends an earlier setting.
 
-use crate::member::Failure;
+use crate::server::client::ClientError;
 use crate::sqlite::pragma::{self, Setting};
 use crate::sqlite::tokens::{tokens, unquote};
 use quire_base::sql::{self, Verb};
@@ -44,7 +44,7 @@ impl JsonSession {
     pub(crate) async fn refusal_of_unused(
         &mut self,
         sql: &str,
-    ) -> Result<Option<Problem>, Failure> {
+    ) -> Result<Option<Problem>, ClientError> {
         let together = "in one request with the statements that need it";
         let (what, remedy) = if let Some(wanted) = pragma::auto_vacuum(sql) {
             self.run(sql).await?;
@@ -71,7 +71,7 @@ impl JsonSession {
 
     /// True for a temporary trigger, and for a temporary table or view that hides a stored one. A
     /// later request that needs any other temporary object fails by itself.
-    async fn changes_other_statements(&mut self, sql: &str) -> Result<bool, Failure> {
+    async fn changes_other_statements(&mut self, sql: &str) -> Result<bool, ClientError> {
         let ends_name =
             |token: &str| ["(", "AS", "USING"].iter().any(|it| it.eq_ignore_ascii_case(token));
         let name = tokens(sql).take_while(|token| !ends_name(token)).last().map(unquote);

@@ -24,15 +24,15 @@ use tokio::time::timeout;
 use crate::metrics::series;
 use crate::raft::frames::{Channel, Hello, PREAMBLE};
 use crate::raft::peers;
+use crate::server::context::ConnectionContext;
+use crate::server::dqlite::gateway;
+use crate::server::http::Http;
 use crate::tls::{Visitor, join};
 use quire_base::{address, limits};
 use quire_client::wire::Handshake;
 
 use super::accepted::{Accepted, Counted, Origin};
 use super::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream, unbox};
-use crate::server::context::ConnectionContext;
-use crate::server::dqlite::gateway;
-use crate::server::http::Http;
 
 /// First bytes of a tunnel. One byte with a length follows, and then the address of a member. The
 /// node answers with one byte when it is connected.
@@ -44,7 +44,7 @@ const PROTOCOLS: &str = "This is Quire. This port speaks HTTP and the dqlite pro
 type Word = [u8; Handshake::BYTES];
 
 pub(crate) struct Dispatcher {
-    pub context: ConnectionContext,
+    pub context: Arc<ConnectionContext>,
     http: Arc<Http>,
     consensus: Handle,
     stopping: watch::Receiver<bool>,
@@ -69,6 +69,7 @@ impl Dispatcher {
         stopping: watch::Receiver<bool>,
         serving: mpsc::WeakSender<()>,
     ) -> Arc<Dispatcher> {
+        let context = Arc::new(context);
         let http = Http::new(context.clone(), stopping.clone());
         Arc::new(Dispatcher { context, http, consensus: Handle::current(), stopping, serving })
     }

@@ -4,8 +4,8 @@
 //! An application that embeds the node, or a test, can also hand over connected streams through a
 //! channel (`Listener::Streams`).
 //!
-//! *Invariant*: [`Sockets`](crate::server::Sockets) counts each connection from accept to close. Clients
-//! cannot use up the file descriptors: some are reserved for the rest of the node.
+//! *Invariant*: [`Sockets`](crate::server::Sockets) counts each connection from accept to close.
+//! Clients cannot use up the file descriptors: some are reserved for the rest of the node.
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -20,7 +20,7 @@ use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use rustix::process::{Resource, getrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
-use tokio::net::{TcpListener, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
 
 use crate::access::Caller;
@@ -28,17 +28,16 @@ use crate::raft::connection::{Identity, prepare_tcp};
 use crate::raft::frames::{Admission, PREAMBLE};
 use crate::raft::messages::PeerRefusal;
 use crate::raft::peers;
+use crate::server::context::ConnectionContext;
 use crate::tls::{Tls, Visitor};
+use quire_base::address::Kind;
 use quire_base::limits;
+use quire_client::Stream;
 use quire_client::wire::Handshake;
 
 use super::accepted::{Accepted, Origin};
 use super::dispatch::Dispatcher;
 use super::sockets::WatchedStream;
-use crate::server::client::records::name_of;
-use crate::server::context::ConnectionContext;
-use quire_base::address::Kind;
-use quire_client::Stream;
 
 /// Pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -203,6 +202,19 @@ pub(crate) async fn refuse_plain_peer(stream: &mut WatchedStream) {
     let sent = tokio::time::timeout(limits::REFUSAL_READ_MAX, stream.write_all(&refusal)).await;
     if let Ok(Ok(())) = sent {
         stream.let_read().await;
+    }
+}
+
+/// Describes the origin of a connection.
+fn name_of(stream: &dyn Stream) -> String {
+    let stream: &dyn Any = stream;
+    if let Some(tcp) = stream.downcast_ref::<TcpStream>() {
+        tcp.peer_addr().map_or_else(|_| "gone".to_owned(), |address| address.to_string())
+    } else if let Some(unix) = stream.downcast_ref::<UnixStream>() {
+        let process = unix.peer_cred().ok().and_then(|credentials| credentials.pid());
+        process.map_or_else(|| "this machine".to_owned(), |id| format!("process {id}"))
+    } else {
+        "this process".to_owned()
     }
 }
 

@@ -1,6 +1,6 @@
-//! Limits of connections. Each socket takes one *permit* from accept to close. Only a client with an
-//! open database counts for `limits.connections`. So health checks, administration and members can
-//! still connect when clients have reached that limit.
+//! Limits of connections. Each socket takes one *permit* from accept to close. Only a client with
+//! an open database counts for `limits.connections`. So health checks, administration and members
+//! can still connect when clients have reached that limit.
 //!
 //! *Invariant*: the number of sockets is bounded. If there are too many, the node closes the socket
 //! that has been idle longest. It never chooses a socket that has an open database, or that carries
@@ -14,7 +14,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -24,6 +23,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_rustls::server::TlsStream;
 
+use crate::server::millis;
 use quire_base::limits;
 use quire_client::Stream;
 
@@ -52,7 +52,7 @@ pub struct SocketState {
     heard_ms: AtomicU64,
     /// Set while the socket must not be closed to make room for another one.
     kept: AtomicBool,
-    /// Number of HTTP requests that use a database. They keep the socket too.
+    /// Number of clients that use a database. They keep the socket too.
     requests: AtomicUsize,
     close: Notify,
 }
@@ -60,7 +60,7 @@ pub struct SocketState {
 /// Permit of one socket. Dropping it frees the permit.
 pub struct ConnectionPermit {
     sockets: Arc<Sockets>,
-    /// `None` for the permit of one HTTP request.
+    /// `None` for the permit of a client on the socket.
     id: Option<u64>,
     state: Arc<SocketState>,
     from: Option<IpAddr>,
@@ -110,8 +110,8 @@ impl Sockets {
         Arc::new(Sockets { clients_max, clients_per_address_max, began, taken })
     }
 
-    /// Gives a new socket its permit. If too many are open, or file descriptors are `scarce`, closes
-    /// an idle socket first. `None`: the caller has to close the new socket.
+    /// Gives a new socket its permit. If too many are open, or file descriptors are `scarce`,
+    /// closes an idle socket first. `None`: the caller has to close the new socket.
     pub fn admit(self: &Arc<Self>, from: Option<IpAddr>, scarce: bool) -> Option<ConnectionPermit> {
         let mut taken = self.taken.lock();
         let now_ms = millis(self.began.elapsed());
@@ -137,10 +137,6 @@ impl Sockets {
     pub fn close_silent(&self) -> bool {
         self.taken.lock().close_silent(u64::MAX)
     }
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Taken {
@@ -186,6 +182,13 @@ impl SocketState {
         self.touch();
     }
 
+    fn touch_if_ready<T>(&self, polled: Poll<T>) -> Poll<T> {
+        if polled.is_ready() {
+            self.touch();
+        }
+        polled
+    }
+
     fn touch(&self) {
         if !self.kept.load(Ordering::Relaxed) {
             self.heard_ms.store(millis(self.began.elapsed()), Ordering::Relaxed);
@@ -203,7 +206,7 @@ impl ConnectionPermit {
         self.from
     }
 
-    /// Counts one HTTP request on this socket as a client, until the result is dropped.
+    /// Counts an HTTP request or an open database as a client, until the result is dropped.
     pub fn for_request(&self) -> Result<ConnectionPermit, LimitReached> {
         let (sockets, state) = (self.sockets.clone(), self.state.clone());
         state.requests.fetch_add(1, Ordering::Relaxed);
@@ -341,10 +344,7 @@ impl AsyncRead for WatchedStream {
             return Poll::Ready(Ok(()));
         }
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
-        if read.is_ready() {
-            self.state.touch();
-        }
-        read
+        self.state.touch_if_ready(read)
     }
 }
 
@@ -355,10 +355,7 @@ impl AsyncWrite for WatchedStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
-        if written.is_ready() {
-            self.state.touch();
-        }
-        written
+        self.state.touch_if_ready(written)
     }
 
     fn poll_write_vectored(
@@ -367,10 +364,7 @@ impl AsyncWrite for WatchedStream {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        if written.is_ready() {
-            self.state.touch();
-        }
-        written
+        self.state.touch_if_ready(written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -389,6 +383,7 @@ impl AsyncWrite for WatchedStream {
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
+    use std::time::Duration;
 
     use futures::FutureExt;
 

@@ -5,87 +5,54 @@
 //!
 //! *Invariant*: the token is cut off before the name is used or logged.
 
-use std::time::Duration;
-
 use crate::access::Need;
-use crate::member::{Failure, Session};
+use crate::member::Failure;
+use crate::server::client::{ClientError, ClientSession, Replica};
 use quire_base::{DatabaseName, Permission, limits};
 use quire_client::wire::{Response, Text, code};
 
-use super::{DqliteConnection, Open, Origin, Refusal, Statements};
+use super::{DqliteConnection, Open, Refusal, Statements};
 
 impl DqliteConnection {
-    pub(super) fn check_lets_in(&self) -> Result<(), Refusal> {
-        match self.member.refusal_reason() {
-            None => Ok(()),
-            Some(_) if self.origin == Origin::Member => Ok(()),
-            Some(why) => {
-                let text = format!("node {} {}: {why}", self.member.id(), code::NO_CLIENTS);
-                // This code makes clients look for another member.
-                Err(Refusal::new(code::NOT_LEADER, &text))
-            }
-        }
-    }
-
     pub(super) async fn open(&mut self, name: &Text) -> Result<Response, Refusal> {
         let name = name.as_str().unwrap_or_default();
         let (name, token) =
             name.split_once("?token=").map_or((name, None), |(it, token)| (it, Some(token)));
         token.inspect(|token| self.show_token(token));
-        let permission = self.access.admit(&self.caller, Need::On(name, Permission::Read)).await?;
-        self.check_belongs()?;
-        self.check_lets_in()?;
-        let invalid = || Refusal::new(code::ERROR, code::INVALID_NAME);
-        if !self.follower_reads {
-            self.member.wait_for_leader(limits::OPEN_WAIT_MAX).await;
+        self.client.require(Need::On(name, Permission::Read)).await?;
+        self.client.check_admitted()?;
+        let needs_leader = self.options.replica == Replica::Leader;
+        if needs_leader {
+            self.client.member().wait_for_leader(limits::OPEN_WAIT_MAX).await;
         }
-        let term = match self.member.leading_term() {
-            Ok(term) => Some(term),
-            Err(_) if self.follower_reads => None,
-            Err(_) => return self.open_elsewhere(),
-        };
-        if let Some(open) = &self.open {
-            if open.term.is_none_or(|of| Some(of) == term) {
-                return Err(Refusal::new(code::BUSY, code::ALREADY_OPEN));
+        let leads = self.client.member().leading_term().is_ok();
+        if needs_leader && !leads {
+            return self.open_elsewhere();
+        }
+        self.close_if_leader_lost();
+        if self.has_database() {
+            return Err(Refusal::new(code::BUSY, code::ALREADY_OPEN));
+        }
+        let invalid = |_| Refusal::new(code::ERROR, code::INVALID_NAME);
+        let name = DatabaseName::new(name).map_err(invalid)?;
+        let permit = self.client.take_permit(&self.socket).inspect_err(|why| {
+            self.is_refused = true;
+            self.client.context.closings.note(format!("a client was refused: {why}"));
+        })?;
+        let (client, record) = (self.client.clone(), self.record.clone());
+        let session = match ClientSession::open(client, record, &name, self.options).await {
+            // The database may have been created despite the error. That is harmless: the client
+            // then opens the existing database on the next leader.
+            Err(ClientError::Failed(Failure::NotLeader | Failure::LeadershipLost)) if leads => {
+                return self.open_elsewhere();
             }
-            self.open = None;
-        }
-        let name = DatabaseName::new(name).map_err(|_| invalid())?;
-        self.take_permit()?;
-        let (member, creates) =
-            (self.member.clone(), self.creates && permission >= Permission::Schema);
-        if creates && term.is_some() && member.catalog().by_name(&name).is_none() {
-            self.access.audit(&self.caller, format_args!("create the database {name}"));
-        }
-        let on_leader = async {
-            if creates {
-                member.open_database(&name).await
-            } else {
-                member.open_existing(&name).await
+            Err(ClientError::Failed(missing @ Failure::NoDatabase(_))) if !leads => {
+                return Err(Refusal::new(code::CANTOPEN, format!("{missing} on this member")));
             }
+            opened => opened?,
         };
-        let database = match term {
-            Some(_) => match on_leader.await {
-                Ok(database) => database,
-                // The database may have been created despite the error. That is harmless: the
-                // client then opens the existing database on the next leader.
-                Err(Failure::NotLeader | Failure::LeadershipLost) => return self.open_elsewhere(),
-                Err(failure) => return Err(failure.into()),
-            },
-            None => self.member.find_on_follower(&name, self.level).await?.ok_or_else(|| {
-                let text = format!("{} {name} on this member", code::MISSING_DATABASE);
-                Refusal::new(code::CANTOPEN, &text)
-            })?,
-        };
-        let mut session = Session::new(self.member.clone(), database);
-        session.set_permission(permission);
-        session.set_level(self.level);
-        session.set_account(self.account.clone());
-        session.set_number(self.record.number());
-        self.record.note_database(name.as_str());
-        let term = if self.follower_reads { None } else { term };
-        let (statements, waited) = (Statements::new(&self.account), Duration::ZERO);
-        self.open = Some(Box::new(Open { session, statements, term, waited, rules: None }));
+        let statements = Statements::new(self.record.account());
+        self.open = Some(Box::new(Open { session, statements, _permit: permit }));
         Ok(Response::Db { id: 0 })
     }
 
@@ -98,7 +65,7 @@ impl DqliteConnection {
         is_raised: bool,
     ) -> Response {
         // A statement uses up its request id, even if it is refused.
-        self.request = None;
+        self.once = None;
         let advice = match is_raised {
             true => "by limits.frame_bytes: send less at a time, or raise it on every node",
             false => "until a permitted client has opened a database",
@@ -106,19 +73,6 @@ impl DqliteConnection {
         let text =
             format!("the request has {bytes} bytes, but only {bytes_max} are allowed {advice}");
         Response::failure(code::TOOBIG, &text)
-    }
-
-    /// Counts this connection against the limits on clients. Members and the control socket are not
-    /// counted.
-    fn take_permit(&mut self) -> Result<(), Refusal> {
-        if self.origin != Origin::Client {
-            return Ok(());
-        }
-        self.permit.take_client().map_err(|why| {
-            self.refused = true;
-            self.closings.note(format!("a client was refused: {why}"));
-            Refusal { code: code::CANTOPEN, text: why.to_string() }
-        })
     }
 
     /// Answers Open on a node that does not lead. go-dqlite passes an error of Open to the

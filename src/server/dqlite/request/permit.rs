@@ -4,22 +4,23 @@
 //! before its need is decided.
 
 use crate::access::{Denied, Need};
+use crate::server::admin::Operation;
 use quire_base::Permission;
-use quire_client::wire::{CatalogAction, ImportAction, Request, ScheduleAction, Text};
+use quire_client::wire::CatalogAction::{Create, Drop, Rename};
+use quire_client::wire::{ImportAction, Request, ScheduleAction, Text};
 
-use super::{DqliteConnection, More, Refusal};
+use super::{DqliteConnection, More};
 
 enum RequestNeed<'a> {
     Nothing,
     /// A role on the open database. The session checks each statement against that role.
     OpenDatabase,
     Looks(Need<'a>),
-    /// An administrative act, with its line for the audit.
-    Acts(Need<'a>, String),
+    Acts(Operation<'a>),
 }
 
-fn on(database: &Text, permission: Permission) -> Need<'_> {
-    Need::On(database.as_str().unwrap_or_default(), permission)
+fn name(database: &Text) -> &str {
+    database.as_str().unwrap_or_default()
 }
 
 /// Returns a destination of backups, without the credentials that a URL may have.
@@ -29,7 +30,7 @@ fn shown(destination: &Text) -> &str {
 
 fn need_of(request: &Request) -> RequestNeed<'_> {
     use RequestNeed::{Acts, Looks, Nothing, OpenDatabase};
-    let admin = |act: String| Acts(Need::ADMIN, act);
+    let admin = |act: String| Acts(Operation::on_cluster(act));
     match request {
         // `DqliteConnection::open` checks Open, because the name may carry a token.
         Request::Leader
@@ -55,23 +56,19 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         | Request::Status
         | Request::Schema
         | Request::Databases => Looks(Need::AnyRole),
-        Request::Digest { database, flags: 0 } => Looks(on(database, Permission::Read)),
-        Request::Digest { database, .. } => Looks(on(database, Permission::Admin)),
+        Request::Digest { database, flags: 0 } => Looks(Need::On(name(database), Permission::Read)),
+        Request::Digest { database, .. } => Looks(Need::On(name(database), Permission::Admin)),
         Request::Sessions
         | Request::Schedule(ScheduleAction::List)
         | Request::Import(ImportAction::Pages { .. } | ImportAction::Cancel(_)) => {
             Looks(Need::ADMIN)
         }
-        Request::Dump { name } | Request::Backup { name } => {
-            Acts(on(name, Permission::Admin), format!("copy the database {name}"))
+        Request::Dump { name: of } | Request::Backup { name: of } => {
+            Acts(Operation::copy_database(name(of)))
         }
-        Request::Catalog(CatalogAction::Create(name)) => {
-            Acts(on(name, Permission::Schema), format!("create the database {name}"))
-        }
-        Request::Catalog(CatalogAction::Drop(name)) => admin(format!("drop the database {name}")),
-        Request::Catalog(CatalogAction::Rename(name, to)) => {
-            admin(format!("rename the database {name} to {to}"))
-        }
+        Request::Catalog(Create(new)) => Acts(Operation::create_database(name(new))),
+        Request::Catalog(Drop(old)) => Acts(Operation::drop_database(name(old))),
+        Request::Catalog(Rename(name, to)) => admin(format!("rename the database {name} to {to}")),
         Request::Import(ImportAction::Begin(target)) => {
             admin(format!("begin an import of {}", target.name))
         }
@@ -100,63 +97,38 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
 
 impl DqliteConnection {
     /// Fails unless the client may make this request.
-    pub(super) async fn permit(&mut self, request: &Request) -> Result<(), Refusal> {
-        let (need, act) = match need_of(request) {
-            RequestNeed::Nothing => return Ok(()),
-            RequestNeed::OpenDatabase => {
-                // A statement uses up its request id, even if it is refused.
-                return self.follow_rules().inspect_err(|_| self.request = None);
+    pub(super) async fn authorize(&mut self, request: &Request) -> Result<(), Denied> {
+        match need_of(request) {
+            RequestNeed::Nothing => {}
+            // A statement uses up its request id, even if it is refused.
+            RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.once = None)?,
+            RequestNeed::Looks(need) => _ = Box::pin(self.client.require(need)).await?,
+            RequestNeed::Acts(operation) => {
+                Box::pin(self.client.require(operation.need)).await?;
+                self.client.audit(&operation);
             }
-            RequestNeed::Looks(need) => (need, None),
-            RequestNeed::Acts(need, act) => (need, Some(act)),
-        };
-        Box::pin(self.access.admit(&self.caller, need)).await?;
-        act.inspect(|act| self.access.audit(&self.caller, act));
+        }
         Ok(())
     }
 
     /// Applies changed rules to the open database, and to a dump that is being sent.
     #[inline]
-    pub(super) fn follow_rules(&mut self) -> Result<(), Refusal> {
+    pub(super) fn check_role(&mut self) -> Result<(), Denied> {
         if let Some(More::Dump(dumping)) = &self.more {
-            self.access.check(&self.caller, Need::On(dumping.name(), Permission::Admin))?;
+            self.client.check(dumping.need())?;
         }
-        let generation = self.access.generation();
-        let Some(open) = self.open.as_mut().filter(|it| it.rules != Some(generation)) else {
-            return Ok(());
-        };
-        let need = Need::On(open.session.name().as_str(), Permission::Read);
-        match self.access.check(&self.caller, need) {
-            Ok(permission) => open.session.set_permission(permission),
-            Err(denied) => {
-                open.session.expire("its user has lost access");
-                return Err(denied.into());
-            }
-        }
-        open.rules = Some(generation);
-        Ok(())
+        self.session().map_or(Ok(()), |session| session.check_role())
     }
 
     pub(super) fn show_token(&mut self, token: &str) {
-        if !self.caller.is_trusted() {
-            self.caller.show_token(token);
-            self.open.iter_mut().for_each(|open| open.rules = None);
+        if !self.client.caller.is_trusted() {
+            self.client.caller.show_token(token);
+            self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));
         }
     }
 
     /// True when the client has any role. An unauthenticated client may send only small frames.
     pub(crate) fn is_known(&self) -> bool {
-        self.access.rules().check(&self.caller, Need::AnyRole).is_ok()
-    }
-}
-
-impl From<Denied> for Refusal {
-    fn from(denied: Denied) -> Refusal {
-        use quire_client::wire::code::{AUTH, NOT_LEADER};
-        // "Not leader" makes clients look for another member.
-        Refusal {
-            code: if denied == Denied::Outdated { NOT_LEADER } else { AUTH },
-            text: denied.to_string(),
-        }
+        self.client.has(Need::AnyRole)
     }
 }

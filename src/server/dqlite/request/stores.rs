@@ -7,19 +7,28 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 
-use super::{DqliteConnection, More, Progress, Refusal, Served, put};
+use crate::backup::schedule;
+use crate::member::ImportTarget;
 use crate::server::admin::databases;
-use crate::server::dqlite::dump::{DumpFailure, Dumping};
+use crate::server::dqlite::dump::Dumping;
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, limits};
+use quire_client::wire::CatalogAction::{Create, Drop, Rename};
+use quire_client::wire::ScheduleAction::{Add, List, Remove};
 use quire_client::wire::request::DIGEST_DEEP;
 use quire_client::wire::response::{self, Digest};
-use quire_client::wire::{Request, Response, Text, code};
+use quire_client::wire::{self, ImportAction, Request, Response, Text, code};
 use quire_store::pages::{Point, Store};
+
+use super::{DqliteConnection, More, Progress, Refusal, put};
+
+fn name(text: &Text) -> Result<DatabaseName, Refusal> {
+    DatabaseName::new(&text.to_string_lossy()).map_err(|error| Refusal::new(code::ERROR, error))
+}
 
 impl DqliteConnection {
     pub(super) fn databases(&self) -> Response {
-        let names = databases::readable(&self.member, &self.access, &self.caller).into_iter();
+        let names = databases::readable(&self.client).into_iter();
         let names = names.map(|name| Text::from(name.as_str()));
         Response::DatabasesOk { names: names.collect() }
     }
@@ -31,19 +40,51 @@ impl DqliteConnection {
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         // A closed schema gate is no obstacle: the operator may need a restore to open it.
-        self.check_belongs()?;
-        let member = &self.member;
+        self.client.check_belongs()?;
+        let (context, member) = (&self.client.context, self.client.member());
         match request {
-            Request::Catalog(action) => {
-                databases::change(member, &self.access, self.schema.as_deref(), &action).await
+            Request::Catalog(Create(new)) => member.create_database(&name(&new)?).await?,
+            Request::Catalog(Drop(old)) => _ = databases::drop(context, &name(&old)?).await?,
+            Request::Catalog(Rename(old, new)) => {
+                databases::rename(context, name(&old)?, name(&new)?).await?
             }
-            Request::Import(action) => {
-                self.record.begin("(an import)");
-                databases::import(member, action, &self.account, cancel).await
+            Request::Import(action) => return self.import(action, cancel).await,
+            Request::Schedule(List) => {
+                return Ok(Response::SchedulesOk(schedule::list(member).await?));
             }
-            Request::Schedule(action) => databases::schedule(member, &action).await,
-            _ => Err(Refusal::new(code::PARSE, code::UNKNOWN_REQUEST)),
+            Request::Schedule(Add(added)) => schedule::add(member, &added).await?,
+            Request::Schedule(Remove(database, destination)) => {
+                schedule::remove(member, &database, &destination).await?
+            }
+            _ => return Err(Refusal::new(code::PARSE, code::UNKNOWN_REQUEST)),
         }
+        Ok(Response::Empty)
+    }
+
+    async fn import(&mut self, action: ImportAction, cancel: &Cancel) -> Result<Response, Refusal> {
+        self.record.begin("(an import)");
+        let (member, account) = (self.client.member(), self.record.account());
+        let checked = |target: wire::ImportTarget| {
+            let wire::ImportTarget { pages, replace, check, .. } = target;
+            let page_size = usize::try_from(target.page_size).unwrap_or(0);
+            name(&target.name).map(|name| ImportTarget { name, page_size, pages, replace, check })
+        };
+        match action {
+            ImportAction::Begin(target) => {
+                let id = member.begin_import(&checked(target)?).await?;
+                return Ok(Response::ImportOk { id, pages: 0 });
+            }
+            ImportAction::Pages { id, first, pages } => {
+                let pages = member.import_pages(id, first, pages, cancel).await?;
+                return Ok(Response::ImportOk { id, pages });
+            }
+            ImportAction::Finish { id, target, digest } => {
+                let target = checked(target)?;
+                member.finish_import_recorded(id, &target, digest, account, cancel).await?;
+            }
+            ImportAction::Cancel(id) => member.cancel_import(id).await?,
+        }
+        Ok(Response::Empty)
     }
 
     /// Begins to send a copy of a database. With `with_digest`, first sends the copy's digest.
@@ -52,31 +93,25 @@ impl DqliteConnection {
         name: &Text,
         with_digest: bool,
         out: &mut BytesMut,
-    ) -> Result<Served, Refusal> {
-        self.member.try_to_catch_up().await;
-        self.check_lets_in()?;
+    ) -> Result<Progress, Refusal> {
+        self.client.member().try_to_catch_up().await;
+        self.client.check_gate()?;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
-        let piece = self.account.hold(limits::DUMP_PIECE_BYTES as u64);
-        let piece = piece.map_err(|why| Refusal::new(code::NOMEM, &why.to_string()))?;
-        match Dumping::begin(&self.member, name) {
-            Ok((dumping, head)) => {
-                if with_digest {
-                    let snapshot = dumping.snapshot();
-                    put(out, &self.digest_of(snapshot.store(), snapshot.point()));
-                }
-                out.extend_from_slice(&head);
-                (self.sending, self.more) = (Some(piece), Some(More::Dump(dumping)));
-                Ok(Served::Written(Progress::Part))
-            }
-            Err(DumpFailure::Refused(refusal)) => Err(refusal),
-            Err(DumpFailure::BrokenOff(why)) => Ok(Served::Written(Progress::BrokenOff(why))),
+        let piece = self.record.account().hold(limits::DUMP_PIECE_BYTES as u64);
+        let piece = piece.map_err(|why| Refusal::new(code::NOMEM, why))?;
+        let (dumping, head) = Dumping::begin(&self.known_store(name)?)?;
+        if with_digest {
+            put(out, &self.digest_of(dumping.snapshot.store(), dumping.snapshot.point()));
         }
+        out.extend_from_slice(&head);
+        (self.sending, self.more) = (Some(piece), Some(More::Dump(dumping)));
+        Ok(Progress::Part)
     }
 
     fn known_store(&self, database: &Text) -> Result<Arc<Store>, Refusal> {
         let unknown = || Refusal::new(code::DUMP_NOTFOUND, code::NO_SUCH_DATABASE);
         let name = DatabaseName::new(database.as_str().ok_or_else(unknown)?);
-        let store = name.ok().and_then(|name| self.member.catalog().by_name(&name));
+        let store = name.ok().and_then(|name| self.client.member().catalog().by_name(&name));
         store.ok_or_else(unknown)
     }
 
@@ -86,24 +121,22 @@ impl DqliteConnection {
         flags: u64,
     ) -> Result<Response, Refusal> {
         if self.known_store(database).is_err() {
-            self.member.try_to_catch_up().await;
+            self.client.member().try_to_catch_up().await;
         }
         let store = self.known_store(database)?;
         if flags & DIGEST_DEEP != 0 {
-            self.member.verify(store.clone()).await;
+            self.client.member().verify(store.clone()).await;
         }
         Ok(self.digest_of(&store, store.applied()))
     }
 
     fn digest_of(&self, store: &Store, point: Point) -> Response {
-        let (low, high) = (point.digest & u128::from(u64::MAX), point.digest >> 64);
-        let word = |part: u128| u64::try_from(part).unwrap_or(0);
         Response::DigestOk(Digest {
-            member: self.member.id(),
+            member: self.client.member().id(),
             database: store.id(),
             version: point.version,
-            log_index: self.member.core().applied_index().unwrap_or(0),
-            digest: [word(low), word(high)],
+            log_index: self.client.member().core().applied_index().unwrap_or(0),
+            digest: [point.digest as u64, (point.digest >> 64) as u64],
             pages: u64::from(point.page_count),
             state: match store.damage() {
                 None => response::DIGEST_HEALTHY,
@@ -115,16 +148,14 @@ impl DqliteConnection {
     /// Makes a checkpoint of all databases. Fails if `database` does not exist. Also fails if
     /// another program reads the file of `database`, which blocks the checkpoint of that file.
     pub(super) async fn checkpoint(&mut self, database: &Text) -> Result<Response, Refusal> {
-        self.member.try_to_catch_up().await;
+        self.client.member().try_to_catch_up().await;
         let store = self.known_store(database)?;
-        match self.member.checkpoint().await {
-            Ok(_) if store.is_checkpoint_blocked() => {
-                let why = "no checkpoint, because another program reads the database's file: close \
-                           it and try again";
-                Err(Refusal::new(code::ERROR, why))
-            }
-            Ok(_) => Ok(Response::Empty),
-            Err(failure) => Err(failure.into()),
+        self.client.member().checkpoint().await?;
+        if store.is_checkpoint_blocked() {
+            let why = "no checkpoint, because another program reads the database's file: close \
+                       it and try again";
+            return Err(Refusal::new(code::ERROR, why));
         }
+        Ok(Response::Empty)
     }
 }

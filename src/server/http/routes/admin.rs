@@ -6,19 +6,18 @@ use serde_json::json;
 
 use crate::access::{Accounts, Need, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::member::{Failure, losses};
-use quire_base::Permission;
-
-use crate::server::admin::databases;
+use crate::server::admin::{Operation, databases};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 
-/// Has the leader log `act` and run `change`. The answer is the result of `change`.
-async fn act<T: Serialize, F>(call: &HttpRequest, act: String, change: impl Fn() -> F) -> Answer
+/// Has the leader log `line` and run `change`. The answer is the result of `change`.
+async fn act<T: Serialize, F>(call: &HttpRequest, line: String, change: impl Fn() -> F) -> Answer
 where
     F: Future<Output = Result<T, Failure>>,
 {
+    let operation = Operation::on_cluster(line);
     call.at_leader(|| async {
-        call.audit(&act);
+        call.client.audit(&operation);
         let result = serde_json::to_value(change().await?).unwrap_or_default();
         Ok(json(&if result.is_null() { json!({}) } else { result }))
     })
@@ -27,31 +26,32 @@ where
 
 /// Admits an admin. Returns the variable part of the path.
 async fn admit(call: &HttpRequest) -> Result<&str, Problem> {
-    call.require(Need::ADMIN).await?;
+    call.client.require(Need::ADMIN).await?;
     Ok(call.name.as_deref().unwrap_or_default())
 }
 
 pub(super) async fn list_databases(call: HttpRequest) -> Answer {
-    call.require(Need::AnyRole).await?;
+    call.client.require(Need::AnyRole).await?;
     call.at_leader(|| async {
         call.member().confirm_by_quorum().await?;
-        let mut names = databases::readable(call.member(), &call.context().access, &call.caller);
+        let mut names = databases::readable(&call.client);
         names.sort();
-        Ok(json(
-            &json!({ "databases": names.iter().map(|name| name.as_str()).collect::<Vec<_>>() }),
-        ))
+        let names: Vec<_> = names.iter().map(|name| name.as_str()).collect();
+        Ok(json(&json!({ "databases": names })))
     })
     .await
 }
 
 /// Creates a database, unless it exists. So a client may repeat the request.
 pub(super) async fn create_database(call: HttpRequest) -> Answer {
-    let name = call.require_on_database(Permission::Schema).await?;
+    let name = call.database()?;
+    let creation = Operation::create_database(name.as_str());
+    call.client.require(creation.need).await?;
     call.at_leader(|| async {
         let member = call.member();
         let is_new = matches!(member.existing(&name).await, Err(Failure::NoDatabase(_)));
         if is_new {
-            call.audit(format_args!("create the database {name}"));
+            call.client.audit(&creation);
         }
         member.open_database(&name).await?;
         let mut response = json(&json!({ "created": is_new }));
@@ -62,16 +62,15 @@ pub(super) async fn create_database(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn drop_database(call: HttpRequest) -> Answer {
-    admit(&call).await?;
-    let (name, context) = (call.database()?, call.context());
+    let operation = Operation::drop_database(call.database_text());
+    call.client.require(operation.need).await?;
+    let name = call.database()?;
     let drop = || async {
-        let gate = context.schema.as_deref();
-        let (roles, tokens) =
-            databases::drop(&context.member, &context.access, gate, &name).await?;
+        let (roles, tokens) = databases::drop(call.context(), &name).await?;
         let has_removed = !roles.is_empty() || !tokens.is_empty();
         Ok(has_removed.then(|| json!({ "removed_roles": roles, "removed_tokens": tokens })))
     };
-    act(&call, format!("drop the database {name}"), drop).await
+    act(&call, operation.audit_line, drop).await
 }
 
 pub(super) async fn list_users(call: HttpRequest) -> Answer {
@@ -159,10 +158,8 @@ pub(super) async fn rename_certificate(call: HttpRequest) -> Answer {
     struct Named {
         name: String,
     }
-    let id = admit(&call)
-        .await?
-        .parse()
-        .map_err(|_| Problem::bad("BAD_REQUEST", "a node's id is a number"))?;
+    let id = admit(&call).await?.parse();
+    let id = id.map_err(|_| Problem::bad("BAD_REQUEST", "a node's id is a number"))?;
     let Named { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
     act(&call, line, || call.context().access.rename_certificate(id, &name)).await

@@ -14,14 +14,14 @@ use serde::Deserialize;
 
 use crate::access::Need;
 use crate::member::{Failure, Session};
-use crate::sqlite::{AllRows, BatchStatement, CHANGES_TABLES, Cancel, Value, preupdate};
-use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
-
+use crate::server::admin::{Operation, tables};
 use crate::server::http::once::Position;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, CODE_HEADER, Problem, json, typed};
 use crate::server::http::request::HttpRequest;
 use crate::server::net::accepted::Counted;
+use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
+use quire_base::{DatabaseName, Freshness, Permission, limits};
 
 const EVENTS: &str = "text/event-stream";
 
@@ -58,7 +58,9 @@ struct Kept {
 
 /// Turns the recording on, or changes how much is kept. Answers with both limits.
 pub(super) async fn turn_on(call: HttpRequest) -> Answer {
-    let name = call.require_on_database(Permission::Admin).await?;
+    let name = call.database()?;
+    let act = Operation::on_database(name.as_str(), Permission::Admin, "record the changes of");
+    call.client.require(act.need).await?;
     let Kept { keep_seconds, keep_bytes } = call.read_json().await?;
     if !preupdate::IS_BUILT_IN {
         let why = "this node was built without SQLite's preupdate hook: see docs/changes.md";
@@ -80,7 +82,8 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     }
     call.at_leader(|| async {
         call.member().check_voters_record().await?;
-        let mut session = change_tables(&call, &name, "record", &all).await?;
+        call.client.audit(&act);
+        let mut session = tables::change(call.member(), &name, &all).await?;
         let kept = read(&mut session, "SELECT seconds, bytes FROM _quire_changes_kept", vec![]);
         let [Value::Integer(seconds), Value::Integer(bytes)] = kept.await?.concat()[..] else {
             return Err(not_recorded(&name));
@@ -91,36 +94,17 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
-    let name = call.require_on_database(Permission::Admin).await?;
+    let name = call.database()?;
+    let act =
+        Operation::on_database(name.as_str(), Permission::Admin, "stop recording the changes of");
+    call.client.require(act.need).await?;
     let drop = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
     call.at_leader(|| async {
-        change_tables(&call, &name, "stop recording", &drop).await?;
+        call.client.audit(&act);
+        tables::change(call.member(), &name, &drop).await?;
         Ok(json(&serde_json::json!({})))
     })
     .await
-}
-
-/// On the leader: runs `all` as one transaction. Returns its session.
-async fn change_tables(
-    call: &HttpRequest,
-    name: &DatabaseName,
-    act: &str,
-    all: &[String],
-) -> Result<Session, Problem> {
-    call.audit(format_args!("{act} the changes of {name}"));
-    // An earlier build would lead without recording.
-    call.member().check_builds(|said| said.checks_access).await?;
-    let mut session = Session::new(call.member().clone(), call.member().open_existing(name).await?);
-    session.set_permission(Permission::Node);
-    let statement = |sql: &String| BatchStatement {
-        sql: sql.clone(),
-        params: vec![],
-        changes: None,
-        may_return: false,
-    };
-    let statements = all.iter().map(statement).collect();
-    session.batch(statements, &Cancel::default(), AllRows::default()).await?;
-    Ok(session)
 }
 
 struct Consumer {
@@ -149,15 +133,12 @@ pub(super) async fn consume(call: HttpRequest) -> Answer {
 }
 
 async fn open_stream(call: &HttpRequest) -> Answer {
-    let name = call.require_on_database(Permission::Read).await?;
-    call.take_permit()?;
-    call.check_serves()?;
+    let name = call.admit().await?;
+    call.client.check_admitted()?;
     let member = call.member();
     // The consumer may come from a member that was ahead of this one.
     call.catch_up().await?;
-    let database = member.find_database(&name).ok_or(Failure::NoDatabase(name.clone()))?;
-    let mut session = Session::new(member.clone(), database);
-    session.set_level(ReadLevel::Local);
+    let mut session = tables::reader(member, &name).ok_or(Failure::NoDatabase(name.clone()))?;
     let [Value::Integer(recording), Value::Integer(oldest), Value::Integer(newest)] =
         read(&mut session, ENDS, Vec::new()).await?.concat()[..]
     else {
@@ -172,10 +153,8 @@ async fn open_stream(call: &HttpRequest) -> Answer {
         None | Some("now") => end,
         Some("0" | "oldest") => at(skip_expired(&mut session, oldest, newest).await?),
         Some(text) => Position::parse(text).ok_or_else(|| {
-            Problem::bad(
-                "BAD_REQUEST",
-                "the position must be the id of an event, `oldest` or `now`",
-            )
+            let why = "the position must be the id of an event, `oldest` or `now`";
+            Problem::bad("BAD_REQUEST", why)
         })?,
     };
     // A change may expire at any moment, so a position that was just chosen is not judged again.
@@ -284,7 +263,7 @@ impl Consumer {
         let mut comments =
             tokio::time::interval_at(tokio::time::Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
         loop {
-            call.context().access.check(&call.caller, Need::On(name.as_str(), Permission::Read))?;
+            call.client.check(Need::On(name.as_str(), Permission::Read))?;
             let next_version = self.session.watched()?.next_version();
             let Some((events, end)) = self.read_next().await? else { return Ok(()) };
             let held = account.hold(events.capacity() as u64)?;

@@ -6,7 +6,7 @@
 //!
 //! *Invariant*: a few megabytes of a file are in memory at a time. A failed upload changes nothing.
 
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
@@ -21,13 +21,13 @@ use crate::backup::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare
 use crate::backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use crate::backup::{self, Header};
 use crate::member::Failure;
-use quire_base::memory::Held;
-use quire_base::{DatabaseName, Permission, limits};
-use quire_client::{Client, DriverError, Import, ImportTarget, Options};
-
+use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
+use quire_base::memory::Held;
+use quire_base::{DatabaseName, limits};
+use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
 /// Memory that one upload or download is assumed to need.
 const TRANSFER_BYTES: u64 = 16 << 20;
@@ -37,11 +37,11 @@ const STEP_MAX: Duration = Duration::from_secs(30);
 
 type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
 
-fn reserve(call: &HttpRequest, bytes: u64) -> Result<Held, Problem> {
+fn reserve(call: &HttpRequest) -> Result<Held, Problem> {
     call.take_permit()?;
     // A node with little memory for clients can still make one transfer at a time.
     let account = call.member().memory().open_account();
-    Ok(account.hold(bytes.min(call.member().memory().bytes_max() / 3))?)
+    Ok(account.hold(TRANSFER_BYTES.min(call.member().memory().bytes_max() / 3))?)
 }
 
 pub(super) async fn get_file(call: HttpRequest) -> Answer {
@@ -53,14 +53,16 @@ pub(super) async fn get_backup(call: HttpRequest) -> Answer {
 }
 
 async fn download(call: HttpRequest, as_backup: bool) -> Answer {
-    let name = call.require_on_database(Permission::Admin).await?;
-    let (held, member) = (reserve(&call, TRANSFER_BYTES)?, call.member().clone());
-    call.check_serves()?;
+    let name = call.database()?;
+    let copy = Operation::copy_database(name.as_str());
+    call.client.require(copy.need).await?;
+    let (held, member) = (reserve(&call)?, call.member().clone());
+    call.client.check_admitted()?;
     if !call.is_local() {
         call.catch_up().await?;
     }
     let store = member.catalog().by_name(&name).ok_or(Failure::NoDatabase(name.clone()))?;
-    call.audit(format_args!("copy the database {name}"));
+    call.client.audit(&copy);
     let snapshot = store.snapshot_applied().map_err(Failure::from)?;
     let header = header_of(&member, &snapshot, &name);
     let (content_type, suffix) =
@@ -88,23 +90,20 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
 async fn send_pages(
     call: &HttpRequest,
     header: &Header,
-    pages: Pieces,
+    mut all: Pieces,
     as_backup: bool,
     mut out: Output,
 ) -> Result<Output, Problem> {
     let failed = |error| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "SQLITE_IOERR", error);
-    let mut all: Pieces = pages;
     if as_backup {
         let next = async |mut encoder: BackupEncoder<Pieces>| {
             Ok(encoder.next().await?.map(|frame| (Bytes::from(frame), encoder)))
         };
-        all = Box::pin(futures::stream::try_unfold(
-            BackupEncoder::new(header, all).map_err(failed)?,
-            next,
-        ));
+        let encoder = BackupEncoder::new(header, all).map_err(failed)?;
+        all = Box::pin(futures::stream::try_unfold(encoder, next));
     }
     while let Some(piece) = all.try_next().await.map_err(failed)? {
-        call.context().access.check(&call.caller, Need::On(&header.database, Permission::Admin))?;
+        call.client.check(Operation::copy_database(&header.database).need)?;
         out.bytes = piece.into();
         out.flush().await?;
     }
@@ -157,10 +156,8 @@ fn read_header(call: &HttpRequest, start: &[u8]) -> anyhow::Result<(u32, u32)> {
     let counted =
         length.and_then(|length| u32::try_from(length / u64::from(header.page_size)).ok());
     let pages = header.pages.or(counted).filter(|pages| *pages > 0);
-    Ok((
-        header.page_size,
-        pages.ok_or_else(|| anyhow!("the file does not say its size: send a Content-Length"))?,
-    ))
+    let why = "the file does not say its size: send a Content-Length";
+    Ok((header.page_size, pages.ok_or_else(|| anyhow!(why))?))
 }
 
 /// Restores a backup. A database that fails the check is restored too, with a warning.
@@ -177,9 +174,9 @@ pub(super) async fn put_backup(call: HttpRequest) -> Answer {
 }
 
 async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
-    call.require(Need::ADMIN).await?;
-    let (name, held) = (call.database()?, reserve(call, TRANSFER_BYTES)?);
-    call.audit(format_args!("{act} the database {name}"));
+    call.client.require(Need::ADMIN).await?;
+    let (name, held) = (call.database()?, reserve(call)?);
+    call.client.audit(&Operation::on_cluster(format!("{act} the database {name}")));
     Ok((name, held))
 }
 
@@ -240,11 +237,10 @@ async fn send(
     call: &HttpRequest,
     import: &mut Import,
     digest: Option<u128>,
-    pages: Pieces,
+    mut pages: Pieces,
 ) -> Result<Option<String>, Problem> {
-    let mut pages = pin!(pages);
     while let Some(piece) = pages.try_next().await.map_err(refused)? {
-        call.context().access.check(&call.caller, Need::ADMIN)?;
+        call.client.check(Need::ADMIN)?;
         import.send(piece).await.map_err(explain)?;
     }
     let finished = match digest {

@@ -2,7 +2,6 @@
 //!
 //! *Invariant*: a request is one transaction. Its answer is that of its last statement.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -11,10 +10,7 @@ use base64::Engine as _;
 use serde::Deserialize;
 
 use crate::member::Failure;
-use crate::sqlite::{Ran, Value, json, pragma, tokens};
-use quire_base::sql::{self, Verb};
-use quire_base::{Permission, limits};
-
+use crate::server::client::{ClientError, SessionOptions};
 use crate::server::http::once::{self, Key, POSITION_HEADER};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, JSON, Problem};
@@ -22,6 +18,9 @@ use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, bind, changes, check_all_bound, check_script};
 use crate::server::http::unused::unused;
+use crate::sqlite::{Ran, Value, pragma, tokens};
+use quire_base::sql::{self, Verb};
+use quire_base::{Permission, limits};
 
 const NDJSON: &str = "application/x-ndjson";
 
@@ -46,11 +45,12 @@ struct Query {
 }
 
 pub(super) async fn query(call: HttpRequest) -> Answer {
-    let name = call.require_on_database(Permission::Read).await?;
+    let name = call.admit().await?;
     let query = Arc::new(Query::read(&call).await?);
     let here = || async {
         let (call, query) = (call.clone(), query.clone());
-        let session = JsonSession::open(&call, &name).await?;
+        let options = SessionOptions { is_single_request: true, ..call.session_options() };
+        let session = JsonSession::open(&call.client, &name, options).await?;
         let position = Box::pin(once::position(&call, &name)).await;
         let content_type = if query.form == RowForm::Objects { NDJSON } else { JSON };
         let work = |out| async move { query.run(&call, session, out).await };
@@ -108,7 +108,6 @@ fn check_line_ends(sql: &str) -> Result<(), Problem> {
 
 impl Query {
     async fn read(call: &HttpRequest) -> Result<Query, Problem> {
-        call.take_permit()?;
         let (key, body) = (Key::of(call)?, call.read_body().await?);
         let QueryBody { sql, args } = if body.trim_ascii_start().starts_with(b"{") {
             call.parse(body).await?
@@ -121,22 +120,20 @@ impl Query {
             QueryBody { sql: sql.to_owned(), args: serde_json::Value::Null }
         };
         check_script(&sql)?;
-        let (mut positional, mut named) = (Vec::new(), BTreeMap::new());
+        let (mut positional, mut named) = (Vec::new(), Vec::new());
         match args {
             serde_json::Value::Null => {}
             serde_json::Value::Array(all) => {
                 positional = all.into_iter().map(value).collect::<Result<_, _>>()?
             }
             serde_json::Value::Object(all) => {
-                named = all
-                    .into_iter()
-                    .map(|(name, it)| value(it).map(|it| (name, it)))
-                    .collect::<Result<_, _>>()?;
+                for (name, it) in all {
+                    named.push((name, value(it)?));
+                }
             }
             _ => return Err(Problem::bad("ARGS_INVALID", "args is an array or an object")),
         }
-        let named =
-            named.iter().map(|(name, value): (&String, _)| (name.as_str(), value)).collect();
+        let named = named.iter().map(|(name, value)| (name.as_str(), value)).collect();
         let (mut positional, mut statements, mut items) = (positional.into_iter(), Vec::new(), 0);
         for piece in sql::pieces(&sql) {
             if sql::control(piece.text).is_some() {
@@ -164,8 +161,6 @@ impl Query {
         mut session: JsonSession,
         mut out: Output,
     ) -> Result<Output, Problem> {
-        session.follow_rules(call)?;
-        session.session.serve_single_request();
         for sql in unused(self.texts()) {
             Box::pin(session.refusal_of_unused(sql)).await?.map_or(Ok(()), Err)?;
         }
@@ -177,7 +172,7 @@ impl Query {
         let ran = match &self.statements[..] {
             [(sql, params)] => {
                 self.give_key(call, &mut session)?;
-                self.stream(call, &mut session, sql, params, &mut out).await
+                self.stream(&mut session, sql, params, &mut out).await
             }
             _ if self.only_vacuums() => Box::pin(self.vacuum(call, &mut session, &mut out)).await,
             _ => Box::pin(self.run_transaction(call, &mut session, &mut out)).await,
@@ -185,9 +180,9 @@ impl Query {
         match ran {
             Err(problem) if problem.code == "SQLITE_MISUSE" && self.key.is_some() => Err(reused()),
             Err(problem) if out.has_begun() => {
-                out.put(if self.form == RowForm::Objects { "{\"error\":" } else { "],\"error\":" });
-                json::put(&mut out.bytes, &problem);
-                out.put("}\n");
+                let before =
+                    if self.form == RowForm::Objects { "{\"error\":" } else { "],\"error\":" };
+                out.put_json(before, &problem, "}\n");
                 drop(session);
                 out.flush().await.and(Err(problem))
             }
@@ -200,7 +195,9 @@ impl Query {
     }
 
     fn give_key(&self, call: &HttpRequest, session: &mut JsonSession) -> Result<(), Problem> {
-        self.key.iter().try_for_each(|key| key.give_to(call, &mut session.session))
+        let database = session.session.database_id();
+        session.once = self.key.as_ref().map(|key| key.once(call, database)).transpose()?;
+        Ok(())
     }
 
     /// True when the request is a VACUUM after settings.
@@ -224,7 +221,7 @@ impl Query {
             session.run(sql).await?;
         }
         self.give_key(call, session)?;
-        self.stream(call, session, vacuum, params, out).await
+        self.stream(session, vacuum, params, out).await
     }
 
     /// True when no statement can write to the database. SQLite is asked where words do not tell.
@@ -253,7 +250,6 @@ impl Query {
     /// Runs one statement, and sends its rows as they come.
     async fn stream(
         &self,
-        call: &HttpRequest,
         session: &mut JsonSession,
         sql: &str,
         params: &[Value],
@@ -261,7 +257,7 @@ impl Query {
     ) -> Result<(), Problem> {
         let answer = session.start(sql, params.to_vec(), self.form).await?;
         self.put_head(answer.sink(), out);
-        let ran = session.send_rows(call, answer, out).await?;
+        let ran = session.send_rows(answer, out).await?;
         self.put_tail(sql, &ran, out);
         Ok(())
     }
@@ -276,23 +272,22 @@ impl Query {
         let only_reads = self.only_reads(session).await;
         self.give_key(call, session)?;
         match session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
-            Err(Failure::AlreadyExecuted { outcome, .. }) => {
+            Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;
                 out.bytes.extend_from_slice(answer);
                 return Ok(());
             }
-            Err(Failure::Once(_)) => return Err(reused()),
+            Err(ClientError::Failed(Failure::Once(_))) => return Err(reused()),
             begun => begun?,
         }
         for (number, (sql, params)) in (1..).zip(&self.statements) {
-            let numbered = |failure: Failure| {
-                let problem = Problem::from(failure);
+            let numbered = |error: ClientError| {
+                let problem = Problem::from(error);
                 Problem { message: format!("statement {number}: {}", problem.message), ..problem }
             };
-            session.follow_rules(call)?;
             let is_last = number == self.statements.len();
             if is_last && only_reads {
-                return self.stream(call, session, sql, params, out).await;
+                return self.stream(session, sql, params, out).await;
             }
             let form = if is_last { self.form } else { RowForm::None };
             let answer = session.start(sql, params.clone(), form).await.map_err(numbered)?;

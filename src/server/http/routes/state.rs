@@ -14,11 +14,10 @@ use crate::access::Need;
 use crate::backup::schedule;
 use crate::member::Concern;
 use crate::metrics::{Gauge, Series, series};
-use quire_base::{ReadLevel, address};
-
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, JSON, json, typed};
 use crate::server::http::request::{HttpConnection, HttpRequest};
+use quire_base::{ReadLevel, address};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -65,12 +64,12 @@ pub(super) async fn openapi() -> Response {
 }
 
 pub(super) async fn version(call: HttpRequest) -> Answer {
-    call.require(Need::AnyRole).await?;
+    call.client.require(Need::AnyRole).await?;
     Ok(json(&json!({ "quire": VERSION, "sqlite": rusqlite::version(), "hrana": [2, 3] })))
 }
 
 pub(super) async fn cluster(call: HttpRequest) -> Answer {
-    call.require(Need::AnyRole).await?;
+    call.client.require(Need::AnyRole).await?;
     let (context, status) = (call.context(), call.member().status());
     let member = |it: &crate::member::diagnosis::MemberStatus| {
         let (address, role) = (address::for_clients(&it.address), it.role.to_string());
@@ -91,12 +90,12 @@ pub(super) async fn cluster(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn slow(call: HttpRequest) -> Answer {
-    call.require(Need::ADMIN).await?;
+    call.client.require(Need::ADMIN).await?;
     Ok(json(&json!({ "statements": call.context().sessions.slow() })))
 }
 
 pub(super) async fn metrics(call: HttpRequest) -> Answer {
-    call.require(Need::AnyRole).await?;
+    call.client.require(Need::AnyRole).await?;
     let context = call.context();
     // Without a leader, a node that has just started cannot read. The other metrics must not wait.
     let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
@@ -159,11 +158,8 @@ fn set_node(context: &ConnectionContext) {
     metrics.sessions.set(sessions as f64);
     metrics.transactions_open.set(transactions as f64);
     let expiries = context.tls.iter().flat_map(|tls| tls.expiries());
-    set_all(
-        &metrics.tls_certificate_expiry_seconds,
-        "use",
-        expiries.map(|(name, end)| (name, end as f64)),
-    );
+    let expiries = expiries.map(|(name, end)| (name, end as f64));
+    set_all(&metrics.tls_certificate_expiry_seconds, "use", expiries);
 }
 
 /// Returns the time of the last success of each scheduled database: the oldest, if it has several.

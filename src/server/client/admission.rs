@@ -1,0 +1,102 @@
+//! A client before it has a database: its role, and whether this node has room for it.
+
+use std::sync::Arc;
+
+use crate::access::{Caller, Denied, Need};
+use crate::member::{Failure, Member};
+use crate::server::admin::Operation;
+use crate::server::context::ConnectionContext;
+use crate::server::net::accepted::Origin;
+use crate::server::net::sockets::{ConnectionPermit, LimitReached};
+use quire_base::Permission;
+use quire_client::wire::code;
+
+use super::records::SessionRecord;
+
+/// Failure of a client's request. Each protocol maps it to its own errors, once.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ClientError {
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    /// This node serves no clients now. Another member may.
+    #[error("{0}")]
+    NotServing(String),
+    #[error(transparent)]
+    TooManyClients(#[from] LimitReached),
+    #[error(transparent)]
+    Failed(#[from] Failure),
+}
+
+/// Protocol under which the metrics count a client's statements.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Dqlite,
+    Http,
+}
+
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub context: Arc<ConnectionContext>,
+    pub caller: Caller,
+    pub origin: Origin,
+    pub protocol: Protocol,
+}
+
+impl Client {
+    pub(crate) fn member(&self) -> &Arc<Member> {
+        &self.context.member
+    }
+
+    /// Fails unless the client has the role. Waits a moment for a token that was just made.
+    pub(crate) async fn require(&self, need: Need<'_>) -> Result<Permission, Denied> {
+        self.context.access.admit(&self.caller, need).await
+    }
+
+    /// Like [`Client::require`], without the wait: for work that has begun.
+    pub(crate) fn check(&self, need: Need<'_>) -> Result<Permission, Denied> {
+        self.context.access.check(&self.caller, need)
+    }
+
+    /// True when the client has the role. The metrics count no refusal.
+    pub(crate) fn has(&self, need: Need<'_>) -> bool {
+        self.context.access.rules().check(&self.caller, need).is_ok()
+    }
+
+    /// Logs an operation before it is carried out.
+    pub(crate) fn audit(&self, operation: &Operation<'_>) {
+        self.context.access.audit(&self.caller, &operation.audit_line);
+    }
+
+    /// Fails if this node was removed from the cluster.
+    pub(crate) fn check_belongs(&self) -> Result<(), ClientError> {
+        self.member().check_belongs().map_err(|why| ClientError::NotServing(why.to_string()))
+    }
+
+    /// Fails while this node lets only members in, as it does before its schema gate opens.
+    pub(crate) fn check_gate(&self) -> Result<(), ClientError> {
+        let why = self.member().refusal_reason().filter(|_| self.origin != Origin::Member);
+        let text = |why| format!("node {} {}: {why}", self.member().id(), code::NO_CLIENTS);
+        why.map_or(Ok(()), |why| Err(ClientError::NotServing(text(why))))
+    }
+
+    /// Fails unless this node serves its databases to the client now.
+    pub(crate) fn check_admitted(&self) -> Result<(), ClientError> {
+        self.check_belongs()?;
+        self.check_gate()
+    }
+
+    /// Counts the client for `limits.connections`, until the result is dropped. Members and the
+    /// control socket are not counted.
+    pub(crate) fn take_permit(
+        &self,
+        socket: &ConnectionPermit,
+    ) -> Result<Option<ConnectionPermit>, ClientError> {
+        Ok((self.origin == Origin::Client).then(|| socket.for_request()).transpose()?)
+    }
+
+    /// Adds the client to the list of sessions, with a new memory account.
+    pub(crate) fn register(&self) -> Arc<SessionRecord> {
+        let (is_member, is_http) = (self.origin == Origin::Member, self.protocol == Protocol::Http);
+        self.context.sessions.add(self.member(), self.caller.from.clone(), is_member, is_http)
+    }
+}

@@ -1,0 +1,376 @@
+//! A client's session with one database, for any protocol.
+//!
+//! A protocol runs statements here, and calls [`ClientSession::finish`] after each answer. It waits
+//! for the next request together with [`ClientSession::supervise_idle`], and for its client to read
+//! together with [`ClientSession::supervise_send`].
+//!
+//! *Invariant*: each statement and each slice of rows runs with the role that the client has at
+//! that moment. A protocol can read the [`Session`], but changes it only through this type.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::access::{Denied, Need};
+use crate::member::database::Database;
+use crate::member::session::{Answer, WAITED_TOO_LONG};
+use crate::member::{Failure, Session};
+use crate::server::admin::Operation;
+use crate::sqlite::connection::Described;
+use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
+use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, sql};
+
+use super::admission::{Client, ClientError};
+use super::records::{Ended, SessionRecord};
+
+/// Reason in the client's errors after an operator has ended its session.
+pub(crate) const BY_OPERATOR: &str = "an operator ended it";
+
+/// Bytes of a refused statement, and of the reason, that the log shows.
+const LOGGED_BYTES_MAX: usize = 1000;
+
+/// The intended differences between protocols.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SessionOptions {
+    pub replica: Replica,
+    pub level: Freshness,
+    /// Creates a missing database, if the client's role allows that.
+    pub creates: bool,
+    /// See [`Session::serve_single_request`].
+    pub is_single_request: bool,
+}
+
+/// Copy of the database that a session uses.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Replica {
+    /// The leader's, for as long as its term lasts.
+    #[default]
+    Leader,
+    /// This member's. The session can write while this member leads.
+    Any,
+    /// This member's, only to read.
+    ReadOnly,
+}
+
+/// Request id that makes a statement run at most once.
+#[derive(Clone, Copy)]
+pub(crate) struct Once {
+    pub id: RequestId,
+    /// Age of the request, as the client says.
+    pub age: Duration,
+    /// Earliest time at which the client can have sent the request, on the monotonic clock.
+    pub sent_after: Option<Duration>,
+    /// Position of the remembered requests before the first attempt. It replaces the age.
+    pub position: Option<i64>,
+}
+
+pub(crate) struct ClientSession {
+    session: Session,
+    client: Client,
+    pub record: Arc<SessionRecord>,
+    pub replica: Replica,
+    /// Term in which this node led when the session began.
+    term: Option<u64>,
+    /// Set while the client has asked for a transaction that only reads.
+    is_read_only: bool,
+    /// Generation of the rules of access that gave the session its permission.
+    rules: Option<u64>,
+    /// Time that other sessions have waited for this session's transaction, as measured at the end
+    /// of the last statement. Only later waiting counts against the limit for an idle transaction.
+    waited: Duration,
+}
+
+impl std::ops::Deref for ClientSession {
+    type Target = Session;
+
+    fn deref(&self) -> &Session {
+        &self.session
+    }
+}
+
+impl ClientSession {
+    /// Admits the client, and opens the database. `record` comes from [`Client::register`].
+    pub(crate) async fn open(
+        client: Client,
+        record: Arc<SessionRecord>,
+        name: &DatabaseName,
+        options: SessionOptions,
+    ) -> Result<ClientSession, ClientError> {
+        let SessionOptions { replica, level, creates, is_single_request } = options;
+        client.check_admitted()?;
+        let member = client.member();
+        let term = match replica {
+            Replica::Leader => Some(member.leading_term()?),
+            Replica::Any => member.leading_term().ok(),
+            Replica::ReadOnly => None,
+        };
+        let is_new = creates && member.catalog().by_name(name).is_none();
+        let creation = is_new.then(|| Operation::create_database(name.as_str()));
+        let database = if term.is_none() {
+            let found = Box::pin(member.find_on_follower(name, level)).await?;
+            found.ok_or_else(|| Failure::NoDatabase(name.clone()))?
+        } else if let Some(creation) = creation.filter(|creation| client.has(creation.need)) {
+            client.audit(&creation);
+            member.open_database(name).await?
+        } else {
+            member.open_existing(name).await?
+        };
+        record.note_database(name.as_str());
+        let account = record.account().clone();
+        let mut session = Session::with(member.clone(), database, Permission::Read, account);
+        session.set_number(record.number());
+        session.set_level(level);
+        if is_single_request {
+            session.serve_single_request();
+        }
+        let (is_read_only, rules, waited) = (false, None, Duration::ZERO);
+        let mut opened =
+            ClientSession { session, client, record, replica, term, is_read_only, rules, waited };
+        opened.check_role()?;
+        Ok(opened)
+    }
+
+    // ---- role and leader
+
+    /// Applies the client's present role. Without any, fails and rolls the transaction back.
+    #[inline]
+    pub(crate) fn check_role(&mut self) -> Result<(), Denied> {
+        let generation = Some(self.client.context.access.generation());
+        if self.rules != generation {
+            let role = self.client.check(Need::On(self.name().as_str(), Permission::Read));
+            let role = role.inspect_err(|_| self.roll_back("its user has lost access"))?;
+            let only_reads = self.is_read_only || self.replica == Replica::ReadOnly;
+            self.session.set_permission(if only_reads { Permission::Read } else { role });
+            self.rules = generation;
+        }
+        Ok(())
+    }
+
+    /// Continues with the proof that `client` has shown since.
+    pub(crate) fn authenticate(&mut self, client: &Client) {
+        (self.client.caller, self.rules) = (client.caller.clone(), None);
+    }
+
+    pub(crate) fn set_read_only(&mut self, is_read_only: bool) {
+        if self.is_read_only != is_read_only {
+            (self.is_read_only, self.rules) = (is_read_only, None);
+        }
+    }
+
+    /// True when the session needs the leader, and the term in which it began is over.
+    pub(crate) fn has_lost_leader(&self) -> bool {
+        self.replica == Replica::Leader && self.client.member().leading_term().ok() != self.term
+    }
+
+    // ---- statements
+
+    /// Runs statements that return no rows. `params` makes their values, again for a retry.
+    pub(crate) async fn execute(
+        &mut self,
+        sql: &str,
+        params: impl Fn() -> Result<Vec<Value>, Failure>,
+        once: Option<Once>,
+        cancel: &Cancel,
+    ) -> Result<Ran, ClientError> {
+        let values = params()?;
+        self.before_statement(sql, once)?;
+        let member = self.client.member().clone();
+        let term = member.leading_term().ok().filter(|_| self.may_repeat(sql));
+        let (clock, began) = (&member.env().clock, member.env().clock.monotonic());
+        let mut ran = self.session.exec(sql, values, cancel).await;
+        // `NotLeader` means that the statement was not executed, so a retry is safe. If this node
+        // soon leads again in the same term, the client sees only a delay. After `commit_timeout`,
+        // the client would not wait for the retry.
+        if term.is_some()
+            && matches!(ran, Err(Failure::NotLeader))
+            && clock.monotonic().saturating_sub(began) < member.options().commit_timeout
+        {
+            member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
+            if member.leading_term().ok() == term {
+                self.set_request_id(once);
+                ran = self.session.exec(sql, params()?, cancel).await;
+            }
+        }
+        self.after_statement(sql, ran)
+    }
+
+    /// Runs one statement. After [`Answer::More`], [`ClientSession::next_rows`] continues it.
+    pub(crate) async fn query<S: RowSink + Send + 'static>(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        once: Option<Once>,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, ClientError> {
+        self.before_statement(sql, once)?;
+        let answer = self.session.query(sql, params, cancel, sink).await;
+        self.after_statement(sql, answer)
+    }
+
+    pub(crate) async fn next_rows<S: RowSink + Send + 'static>(
+        &mut self,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, ClientError> {
+        self.check_role()?;
+        let answer = self.session.next_rows(cancel, sink).await;
+        self.after_statement("", answer)
+    }
+
+    /// Runs statements as one transaction. `sql_at` returns the text at an index, for operators.
+    pub(crate) async fn batch<'a, S: RowSink + Send + 'static>(
+        &mut self,
+        statements: Vec<BatchStatement>,
+        sql_at: impl Fn(usize) -> Option<&'a str>,
+        once: Option<Once>,
+        cancel: &Cancel,
+        sink: S,
+    ) -> Result<Answer<S>, ClientError> {
+        self.before_statement(sql_at(0).unwrap_or_default(), once)?;
+        let answer = self.session.batch(statements, cancel, sink).await;
+        // An error begins like "statement 2 of the batch".
+        let number = |failure: &Failure| failure.to_string().split(' ').nth(1)?.parse().ok();
+        let failed: usize = answer.as_ref().err().and_then(number).unwrap_or(1);
+        self.after_statement(sql_at(failed.saturating_sub(1)).unwrap_or_default(), answer)
+    }
+
+    /// Describes the first statement of `sql`, and returns its length.
+    pub(crate) async fn describe(&mut self, sql: &str) -> Result<(Described, usize), ClientError> {
+        self.check_role()?;
+        let is_plain = self.is_plain();
+        let mut described = self.session.describe(sql).await;
+        if is_plain && self.met_replacement(&described) {
+            described = Box::pin(self.session.describe(sql)).await;
+        }
+        described.map_err(|failure| self.log_if_denied(sql, failure))
+    }
+
+    pub(crate) async fn describe_columns<S: RowSink + Send + 'static>(
+        &mut self,
+        sql: &str,
+        sink: S,
+    ) -> Result<(Described, S), ClientError> {
+        self.check_role()?;
+        let described = self.session.describe_columns(sql, sink).await;
+        described.map_err(|failure| self.log_if_denied(sql, failure))
+    }
+
+    /// Notes for operators and metrics that the statement, if any, has its whole answer.
+    pub(crate) fn finish(&self) {
+        self.record.finish(self.in_transaction());
+    }
+
+    fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<(), Denied> {
+        self.check_role()?;
+        // The check reads the clock. A wait that began after the last statement was supervised.
+        if !self.waited.is_zero() {
+            self.roll_back_if_overdue();
+        }
+        self.record.begin(sql);
+        self.set_request_id(once);
+        Ok(())
+    }
+
+    fn after_statement<T>(&mut self, sql: &str, ran: Result<T, Failure>) -> Result<T, ClientError> {
+        self.waited = self.session.waited();
+        ran.map_err(|failure| self.log_if_denied(sql, failure))
+    }
+
+    fn set_request_id(&mut self, once: Option<Once>) {
+        let Some(Once { id, age, sent_after, position }) = once else { return };
+        let since = |sent| self.client.member().env().clock.monotonic().saturating_sub(sent);
+        let age = age.saturating_add(sent_after.map_or(Duration::ZERO, since));
+        self.session.set_request_after(id, age, position);
+    }
+
+    /// Logs a statement that was not authorized, without its literals: they may be secret.
+    fn log_if_denied(&self, sql: &str, failure: Failure) -> ClientError {
+        if let Failure::Sql(error) = &failure
+            && error.primary() == rusqlite::ffi::SQLITE_AUTH
+        {
+            let (rules, caller) = (self.client.context.access.rules(), &self.client.caller);
+            let who = rules.name_of(caller).unwrap_or("anonymous");
+            let tokens = sql::without_literals(shortened(sql::skip_blank(sql)));
+            let statement = &*String::from_utf8_lossy(tokens.trim_ascii_end());
+            let refused = shortened(error.message.trim_start_matches("not authorized: "));
+            tracing::warn!(database = %self.name(), refused, who, from = %caller.from, statement,
+                "a statement was refused: not authorized");
+        }
+        failure.into()
+    }
+
+    // ---- limits of a transaction, and operators
+
+    /// Rolls back a transaction that is idle for too long. Returns when an operator wants the
+    /// session to end.
+    pub(crate) async fn supervise_idle(&mut self) {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.record.asked_to_end() => return,
+                () = self.session.expire_when_idle(self.waited) => self.finish(),
+            }
+        }
+    }
+
+    /// Returns when the node may no longer wait for the client to read its answer: other sessions
+    /// have waited too long for the transaction, or an operator wants the session to end.
+    pub(crate) async fn supervise_send(&mut self) {
+        tokio::select! {
+            biased;
+            () = self.session.blocks_others_too_long(self.waited) => {}
+            () = self.record.asked_to_end() => {}
+        }
+    }
+
+    /// Rolls back a transaction that has blocked other sessions for too long.
+    pub(crate) fn roll_back_if_overdue(&mut self) {
+        if self.is_overdue() {
+            self.roll_back(WAITED_TOO_LONG);
+            self.finish();
+        }
+    }
+
+    /// Carries out an operator's request to end the session, between two statements. `interrupted`
+    /// is true if that request came while the last statement ran.
+    pub(crate) fn end_for_operator(&mut self, interrupted: bool) -> Ended {
+        let has_rolled_back = self.session.expire(BY_OPERATOR)
+            || interrupted && self.session.explain_interrupt(BY_OPERATOR);
+        self.record.tell_operators(has_rolled_back, interrupted)
+    }
+
+    /// Lifts the time limits of the open transaction, if the client may migrate the schema.
+    pub(crate) fn exempt_transaction(&mut self) {
+        if self.session.exempt_transaction() {
+            self.record.note_exempt();
+        }
+    }
+
+    /// Rolls back the open transaction. Statements fail with `why` until the client ends it too.
+    pub(crate) fn roll_back(&mut self, why: &str) {
+        self.session.expire(why);
+    }
+
+    /// Makes statements fail with `why` until the client ends a transaction that is already gone.
+    pub(crate) fn demand_rollback(&mut self, why: &str) {
+        self.session.inherit_lost_transaction(why);
+    }
+
+    // ---- as in `Session`
+
+    pub(crate) fn set_level(&mut self, level: Freshness) {
+        self.session.set_level(level);
+    }
+
+    pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
+        self.session.set_outcome(outcome)
+    }
+
+    pub(crate) fn watched(&mut self) -> Result<Arc<Database>, Failure> {
+        self.session.watched()
+    }
+}
+
+fn shortened(text: &str) -> &str {
+    &text[..text.floor_char_boundary(LOGGED_BYTES_MAX)]
+}
