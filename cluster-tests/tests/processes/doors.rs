@@ -10,6 +10,7 @@ mod hrana;
 mod kills;
 mod query;
 mod roles;
+mod rules;
 mod seeing;
 mod settings;
 
