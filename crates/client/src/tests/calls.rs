@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::fake::{Fake, Reply, counted};
 use super::{client, options, until};
-use crate::types::params;
+use crate::params;
 use crate::wire::Response;
 use crate::wire::request::kind;
 use crate::*;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt;
 
 use super::*;
-use crate::types::params;
+use crate::params;
 use crate::wire::request::{HELLO_FOLLOWER_READS, kind};
 use crate::wire::{EXTENSION_VERSION, Response, code};
 use fake::{Fake, Reply, counted};

@@ -5,7 +5,7 @@ use futures_util::FutureExt;
 
 use super::fake::{Fake, Reply};
 use super::{client, until};
-use crate::types::params;
+use crate::params;
 use crate::wire::request::kind;
 use crate::wire::{EXTENSION_VERSION_BATCH, Response, code};
 use crate::*;

@@ -515,7 +515,7 @@ mod tests {
     use std::collections::HashMap;
 
     use super::*;
-    use crate::types::params;
+    use crate::params;
 
     fn rows(columns: &[&str], rows: Vec<Vec<Value>>) -> Rows {
         Rows::new(columns.iter().map(|name| (*name).to_owned()).collect(), rows)

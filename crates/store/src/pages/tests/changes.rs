@@ -251,8 +251,11 @@ fn names_that_differ_in_case_move_in_different_rounds() {
     script.remove("A");
     script.add(Some("a"), 7);
     script.check(&follower);
-    let moves = record::read_record(&follower.disk).unwrap().moves;
-    assert_eq!(moves, [record::Move { from: named("_4"), to: Some(named("a")) }]);
+    let moves = crate::pages::checkpoint::record::read_record(&follower.disk).unwrap().moves;
+    assert_eq!(
+        moves,
+        [crate::pages::checkpoint::record::Move { from: named("_4"), to: Some(named("a")) }]
+    );
 }
 
 /// A damaged database holds the record back, so the replay begins before the changes.
