@@ -55,7 +55,7 @@ impl Api {
             let exchange = async {
                 let (mut sender, connection) =
                     hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-                tokio::spawn(connection);
+                quire_base::spawn(connection);
                 let (head, body) = sender.send_request(request).await?.into_parts();
                 Ok::<_, hyper::Error>((head.status, body.collect().await?.to_bytes()))
             };

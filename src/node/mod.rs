@@ -358,21 +358,21 @@ impl Node {
         let (control_listener, control) = bound.unzip();
         let listeners =
             Listeners { public: listener, in_process: arriving, control: control_listener };
-        let serving = tokio::spawn(server::serve(listeners, context, stopping.subscribe()));
+        let serving = quire_base::spawn(server::serve(listeners, context, stopping.subscribe()));
         if !crate::sqlite::preupdate::IS_BUILT_IN {
             tracing::warn!(
                 "this program's SQLite lacks the preupdate hook: while this node leads, writes to \
                  a database that records its changes fail"
             );
         }
-        let mut tasks = vec![tokio::spawn(checkpoints::keep(
+        let mut tasks = vec![quire_base::spawn(checkpoints::keep(
             member.clone(),
             log.clone(),
             config.limits.clone(),
             holds,
             stopping.subscribe(),
         ))];
-        tasks.push(tokio::spawn(silence::remember(
+        tasks.push(quire_base::spawn(silence::remember(
             disk.clone(),
             identity.clone(),
             env.executor,
@@ -391,10 +391,14 @@ impl Node {
             disk: disk.clone(),
             log: log.clone(),
         };
-        tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
-        tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone(), identity.clone())));
+        tasks.push(quire_base::spawn(verification.keep(stopping.subscribe())));
+        tasks.push(quire_base::spawn(ended::listen(
+            hooks.clone(),
+            member.clone(),
+            identity.clone(),
+        )));
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
-        tasks.push(tokio::spawn(telling));
+        tasks.push(quire_base::spawn(telling));
         let address = config.address.clone();
         let registration = Registration {
             id: stored.id,
@@ -407,25 +411,25 @@ impl Node {
             network,
             log: log.clone(),
         };
-        tasks.push(tokio::spawn(registration.keep(stopping.subscribe())));
+        tasks.push(quire_base::spawn(registration.keep(stopping.subscribe())));
         {
             // The tasks of the gate and of the backups query databases. The consensus thread must
             // not do that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
-            tasks.push(tokio::spawn(schedule::keep(member.clone())));
-            tasks.push(tokio::spawn(crate::member::builds::keep(member.clone())));
+            tasks.push(quire_base::spawn(schedule::keep(member.clone())));
+            tasks.push(quire_base::spawn(crate::member::builds::keep(member.clone())));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();
             let watch =
                 LossWatch { member: of, identity, history, disk: disk.clone(), may_have_founded };
-            tasks.push(tokio::spawn(watch.keep()));
-            tasks.push(tokio::spawn(access.keep(disk.clone())));
+            tasks.push(quire_base::spawn(watch.keep()));
+            tasks.push(quire_base::spawn(access.keep(disk.clone())));
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));
         }
         let end = member.catalog().node_end();
-        let serving = tokio::spawn(end.clone().join(serving));
+        let serving = quire_base::spawn(end.clone().join(serving));
         let tasks = tasks.into_iter().map(|task| end.watch(task)).collect();
         Ok(Node {
             address,

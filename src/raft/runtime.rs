@@ -4,7 +4,7 @@
 //! cannot know which node calls it, so the seed is per thread. One seed is enough for a simulation,
 //! which runs all its nodes on one thread. Only simulations call [`seed_thread`].
 //!
-//! *Invariant*: everything but the random numbers is tokio's, unchanged.
+//! *Invariant*: everything but the random numbers is tokio's.
 
 use std::cell::Cell;
 use std::fmt;
@@ -56,7 +56,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        quire_base::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -18,6 +18,14 @@ use parking_lot::{Condvar, Mutex};
 
 use super::threads;
 
+/// Spawns a task without its type. `tokio::spawn` compiles four copies of its machinery for each
+/// type of future, which slows every build.
+pub fn spawn<T: Send + 'static>(
+    task: impl Future<Output = T> + Send + 'static,
+) -> tokio::task::JoinHandle<T> {
+    tokio::spawn(futures::FutureExt::boxed(task))
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Executor {
     /// Production: a thread for each lane, a pool for blocking work.

@@ -425,7 +425,7 @@ impl AppendClient {
                 LinkState::Closed => {
                     let (to, address) = (self.target, self.address.get());
                     let dial = connect(&self.dialer, &self.identity, to, &address, Channel::Append);
-                    self.state = LinkState::Dialing(tokio::spawn(dial));
+                    self.state = LinkState::Dialing(quire_base::spawn(dial));
                 }
                 LinkState::Dialing(dial) => {
                     let dialed = dial.await;

@@ -164,7 +164,7 @@ impl Run {
         if self.is_closed {
             self.stream.note_end(StreamEnd::Closed);
         } else if self.broken.is_none() {
-            tokio::spawn(self.stream.wait());
+            quire_base::spawn(self.stream.wait());
         }
     }
 

@@ -85,7 +85,7 @@ impl Forwarder {
         builder.initial_connection_window_size(WINDOW_BYTES);
         builder.initial_stream_window_size(ANSWER_WINDOW_BYTES);
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
-        tokio::spawn(connection);
+        quire_base::spawn(connection);
         let mut senders = self.senders.lock();
         senders.retain(|_, sender| !sender.is_closed());
         senders.insert(to, sender.clone());

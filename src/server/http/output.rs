@@ -94,7 +94,7 @@ where
         done = &mut work => return done.map(|whole| typed(content_type, whole)),
         Some(first) = received.recv() => first,
     };
-    tokio::spawn(work);
+    quire_base::spawn(work);
     let rest = futures::stream::unfold(Some(received), async |received| {
         let mut received = received?;
         match received.recv().await {

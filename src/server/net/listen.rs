@@ -285,7 +285,7 @@ pub async fn serve(
                 let mut caller = Caller::stranger(&name_of(&*stream));
                 trusted_as.inspect(|name| caller.trust(name));
                 let stream = WatchedStream::new(stream, &permit);
-                tokio::spawn(dispatcher.clone().dispatch(Accepted {
+                quire_base::spawn(dispatcher.clone().dispatch(Accepted {
                     stream,
                     permit,
                     caller,
