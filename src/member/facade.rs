@@ -1,6 +1,6 @@
 //! [`Member`] puts the parts together, starts their tasks, and passes each call to its part.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use super::membership::{JoinAnswer, Membership, Past};
 use super::{
     Concerns, DiskSpace, Failure, ImportTarget, Leader, Leadership, MemberOptions, Reads, Shared,
 };
+use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::messages::{PeerRefusal, Question};
@@ -63,8 +64,6 @@ pub struct Member {
     repair: Arc<Repair>,
     pub(super) builds: Builds,
     tasks: Mutex<Vec<AbortHandle>>,
-    /// Longest idle time of any transaction, if there is such a limit.
-    pub(crate) idle_transaction_max: OnceLock<Duration>,
     /// Runtime that serves the clients.
     pub(crate) clients: Handle,
     /// Permit of the one scheduled backup that this member makes at a time.
@@ -75,13 +74,28 @@ impl Member {
     /// Starts a member. Its tasks run on the caller's runtime. Only the task that confirms the
     /// leadership for reads runs on the clients' runtime.
     pub fn start(parts: MemberParts) -> Arc<Member> {
+        Member::start_with(parts, Config::default())
+    }
+
+    pub(crate) fn start_with(parts: MemberParts, config: Config) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, options, memory, .. } = parts;
         let (metrics, concerns) = (Metrics::default(), Concerns::default());
         let syncs = metrics.log_fsync_duration_seconds.clone();
         let on_sync = move |took: Duration| syncs.observe(took.as_secs_f64());
         log.metrics().on_sync.get_or_init(|| (env.clock.clone(), Box::new(on_sync)));
-        let shared =
-            Shared { id, env, core, log, network, catalog, options, metrics, memory, concerns };
+        let shared = Shared {
+            id,
+            env,
+            core,
+            log,
+            network,
+            catalog,
+            options,
+            config,
+            metrics,
+            memory,
+            concerns,
+        };
         let shared = Arc::new(shared);
         let executor = Arc::new(SqlExecutor::new(shared.env.executor));
         let leader = Leader::new(shared.clone(), parts.disturbed, parts.apply, parts.lease);
@@ -109,7 +123,6 @@ impl Member {
             membership,
             diagnosis,
             tasks: Mutex::default(),
-            idle_transaction_max: OnceLock::new(),
             clients: parts.clients,
             backup_permit: Semaphore::new(1),
         });
@@ -137,6 +150,11 @@ impl Member {
             member.core().stop().await;
         });
         self.tasks.lock().push(stop_after_fatal.abort_handle());
+    }
+
+    /// Settings of the node. A setting that [`MemberOptions`] has is read from there instead.
+    pub(crate) fn config(&self) -> &Config {
+        &self.shared.config
     }
 
     pub async fn stop(&self) {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::description::{Description, decode_description};
 use super::{Concerns, Failure, MemberOptions};
+use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::raft::Core;
 use crate::raft::messages::Question;
@@ -27,6 +28,7 @@ pub(crate) struct Shared {
     pub network: Network,
     pub catalog: Arc<Catalog>,
     pub options: MemberOptions,
+    pub config: Config,
     pub metrics: Metrics,
     pub memory: Arc<Memory>,
     pub concerns: Concerns,

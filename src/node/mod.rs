@@ -275,7 +275,7 @@ impl Node {
         let room = catalog.room().clone();
         let space = TempSpace::with_room(disk.clone(), limits::TEMP_BYTES_MAX, room);
         let options = member_options(&config, &timeouts);
-        let member = Member::start(MemberParts {
+        let parts = MemberParts {
             id: stored.id,
             env: env.clone(),
             core: core.clone(),
@@ -289,8 +289,8 @@ impl Node {
             apply: machine.worker().clone(),
             lease: lease.clone(),
             clients: clients.clone().unwrap_or_else(Handle::current),
-        });
-        member.idle_transaction_max.get_or_init(|| config.timeouts.idle_transaction);
+        };
+        let member = Member::start_with(parts, config.clone());
         let running = Running { member: Some(member.clone()), threads: None };
         // Only after `running` exists: it stops the threads if this start is cancelled or fails.
         let others = core.view().members.into_iter().filter(|member| member.id != stored.id);

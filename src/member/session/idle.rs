@@ -12,7 +12,7 @@ impl Session {
     /// drops this future when the client sends a request. `waited` is as for
     /// [`Session::blocks_others_too_long`].
     pub(crate) async fn expire_when_idle(&mut self, waited: Duration) {
-        let max = self.member.idle_transaction_max.get().copied();
+        let max = Some(self.member.config().timeouts.idle_transaction);
         let max = max.filter(|max| !max.is_zero() && self.in_transaction() && !self.is_exempt);
         let blocks = self.blocks_others_too_long(waited);
         let has_blocked = match max {
