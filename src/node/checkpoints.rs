@@ -14,7 +14,7 @@ use crate::sqlite::give_back_memory;
 use quire_base::limits;
 use quire_store::log::{Log, LogId};
 
-use super::config::Limits;
+use crate::config::Limits;
 
 /// Interval at which the need for a checkpoint is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

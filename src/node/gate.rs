@@ -24,8 +24,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::NodeError;
-use super::config::{Config, WhenBehind};
 use super::in_process::KnownServers;
+use crate::config::{Config, WhenBehind};
 use crate::member::{Leadership, Member};
 use crate::raft::connection::{Identity, MemberDial};
 use crate::raft::messages::Question;

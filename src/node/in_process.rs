@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
-use super::config::Config;
+use crate::config::Config;
 use crate::member::Member;
 use crate::server::Listener;
 use quire_base::address;

@@ -69,7 +69,7 @@ use startup::registration::Registration;
 use startup::unsure::Verification;
 use startup::{founding, log_repair, registration, unsure};
 
-pub use config::{Config, ConfigError};
+pub use crate::config::{Config, ConfigError};
 pub use error::NodeError;
 pub(crate) use gate::stray_extensions;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};

@@ -21,8 +21,8 @@ use crate::tls::{Files, Secret, Tls, random_text};
 use quire_base::{address, limits};
 use quire_disk::Disk;
 
-use super::config::{Config, PeerTls};
 use super::error::{NodeError, failed};
+use crate::config::{Config, PeerTls};
 
 /// Files in the data directory: a secret that the node drew or was sent, and the control socket.
 pub const SECRET_FILE: &str = "secret";

@@ -41,13 +41,12 @@ mod whole;
 use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
 use super::link::{Link, Published, Seen, View};
-use super::query::{Prepared, Statement, StatementCache};
+use super::query::{OpenQuery, Prepared, Statement, StatementCache};
 use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
 use super::{functions, pragma, vfs};
 use changes::Recorder;
 use counters::SeededCounters;
-use cursor::QueryProgress;
 use error::{rewound, timed_out, with_cause};
 use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
 
@@ -145,6 +144,15 @@ pub struct Connection {
     schema_version: AtomicI64,
     /// A schema version, and true if that schema has the conflict rule FAIL.
     fail_in_schema: Cell<Option<(i64, bool)>>,
+}
+
+struct QueryProgress {
+    query: OpenQuery,
+    /// True when the sink has received the columns.
+    has_columns: bool,
+    rows: u64,
+    /// Deadline of all slices together: see `Stop::deadline`.
+    until: Duration,
 }
 
 impl Connection {

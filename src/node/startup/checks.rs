@@ -24,7 +24,7 @@ use quire_store::pages::Catalog;
 
 use super::founding;
 use super::identity::StoredIdentity;
-use crate::node::config::Config;
+use crate::config::Config;
 use crate::node::error::{NodeError, failed};
 use crate::node::recovery::ended;
 

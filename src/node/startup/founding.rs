@@ -38,9 +38,10 @@ use quire_base::codec::{Malformed, Reader};
 use quire_base::{Env, NodeId, limits};
 
 use super::identity::ENTRIES_NEEDED_UNKNOWN;
+use crate::config::Config;
+use crate::node::NodeError;
 use crate::node::calls::Hooks;
 use crate::node::error::failed;
-use crate::node::{Config, NodeError};
 use quire_client::Dial;
 
 /// Time limit of a question to another founder.

@@ -29,9 +29,10 @@ use quire_store::log::{self, Entry, Log, LogError, LogOptions};
 use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
+use crate::config::Config;
 use crate::node::calls::{self, Joined, decode_entries, encode_entries_wanted};
 use crate::node::recovery::silence;
-use crate::node::{Config, NodeError, REJOIN_ADVICE};
+use crate::node::{NodeError, REJOIN_ADVICE};
 use quire_client::Dial;
 
 /// Largest number of repairs of the log during one start.

@@ -26,8 +26,8 @@ use quire_base::{Env, NodeId, limits};
 use quire_store::log::Log;
 
 use super::founding::Founding;
+use crate::config::Config;
 use crate::node::calls::{self, Hooks, Joined};
-use crate::node::config::Config;
 use crate::node::{NodeError, failed};
 
 /// Interval at which a listed member checks that the leader still lists it.

@@ -1,21 +1,12 @@
 //! Queries that are read slice by slice, so that no thread waits for a slow client.
 
-use std::time::Duration;
-
 use rusqlite::ffi;
 
 use super::super::query::{OpenQuery, Prepared, Row};
 use super::rows::tell_columns;
-use super::{Cancel, Connection, Ran, RowSink, SqlError, Surplus, Value, note_blocking};
-
-pub(super) struct QueryProgress {
-    query: OpenQuery,
-    /// True when the sink has received the columns.
-    has_columns: bool,
-    rows: u64,
-    /// Deadline of all slices together: see `Stop::deadline`.
-    until: Duration,
-}
+use super::{
+    Cancel, Connection, QueryProgress, Ran, RowSink, SqlError, Surplus, Value, note_blocking,
+};
 
 impl Connection {
     /// Begins a query that [`Connection::read_on`] reads. The statement must only read.
