@@ -11,6 +11,8 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 mod fuzz;
 mod noise;
 mod targets;
+#[path = "../common/tier.rs"]
+mod tier;
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;

@@ -26,7 +26,11 @@ fn run(target: fn(&[u8]), cases: u32, bytes: usize, taken_max: usize) {
     let config = ProptestConfig {
         failure_persistence: None,
         max_shrink_iters: 2000,
-        ..ProptestConfig::with_cases(set.unwrap_or(cases))
+        ..ProptestConfig::with_cases(set.unwrap_or(crate::tier::size(
+            cases / 10,
+            cases,
+            cases * 10,
+        )))
     };
     // Generates small byte values more often, because valid lengths and type codes are small.
     let byte = prop_oneof![3 => any::<u8>(), 1 => 0_u8..8];

@@ -18,5 +18,7 @@ mod schema_gate;
 mod scripts;
 mod semantics;
 mod statements;
+#[path = "../common/tier.rs"]
+mod tier;
 #[path = "../common/trio.rs"]
 mod trio;

@@ -20,10 +20,6 @@ use quire_client::wire::Value;
 use quire_client::{Client, Dial, Options, PlainDial, Stream};
 use quire_fake_disk::FakeDisk;
 
-/// Number of cuts in CI. `QUIRE_LONG=1` selects the longer run.
-const CUTS: u64 = 600;
-const CUTS_LONG: u64 = 5_000;
-
 /// Number of nodes that recover at the same time. Most of that time they wait for an election.
 const AT_ONCE: usize = 8;
 
@@ -146,7 +142,7 @@ async fn an_acknowledged_write_survives_a_power_cut_at_any_call() {
     let disk = FakeDisk::new();
     let ledger = workload(&disk).await;
     let calls = disk.calls();
-    let cuts = if std::env::var("QUIRE_LONG").is_ok() { CUTS_LONG } else { CUTS };
+    let cuts = crate::tier::size(60, 600, 5_000);
     let room = Arc::new(tokio::sync::Semaphore::new(AT_ONCE));
     let mut checks = tokio::task::JoinSet::new();
     for cut in 0..cuts {

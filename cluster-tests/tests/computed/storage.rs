@@ -17,7 +17,7 @@ fn count(counts: &Counts, what: &str) -> u64 {
 
 #[test]
 fn cuts_of_one_node() -> Result<()> {
-    let counts = tell("R3 one node", cuts::alone(3, size(95, 380, 15_000)))?;
+    let counts = tell("R3 one node", cuts::alone(3, size(380, 380, 15_000)))?;
     ensure!(count(&counts, "acknowledged") > 300, "{counts:?}");
     Ok(())
 }
@@ -66,7 +66,7 @@ fn damage_of_what_a_follower_receives() -> Result<()> {
 
 #[test]
 fn calls_that_fail() -> Result<()> {
-    let counts = tell("R5", fails::calls(5, size(20, 200, 2_000)))?;
+    let counts = tell("R5", fails::calls(5, size(10, 200, 2_000)))?;
     for end in ["nodes that stopped", "nodes that continued"] {
         ensure!(count(&counts, end) > 0, "{end}: none of {counts:?}");
     }
