@@ -1,7 +1,7 @@
 package quire
 
 // This file splits SQL text into statements, and assigns the arguments. It does no I/O.
-// The rules are those of crates/base/src/sql.rs. SQLite itself reports syntax errors.
+// The rules are those of crates/base/src/sql. SQLite itself reports syntax errors.
 
 import (
 	"database/sql/driver"
