@@ -522,7 +522,10 @@ async fn a_directory_that_is_not_this_nodes_is_refused_and_left_as_it_is() -> Re
     cluster.client()?.database("d").execute("CREATE TABLE t(a)", vec![]).await?;
     let (dir, address) = (cluster.dir(3).to_owned(), cluster.address(3).to_owned());
     let free = format!("127.0.0.1:{}", free_ports(1)?[0]);
+    // A running node would change its directory itself.
+    cluster.pause(3)?;
     refuses(&dir, &free, &[], &["another node uses it", "--dir"]).await?;
+    cluster.resume(3)?;
     cluster.stop(3)?;
     refuses(&dir, &address, &["--id", "7"], &["belongs to node 3, not 7", "--id"]).await?;
     refuses(&dir, &address, &["--set", "limits.bogus=1"], &["unknown key"]).await?;
