@@ -46,7 +46,7 @@ use crate::chaos::relay::Relay;
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Limit of clusters that one test program runs at a time. More would overload the machine.
-const CLUSTERS_MAX: usize = 2;
+const CLUSTERS_MAX: usize = 4;
 
 static PLACES: Semaphore = Semaphore::const_new(CLUSTERS_MAX);
 

@@ -103,7 +103,7 @@ fn the_two_commands() {
     let block = readme.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
     assert_eq!(block, "cargo run --release -- up\ncargo test --workspace\n");
     let ci = read(&root().join(".ci/run"));
-    assert!(ci.lines().any(|line| line == "cargo test --workspace --locked"), "{ci}");
+    assert!(ci.contains("quick() { cargo test --workspace --locked \"$@\"; }"), "{ci}");
 }
 
 #[test]

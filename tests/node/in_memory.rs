@@ -577,6 +577,7 @@ async fn send_unfinished(net: Arc<Net>, to: String) -> Option<(u64, String)> {
 /// Past bug: 24 unfinished requests of 64 MiB held 1.5 GB of the node's memory until their clients
 /// disconnected.
 #[tokio::test(start_paused = true)]
+#[ignore = "long"]
 async fn unfinished_requests_release_their_memory() {
     const MEMORY: u64 = 256 << 20;
     const SLACK: u64 = 16 << 20;

@@ -14,7 +14,7 @@ fn many(bug: Option<&'static str>) -> Many<'static> {
 #[test]
 fn what_must_hold_holds_in_every_simulation() {
     // Seeds 13, 16 and 17 cover the schema gate: their nodes restart one by one with a newer schema.
-    let seeds = size(12..=14, 1..=50, 1..=5_000);
+    let seeds = size(13..=14, 1..=50, 1..=5_000);
     let (mut done, mut acknowledged, mut simulated) = (0, 0, 0.0);
     let (mut violations, mut traces) = (Vec::new(), BTreeMap::new());
     many(None).run(seeds.clone(), |ended| {

@@ -49,8 +49,9 @@ fn damage_of_one_of_three_nodes() -> Result<()> {
 }
 
 #[test]
+#[ignore = "long"]
 fn damage_of_all_three_nodes() -> Result<()> {
-    let counts = tell("R4 all three", damage::all_three(7, size(15, 60, 2_000)))?;
+    let counts = tell("R4 all three", damage::all_three(7, size(60, 60, 2_000)))?;
     for found in ["all refuse", "what is damaged is not served", "nodes wait for each other"] {
         ensure!(count(&counts, found) > 0, "{found}: none of {counts:?}");
     }

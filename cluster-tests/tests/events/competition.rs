@@ -207,6 +207,7 @@ async fn compete(test: TestDb, running: Running, count: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn three_processes_on_a_cluster() -> Result<()> {
     let count = setting("WORKERS", 3) as usize;
     under_crashes("cluster", |test, running| compete(test, running, count)).await
@@ -220,6 +221,7 @@ async fn two_processes_on_postgres() -> Result<()> {
 
 /// One aggregate among many has an event that its handler refuses. All others are up to date.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_poisoned_aggregate_stops_no_other() -> Result<()> {
     let engine = Engine::start("cluster").await?;
     let test = engine.database().await?;

@@ -75,6 +75,7 @@ fn provider(db: Arc<dyn Database>) -> SqlProvider {
 /// batch that lost its answer is applied once, and does not conflict with itself. Conductor's
 /// versions have no gap, and a processor's table has a row for each event and no other.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_libraries_do_not_notice_a_change_of_leader() -> Result<()> {
     under_crashes("cluster", async |test, running| {
         let (batches, events) = (batches(&test, &running), conductors(&test, &running));

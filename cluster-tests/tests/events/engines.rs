@@ -181,11 +181,11 @@ pub async fn run(engine: &str, cases: &[Case]) -> Result<()> {
 /// Makes a test for each engine before the colon, with the cases after it. Adds a test of the long
 /// tier for each database server.
 macro_rules! on_engines {
-    ($($engine:ident),*: $($case:ident),* $(,)?) => {
+    ($($(#[$tier:meta])? $engine:ident),*: $($case:ident),* $(,)?) => {
         const CASES: &[$crate::engines::Case] =
             &[$((stringify!($case), |test| Box::pin($case(test)))),*];
         on_engines! {
-            tests $($engine,)*
+            tests $($(#[$tier])? $engine,)*
             #[ignore = "long, needs PostgreSQL"] postgres,
             #[ignore = "long, needs PgBouncer"] pgbouncer,
             #[ignore = "long, needs MariaDB"] mariadb,

@@ -15,7 +15,7 @@ use self::operators::*;
 use self::runs::*;
 use crate::engines::on_engines;
 
-on_engines!(sqlite, cluster:
+on_engines!(sqlite, #[ignore = "long"] cluster:
     a_stream_projector_runs,
     an_aggregate_projector_runs,
     projectors_run_and_listen,

@@ -26,7 +26,7 @@ const TTL: Duration = Duration::from_secs(60);
 const CASE_TIMEOUT: Duration = Duration::from_secs(60);
 const TICK: Duration = Duration::from_micros(1);
 
-on_engines!(sqlite, cluster:
+on_engines!(sqlite, #[ignore = "long"] cluster:
     suite_by_handle_and_by_url,
     schema_is_created_and_dropped_twice,
     incompatible_driver_is_refused,

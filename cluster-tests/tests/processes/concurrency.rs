@@ -97,6 +97,7 @@ async fn add_in_parallel(name: &str, begin: Begin, each: i64) -> Result<usize> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn transactions_that_begin_immediate_lose_no_update_and_never_begin_again() -> Result<()> {
     let again = add_in_parallel("immediate", Begin::Immediate, 4).await?;
     assert_eq!(again, 0, "it had its turn and was refused");
@@ -323,6 +324,7 @@ async fn a_transaction_is_idle_whatever_its_client_asks_beside_statements() -> R
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_reader_that_stays_open_blocks_no_writer_and_sees_one_version() -> Result<()> {
     let cluster = PATIENT.get().await?;
     let (mut reader, mut writer) = (cluster.raw("reader").await?, cluster.raw("reader").await?);
@@ -368,6 +370,7 @@ fn log_bytes(cluster: &Cluster) -> Result<u64> {
 /// the time. The reader always sees the version that it began with. Writes, checkpoints and the
 /// purging of the log do not wait for the reader.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_reader_that_stays_long_holds_up_neither_writes_nor_the_purging_of_the_log() -> Result<()>
 {
     let long = std::env::var_os("QUIRE_LONG").is_some();

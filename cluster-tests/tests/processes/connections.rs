@@ -92,6 +92,7 @@ async fn hostile_clients_do_not_harm_others() -> Result<()> {
 
 /// Past bug: the thread that waits for all sockets ran a long statement, which blocked all clients.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let address = cluster.address(1);
@@ -122,6 +123,7 @@ async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()> {
     raise_file_limit()?;
     let options = Options::new(1).set("limits.connections_per_address", "1024");
@@ -286,6 +288,7 @@ async fn a_stranger_gets_no_vote() -> Result<()> {
 /// Past bug: the node could not close a socket while it was sending an answer there. So clients
 /// that never read their dumps took all places, and health checks and members could not connect.
 #[tokio::test]
+#[ignore = "long"]
 async fn unread_dumps_shut_out_no_operator() -> Result<()> {
     raise_file_limit()?;
     let cluster = Cluster::start_with(Options::new(1).set("limits.connections", "8")).await?;

@@ -4,20 +4,27 @@
 
 use cluster_tests::drills::{self, Size};
 
-macro_rules! in_ci {
-    ($($name:ident),*) => {$(
+macro_rules! drills {
+    ($($(#[$tier:meta])? $name:ident,)*) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$tier])?
         async fn $name() -> anyhow::Result<()> {
             drills::run(&stringify!($name).replace('_', "-"), Size::Small).await
         }
     )*};
 }
 
-in_ci!(all_killed, node_killed, quorum_lost, two_of_five_gone);
-in_ci!(founder_emptied, directory_copied, directories_swapped);
-in_ci!(one_disk_full, disk_read_only, disks_stalled, clock_wrong);
-in_ci!(far_behind, late_join, long_statements);
-in_ci!(import, backup_restored);
+drills! {
+    all_killed, node_killed, quorum_lost, founder_emptied, directory_copied, directories_swapped,
+    disk_read_only, clock_wrong, backup_restored,
+    #[ignore = "long"] two_of_five_gone,
+    #[ignore = "long"] one_disk_full,
+    #[ignore = "long"] disks_stalled,
+    #[ignore = "long"] far_behind,
+    #[ignore = "long"] late_join,
+    #[ignore = "long"] long_statements,
+    #[ignore = "long"] import,
+}
 
 #[test]
 fn the_operators_guide_lists_every_drill() {

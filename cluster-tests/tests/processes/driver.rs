@@ -164,6 +164,7 @@ async fn transactions_outlive_a_leader() -> Result<()> {
 /// With two of three members down, the client's error and the remaining node both say why there is
 /// no leader, and how many votes are missing.
 #[tokio::test]
+#[ignore = "long"]
 async fn everybody_says_why_there_is_no_leader() -> Result<()> {
     for leader_stays in [false, true] {
         let mut cluster = Cluster::start(3).await?;
@@ -323,6 +324,7 @@ impl Hasty {
 /// connection. So callers got wrong rows and wrong acknowledgements. In this test, about 10,000
 /// calls have a very short timeout or are dropped early.
 #[tokio::test]
+#[ignore = "long"]
 async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     const CALLERS: i64 = 16;
     const ROUNDS: i64 = 320;

@@ -67,6 +67,7 @@ async fn every_member_gives_the_same_file_and_sqlite_opens_it() -> Result<()> {
 /// large database and constant writes, the command never finished. This database is too small to
 /// show that, so the test checks how many bytes a node reads.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn pages_are_compared_while_others_write() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut raw = cluster.raw("written").await?;

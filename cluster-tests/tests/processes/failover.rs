@@ -41,6 +41,7 @@ async fn no_write_fails_when_leadership_is_handed_over() -> Result<()> {
 
 /// Before a leader stops, it hands over its leadership and answers its pending requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn no_write_fails_when_the_leader_is_stopped() -> Result<()> {
     let (gaps, failures) = failover::stops(times(6, 100)?).await?;
     println!("leader stopped, longest time without an acknowledgement, {}", gaps.summary());
@@ -50,6 +51,7 @@ async fn no_write_fails_when_the_leader_is_stopped() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn leaders_stay_under_full_load() -> Result<()> {
     let lasting = Duration::from_secs(times(8, 3600)?.try_into()?);
     let quiet = failover::quiet(lasting).await?;
@@ -113,6 +115,7 @@ async fn stall_followers_within_one_term() -> Result<bool> {
 /// cluster had no leader for a second, and a third node took over. The transfer still reported
 /// success.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
     let relay = Arc::new(Relay::new(1));
     let mut cluster =

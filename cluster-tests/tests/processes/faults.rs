@@ -162,6 +162,7 @@ fn report(what: &str, mut gaps: Vec<Duration>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn no_acknowledged_row_is_lost_when_the_leader_is_killed_ten_times() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let load = Load::start(&cluster.client()?).await?;
@@ -371,6 +372,7 @@ impl Held {
 /// still believes that it leads. It must neither return stale values nor acknowledge a write that
 /// is lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn a_paused_leader_that_goes_on_acknowledges_nothing_that_is_lost_and_reads_nothing_stale()
 -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -154,7 +154,7 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
 /// refused requests. With eight goroutines writing, 113 INSERTs failed in 16 handovers, and 56
 /// failed in 8 shutdowns.
 #[tokio::test]
-#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
+#[ignore = "long"]
 async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
     let mut options = Options::new(3);
     if std::env::var_os("QUIRE_LONG").is_none() {

@@ -107,6 +107,7 @@ fn rows(from: u64, count: u64, bytes: u64) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn a_large_transaction_and_a_vacuum_beside_another_database() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let (mut big, mut small) = (cluster.raw("big").await?, cluster.raw("small").await?);
@@ -155,6 +156,7 @@ async fn a_large_transaction_and_a_vacuum_beside_another_database() -> Result<()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn a_large_database_costs_little_memory_when_idle() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let mut raw = cluster.raw("big").await?;
@@ -201,6 +203,7 @@ async fn fill(raw: &mut Raw) -> Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("quire.toml");

@@ -524,6 +524,7 @@ async fn more_acknowledged(load: &Load, count: usize) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn every_request_is_executed_once_while_leaders_move() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let losing = Arc::new(Losing::default());

@@ -19,6 +19,7 @@ fn lease_outlived() {
 }
 
 #[test]
+#[ignore = "long"]
 fn majority_unchecked() {
     fails_with("majority-unchecked", "voters::a_vote_is_not_taken", "1 failed");
 }

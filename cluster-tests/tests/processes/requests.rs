@@ -125,6 +125,7 @@ async fn without_a_database_each_request_says_so_and_a_follower_says_who_it_is_n
 /// Past bug: one connection could prepare 4,096 statements with 16 MB of SQL each, and the node
 /// kept all that SQL in memory.
 #[tokio::test]
+#[ignore = "long"]
 async fn the_texts_of_prepared_statements_have_a_bound() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     let mut raw = cluster.raw("long").await?;
@@ -261,6 +262,7 @@ async fn statements_are_gone_when_leadership_was_lost() -> Result<()> {
 /// "not leader", which means that nothing ran. So clients repeated the script, and the first
 /// statement ran twice.
 #[tokio::test]
+#[ignore = "long"]
 async fn leadership_that_is_lost_within_a_script_leaves_its_outcome_open() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let leader = cluster.wait_for_leader().await?;

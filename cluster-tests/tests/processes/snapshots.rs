@@ -125,6 +125,7 @@ async fn a_member_that_was_away_while_the_log_was_purged_catches_up() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_transfer_goes_on_after_a_kill_in_its_middle() -> Result<()> {
     let mut cluster = Cluster::start_with(options()).await?;
     create(&cluster).await?;

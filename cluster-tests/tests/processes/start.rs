@@ -125,6 +125,7 @@ fn threads(cluster: &Cluster, id: usize) -> Result<usize> {
 /// Past bug: with a limit of 260 open files, each node exited at the 121st database. The node could
 /// not apply the log entry that creates the database, and so exited again at each start.
 #[tokio::test]
+#[ignore = "long"]
 async fn names_without_end_do_not_end_a_node() -> Result<()> {
     const DATABASES: usize = 150;
     let mut options = Options::new(3).set("limits.databases", &DATABASES.to_string());

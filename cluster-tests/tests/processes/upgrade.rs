@@ -540,6 +540,7 @@ async fn a_schema_directory_that_is_none() -> Result<()> {
 /// The node that is upgraded last is killed several times during its migration, each time a little
 /// later. The migration must take effect exactly once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> {
     const KILLS: u64 = 8;
     const STEPS: usize = 4;

@@ -184,6 +184,7 @@ async fn all_vote_again(cluster: &Cluster, silent: usize) -> Result<()> {
 /// never catches up. Past bug: its promotion to voter never ended, and blocked every other change
 /// of members.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
     let options = Options::new(1)
         .set("roles.automatic", "false")

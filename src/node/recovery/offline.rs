@@ -321,6 +321,7 @@ mod tests {
     /// Cuts the power at each disk call of a recovery. No log entry is lost, and a second recovery
     /// works.
     #[test]
+    #[ignore = "long"]
     fn a_power_cut_on_the_way_leaves_a_directory_to_be_asked_again() {
         let disk = survivor().cut(quire_fake_disk::Cut::Keep);
         look(&disk).take_over(&SplitMix::new(5)).unwrap();

@@ -282,6 +282,7 @@ fn explore(rule: Rule) -> Result<usize, String> {
 /// Past bug: a node restored from a backup voted and acknowledged as before. One term had two
 /// leaders, and acknowledged rows were lost.
 #[test]
+#[ignore = "long"]
 fn a_member_that_forgot_is_silent_until_its_vote_is_taken_away() {
     assert!(explore(Rule::GoesOn).is_err());
     assert!(explore(Rule::Acknowledges).is_err(), "what is lost may be a vote for a newer leader");

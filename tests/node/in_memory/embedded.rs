@@ -140,6 +140,7 @@ fn a_member_that_comes_and_goes_leaves_nothing() {
 /// Like the previous test, but for a leader that is running an endless query and has an open
 /// transaction.
 #[test]
+#[ignore = "long"]
 fn a_leader_that_comes_and_goes_leaves_nothing() {
     run_alone("in_memory::embedded::subprocess_a_leader_comes_and_goes", &[]);
 }
@@ -190,6 +191,7 @@ fn threads_outside_the_file_pool() -> usize {
 
 /// Past bug: each database had threads of its own.
 #[test]
+#[ignore = "long"]
 fn ten_thousand_databases_need_no_more_threads_than_one() {
     run_alone("in_memory::embedded::subprocess_a_node_gets_many_databases", &[]);
 }

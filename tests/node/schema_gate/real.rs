@@ -339,6 +339,7 @@ async fn a_node_that_vanishes_during_its_check_blocks_no_writer() {
 /// Past bug: a migration that blocked other writers was rolled back after 30 s, or after 3 s
 /// without a statement. Every retry failed in the same way.
 #[tokio::test(start_paused = true)]
+#[ignore = "long"]
 async fn a_migration_takes_as_long_as_it_takes() {
     let trio = Trio::start().await;
     let database: Arc<dyn Database> = Arc::new(Replicated::new(trio.client(), "long"));
@@ -397,6 +398,7 @@ async fn everything_has_a_default() {
 /// Each round disconnects the leader before a different statement of the migration. The migration
 /// must be committed exactly once.
 #[tokio::test(start_paused = true)]
+#[ignore = "long"]
 async fn the_leader_changes_during_the_migration() {
     let trio = Trio::start().await;
     for point in 0..12 {

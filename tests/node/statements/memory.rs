@@ -81,6 +81,7 @@ async fn a_greedy_client_is_refused_and_the_others_write_on() {
 /// Past bug: a connection cached its last 64 prepared statements, whatever their size. Forty
 /// statements of 10 MB each used 1.2 GB, even after the client had gone.
 #[tokio::test(start_paused = true)]
+#[ignore = "long"]
 async fn large_texts_are_not_kept() {
     let (trio, mut session) = small().await;
     exec(&mut session, "CREATE TABLE t(a)").await.unwrap();

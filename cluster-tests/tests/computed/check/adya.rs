@@ -312,6 +312,7 @@ fn found_of(
 }
 
 #[test]
+#[ignore = "long"]
 fn what_changes_a_history_is_found_nearly_always() {
     let done = |event: &Event<Transaction>| event.outcome == Outcome::Done;
     let appends = |event: &Event<Transaction>| {
@@ -344,6 +345,7 @@ fn what_changes_a_history_is_found_nearly_always() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_hundred_thousand_transactions_take_seconds() {
     let with = Run { clients: 20, operations: 100_000, unknown_percent: 3, refused_percent: 3 };
     let mut dice = Dice::new(1);

@@ -151,6 +151,7 @@ fn keys_are_registers_of_their_own() {
 }
 
 #[test]
+#[ignore = "long"]
 fn what_cannot_be_decided_is_neither_right_nor_wrong() {
     // These 26 writes and 26 reads all overlap. They have so many possible orders that the checker
     // gives up before it can reject the last read.
@@ -233,6 +234,7 @@ fn what_changes_a_history_is_found_nearly_always() {
 }
 
 #[test]
+#[ignore = "long"]
 fn ten_thousand_operations_on_a_key_take_no_time() {
     let with = Run { clients: 8, operations: 10_000, unknown_percent: 3, refused_percent: 5 };
     for (seed, values) in [(3, 1_000_000), (2, 100), (1, 5)] {

@@ -481,7 +481,7 @@ async fn damage(cluster: &Cluster, rows: &[Row]) -> Result<()> {
 /// With the Go client, a failed COMMIT left the transaction open, so later acknowledged writes were
 /// lost. With the Python client, `commit()` succeeded without a request to the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[cfg_attr(any(lacks = "go-dqlite", lacks = "python"), ignore = "needs go-dqlite and python")]
+#[ignore = "long"]
 async fn what_is_there_is_what_the_client_was_told() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("quire.toml");

@@ -87,6 +87,7 @@ const PING: (Channel, u8, &[u8]) = (Channel::Requests, kind::REQUEST, b"\0\0\0\0
 /// term, an append of an unknown command, and joins of 150 invented members. Here the stranger even
 /// knows the cluster's id.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn no_frame_of_a_stranger_reaches_consensus() -> Result<()> {
     let secure = Secure::start(Options::new(1)).await?;
     let (cluster, authority) = (&secure.cluster, secure.secret.authorities_pem());

@@ -96,13 +96,13 @@ async fn libsqls_javascript_client() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+#[ignore = "long"]
 async fn drizzle() -> Result<()> {
     run_javascript("drizzle").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+#[ignore = "long"]
 async fn prisma() -> Result<()> {
     run_javascript("prisma").await
 }
@@ -131,13 +131,13 @@ async fn prismas_migration_keeps_the_rows() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+#[ignore = "long"]
 async fn knex_migrates_and_recovers() -> Result<()> {
     run_migration("knex").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(lacks = "python", ignore = "needs python")]
+#[ignore = "long"]
 async fn pythons_libsql_recovers() -> Result<()> {
     let mut command = Command::new(python()?);
     command.arg(format!("{CLIENTS}/python/libsql_client.py"));

@@ -69,6 +69,7 @@ async fn consume(mut nodes: Vec<Http>, mut id: String) -> Result<(Vec<Value>, u6
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn each_row_is_there_once_and_the_consumer_has_seen_each_in_order() -> Result<()> {
     let rows_min = if std::env::var_os("QUIRE_LONG").is_some() { 100_000 } else { 6_000 };
     let mut secure = Secure::start(Options::new(3)).await?;

@@ -97,6 +97,7 @@ async fn each_mistake_has_its_status_and_changes_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_key_runs_once_or_is_refused() -> Result<()> {
     let (_cluster, mut http) = database("keys", "CREATE TABLE t(n)").await?;
     let (line, address) = ("POST /db/keys/query", http.address.clone());

@@ -206,6 +206,7 @@ async fn run_binary(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn each_role_against_each_statement_at_each_door() -> Result<()> {
     use Door::{AuthRequest, Certificate, Cursor, Pipeline, Query, TokenInName};
     let callers = Callers::start(3).await?;

@@ -114,7 +114,7 @@ async fn each_door_answers_as_sqlite_does() -> Result<()> {
     let node =
         Node::start(Config { data_dir, address, bootstrap: true, ..Config::default() }).await?;
     let mut differences = Vec::new();
-    for seed in SEEDS {
+    for seed in SEEDS.into_iter().take(cluster_tests::tier::size(1, 2, 2)) {
         for (topic, write) in TOPICS {
             let script = Script::new(seed, *write);
             for door in Door::ALL {

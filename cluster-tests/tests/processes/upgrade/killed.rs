@@ -56,6 +56,7 @@ fn migration(shared: &Shared, leader: usize, point: u64, runs: &Arc<AtomicU64>) 
 
 /// The leader is killed at twenty points. The migration must happen exactly once.
 #[tokio::test]
+#[ignore = "long"]
 async fn the_leader_is_killed_during_the_migration() -> Result<()> {
     let mut running = Cluster::start(3).await?;
     let dir = tempfile::tempdir()?;

@@ -187,6 +187,7 @@ fn field<'a>(lines: &'a [serde_json::Value], key: &str) -> Vec<&'a str> {
 /// `schema status` and `schema dump` work on a running cluster that keeps its schema in the
 /// database `shop`. `schema status` shows a killed node as offline.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn status_and_dump_of_another_database_and_who_is_alive() -> Result<()> {
     let builds = Builds::new()?;
     let dir = builds.new_words()?;

@@ -44,6 +44,7 @@ fn first_read(cluster: &Cluster, id: usize) -> Result<JoinHandle<Result<Instant>
 /// migration before they accept clients. Then a new node takes over the address of a removed node,
 /// and waits until that node's row in `quire_nodes` is gone.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn nodes_that_wait_are_woken_and_a_node_is_replaced_at_its_address() -> Result<()> {
     let mut fleet = Fleet::old().await?;
     // The update is large, so a replica needs some time to apply it.
@@ -209,6 +210,7 @@ fn count(rounds: u64) -> String {
 /// A statement of an update takes longer than the client's default `call_timeout`. The update must
 /// still run only once.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_slow_update_runs_once() -> Result<()> {
     let call = quire_client::Options::default().call_timeout;
     let mut fleet = Fleet::old().await?;

@@ -306,6 +306,7 @@ const REMOVED: Bounds = Bounds { restores: 2, terms: 3, entries: 4, goal: 0b0101
 /// Past bug: an older copy and a member that had been down elected a leader. Neither remembered the
 /// writes in between, so they were lost.
 #[test]
+#[ignore = "long"]
 fn copies_that_hear_all_voters_lose_nothing() {
     for bounds in [FIXED, REPLACED, REMOVED] {
         let worlds = explore(bounds, None).unwrap();

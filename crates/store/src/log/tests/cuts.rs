@@ -208,6 +208,7 @@ fn cut_everywhere(seed: u64, batches: usize, policies: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_power_cut_loses_nothing_acknowledged_and_invents_nothing() {
     let mut cuts = 0;
     for seed in 0..4 {

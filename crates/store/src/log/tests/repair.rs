@@ -83,6 +83,7 @@ fn files(disk: &FakeDisk) -> BTreeMap<String, Vec<u8>> {
 
 /// Damages every fifth byte, one at a time. This reaches every field of records and headers.
 #[test]
+#[ignore = "long"]
 fn whichever_byte_changes_the_log_is_what_it_was() {
     let (disk, model) = eventful();
     let (mut restored, mut refused) = (0, Vec::new());
