@@ -12,16 +12,10 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 
 /// Flag that the node has ended, with the reason of a failure. Clones share it.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct NodeEnd {
     ended: Arc<AtomicBool>,
     failure: watch::Sender<Option<String>>,
-}
-
-impl Default for NodeEnd {
-    fn default() -> NodeEnd {
-        NodeEnd { ended: Arc::default(), failure: watch::Sender::new(None) }
-    }
 }
 
 impl NodeEnd {

@@ -40,14 +40,8 @@ pub trait Watch: Send + Sync {
 
 /// Watch that counts the calls of [`Signal::notify`]. A program calls that method, for example,
 /// when a transaction was applied or another node has reported a migration.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Signal(watch::Sender<u64>);
-
-impl Default for Signal {
-    fn default() -> Signal {
-        Signal(watch::Sender::new(0))
-    }
-}
 
 impl Signal {
     /// Reports that the nodes' rows may have changed.

@@ -67,6 +67,7 @@ pub(super) struct Found {
     pub cached: Vec<Entry>,
 }
 
+#[derive(Default)]
 pub(super) struct Front {
     pub state: LogState,
     pub queue: Vec<Call>,
@@ -92,21 +93,7 @@ impl Front {
         segments: BTreeMap<u64, Arc<dyn DiskFile>>,
         cache_bytes_max: usize,
     ) -> Front {
-        Front {
-            state,
-            queue: Vec::new(),
-            committed_is_new: false,
-            failed: None,
-            stopped: false,
-            purge_limit: None,
-            index,
-            segments,
-            calls: 0,
-            calls_written: 0,
-            cache: VecDeque::new(),
-            cache_bytes: 0,
-            cache_bytes_max,
-        }
+        Front { state, index, segments, cache_bytes_max, ..Front::default() }
     }
 
     pub(super) fn ended(&self) -> Option<Ended> {

@@ -40,6 +40,7 @@ pub(crate) type PageMap<T> = HashMap<PageNo, T, BuildHasherDefault<PageNoHasher>
 /// Entries of a page by version: an image, or `None` as the mark.
 type Chain = Vec<(u64, Option<Image>)>;
 
+#[derive(Default)]
 pub(crate) struct Overlay {
     chains: PageMap<Chain>,
     base_version: u64,
@@ -88,12 +89,7 @@ impl Held {
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
     pub(crate) fn new(base_version: u64) -> Overlay {
-        Overlay {
-            chains: PageMap::default(),
-            base_version,
-            held: Held::default(),
-            below_base: Held::default(),
-        }
+        Overlay { base_version, ..Overlay::default() }
     }
 
     pub(crate) fn held(&self) -> Held {

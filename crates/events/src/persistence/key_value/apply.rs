@@ -34,16 +34,12 @@ pub(super) fn apply(
     Ok(applier.result)
 }
 
+#[derive(Debug, thiserror::Error)]
 enum Stop {
-    /// The operation's condition does not hold.
+    #[error("the operation's condition does not hold")]
     Unmet,
-    Failed(Error),
-}
-
-impl From<Error> for Stop {
-    fn from(error: Error) -> Stop {
-        Stop::Failed(error)
-    }
+    #[error(transparent)]
+    Failed(#[from] Error),
 }
 
 fn require(holds: bool) -> Result<(), Stop> {

@@ -130,21 +130,12 @@ impl Plan {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
 enum BodyError {
-    Pages(PagesError),
-    Malformed(Malformed),
-}
-
-impl From<Malformed> for BodyError {
-    fn from(error: Malformed) -> BodyError {
-        BodyError::Malformed(error)
-    }
-}
-
-impl From<PagesError> for BodyError {
-    fn from(error: PagesError) -> BodyError {
-        BodyError::Pages(error)
-    }
+    #[error(transparent)]
+    Pages(#[from] PagesError),
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
 }
 
 /// Renames a file, unless that was already done.
