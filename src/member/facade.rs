@@ -62,7 +62,7 @@ pub struct Member {
     membership: Arc<Membership>,
     diagnosis: Arc<Diagnosis>,
     repair: Arc<Repair>,
-    pub(super) builds: Builds,
+    pub(crate) builds: Builds,
     tasks: Mutex<Vec<AbortHandle>>,
     /// Runtime that serves the clients.
     pub(crate) clients: Handle,
@@ -196,6 +196,10 @@ impl Member {
 
     pub fn core(&self) -> &Core {
         &self.shared.core
+    }
+
+    pub(crate) fn log(&self) -> &Log {
+        &self.shared.log
     }
 
     pub(crate) fn network(&self) -> &Network {
@@ -372,10 +376,5 @@ impl Member {
     delegate! { repair:
         pub async fn answer_repair(&self, question: Question, body: &Bytes)
             -> Result<Bytes, PeerRefusal>;
-    }
-
-    delegate! { builds:
-        pub(crate) fn answer_build(&self, from: NodeId, report: &[u8]) -> Bytes;
-        pub(crate) async fn check_voters_record(&self) -> Result<(), Failure>;
     }
 }

@@ -308,7 +308,7 @@ impl Hooks {
     ) -> Result<Bytes, PeerRefusal> {
         let stopping = || PeerRefusal::new("this node is stopping");
         match inquiry {
-            Inquiry::Build => Ok(member.answer_build(from, body)),
+            Inquiry::Build => Ok(member.builds.answer_build(from, body)),
             Inquiry::Abstention => Ok(member.abstention().into()),
             // Such a node may have promised more than its log says.
             Inquiry::Progress if member.network().is_silent() || !self.has_history() => {

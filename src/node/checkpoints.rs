@@ -86,11 +86,10 @@ impl Failures {
 /// followers may need.
 pub(crate) async fn keep(
     member: Arc<Member>,
-    log: Log,
-    limits: Limits,
     holds: PurgeHolds,
     mut stopping: watch::Receiver<bool>,
 ) {
+    let (log, limits) = (member.log(), &member.config().limits);
     let mut seen = (None, Duration::ZERO);
     let (mut failures, mut rested) = (Failures::default(), true);
     // Log id of the entry that was applied last before the latest successful checkpoint.
@@ -134,7 +133,7 @@ pub(crate) async fn keep(
             // entries now, or no purge has followed the last checkpoint yet.
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
-                purge(&member, &log, &holds, recorded.index, keep_bytes, held_bytes).await;
+                purge(&member, log, &holds, recorded.index, keep_bytes, held_bytes).await;
             }
             if idle && !rested {
                 member.env().executor.blocking(give_back_memory).await;
@@ -155,7 +154,7 @@ pub(crate) async fn keep(
             let keep_bytes = if short { limits::LOG_SEGMENT_BYTES } else { u64::MAX };
             let keep_bytes = limits.log_keep_bytes.min(keep_bytes);
             let held_bytes = if short { 0 } else { limits::LOG_HELD_BYTES_MAX };
-            purge(&member, &log, &holds, index, keep_bytes, held_bytes).await;
+            purge(&member, log, &holds, index, keep_bytes, held_bytes).await;
             member.env().executor.blocking(give_back_memory).await;
             checkpointed = now;
         }

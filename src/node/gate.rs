@@ -27,7 +27,6 @@ use super::NodeError;
 use super::in_process::KnownServers;
 use crate::config::{Config, WhenBehind};
 use crate::member::{Leadership, Member};
-use crate::raft::connection::{Identity, MemberDial};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
@@ -123,16 +122,6 @@ pub(crate) fn stray_extensions(dir: &Path) -> Vec<String> {
     strays
 }
 
-pub(crate) struct Parts<'a> {
-    pub config: &'a Config,
-    pub program: Program,
-    pub member: &'a Arc<Member>,
-    pub network: &'a Network,
-    pub dialer: &'a Arc<dyn Dial>,
-    pub identity: &'a Arc<Identity>,
-    pub disk: &'a Arc<dyn Disk>,
-}
-
 pub(crate) struct NodeGate {
     member: Arc<Member>,
     cluster: Cluster,
@@ -150,13 +139,17 @@ pub(crate) struct NodeGate {
 
 impl NodeGate {
     /// Builds the closed gate. From now on the member lets no clients in.
-    pub(crate) fn new(parts: Parts<'_>) -> Result<Arc<NodeGate>, NodeError> {
-        let Parts { config, program, member, network, dialer, identity, disk } = parts;
-        let dial = MemberDial { dialer: dialer.clone(), identity: identity.clone() };
+    pub(crate) fn new(
+        program: Program,
+        member: &Arc<Member>,
+        dial: Arc<dyn Dial>,
+        disk: &Arc<dyn Disk>,
+    ) -> Result<Arc<NodeGate>, NodeError> {
+        let config = member.config();
         let given = [vec![config.address.clone()], config.known_addresses()].concat();
         let known = KnownServers::new(member, given);
         let random = member.env().random.clone();
-        let options = Options { dial: Arc::new(dial), random, ..Options::default() };
+        let options = Options { dial, random, ..Options::default() };
         let client = Client::with_store(Arc::new(known), options);
         let database = config.schema.database.clone();
         let address = config.address.clone();
@@ -169,7 +162,7 @@ impl NodeGate {
             .database_name(&database)
             .database(Arc::new(Replicated::new(client.clone(), &database)))
             .registration(registration)
-            .notify(Arc::new(Tell(network.clone())))
+            .notify(Arc::new(Tell(member.network().clone())))
             .build();
         // `level` fails if a module has an invalid name. So the start reports that error before the
         // gate contacts any other node.

@@ -56,8 +56,9 @@ use quire_store::pages::Catalog;
 
 use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
-use gate::{NodeGate, Parts, Program};
+use gate::{NodeGate, Program};
 use in_process::InProcess;
+use memory_limit::default_memory_limit;
 use recovery::losses::LossWatch;
 use recovery::{ended, losses, silence};
 use startup::checks::{
@@ -283,7 +284,7 @@ impl Node {
             network: network.clone(),
             catalog,
             space,
-            memory: Memory::new(memory_limit(&config)),
+            memory: Memory::new(config.limits.memory.unwrap_or_else(default_memory_limit)),
             options,
             disturbed,
             apply: machine.worker().clone(),
@@ -298,16 +299,9 @@ impl Node {
         unasked.retain(|address| !config.known_addresses().contains(address));
         ended::ask(&unasked, &identity, &dialer).await;
         check_not_ended(&*disk, &stored, &identity)?;
-        let parts = |program| Parts {
-            config: &config,
-            program,
-            member: &member,
-            network: &network,
-            dialer: &dialer,
-            identity: &identity,
-            disk: &disk,
-        };
-        let gate = program.map(|program| NodeGate::new(parts(program))).transpose()?;
+        let members = Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() });
+        let gate = program.map(|program| NodeGate::new(program, &member, members.clone(), &disk));
+        let gate = gate.transpose()?;
         let list = config.cluster.clone();
         let hooks = Hooks::new(disk.clone(), log.clone(), env.executor, stored.clone(), list);
         let founding = Arc::new(Founding {
@@ -343,13 +337,16 @@ impl Node {
             allows_plain_text: !is_secure,
             names: security::names(&config).into(),
             peers,
-            members: Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() }),
+            members,
             schema: gate.as_ref().map(|gate| gate.reporter()),
             sessions: SessionRecords::new(&member, config.log.slow_statement),
-            sockets: sockets(&config),
+            sockets: Sockets::new(
+                size(config.limits.connections),
+                size(config.limits.connections_per_address),
+            ),
             closings: Arc::default(),
             changes: Arc::new(Semaphore::new(limits::CHANGE_REQUESTS_MAX)),
-            frame_bytes_max: usize::try_from(config.limits.frame_bytes).unwrap_or(usize::MAX),
+            frame_bytes_max: size(config.limits.frame_bytes),
             frame_timeout: config.timeouts.frame,
             clients: clients.clone(),
         };
@@ -365,38 +362,24 @@ impl Node {
                  a database that records its changes fail"
             );
         }
-        let mut tasks = vec![quire_base::spawn(checkpoints::keep(
-            member.clone(),
-            log.clone(),
-            config.limits.clone(),
-            holds,
-            stopping.subscribe(),
-        ))];
-        tasks.push(quire_base::spawn(silence::remember(
-            disk.clone(),
-            identity.clone(),
-            env.executor,
-            stopping.subscribe(),
-        )));
+        let checkpoints = checkpoints::keep(member.clone(), holds, stopping.subscribe());
+        let promises =
+            silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
+        let mut tasks = vec![quire_base::spawn(checkpoints), quire_base::spawn(promises)];
         if founding::founds_alone(&config) {
             founding::check_not_called(listen, &hooks, &identity).await?;
         }
-        registration::found(&config, &core, &hooks, &identity, &env).await?;
+        registration::found(&member, &hooks, &identity).await?;
         let verification = Verification {
             cause: doubt,
-            known: config.known_addresses(),
             listen,
             member: member.clone(),
             hooks: hooks.clone(),
             disk: disk.clone(),
-            log: log.clone(),
         };
         tasks.push(quire_base::spawn(verification.keep(stopping.subscribe())));
-        tasks.push(quire_base::spawn(ended::listen(
-            hooks.clone(),
-            member.clone(),
-            identity.clone(),
-        )));
+        let listening = ended::listen(hooks.clone(), member.clone(), identity.clone());
+        tasks.push(quire_base::spawn(listening));
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(quire_base::spawn(telling));
         let address = config.address.clone();
@@ -408,8 +391,6 @@ impl Node {
             founding,
             member: member.clone(),
             hooks,
-            network,
-            log: log.clone(),
         };
         tasks.push(quire_base::spawn(registration.keep(stopping.subscribe())));
         {
@@ -554,10 +535,8 @@ where
     }
 }
 
-fn sockets(config: &Config) -> Arc<Sockets> {
-    let count = |setting: u32| usize::try_from(setting).unwrap_or(usize::MAX);
-    let limits = &config.limits;
-    Sockets::new(count(limits.connections), count(limits.connections_per_address))
+fn size(setting: impl TryInto<usize>) -> usize {
+    setting.try_into().unwrap_or(usize::MAX)
 }
 
 fn timeouts_of(config: &Config) -> RaftTimeouts {
@@ -568,21 +547,15 @@ fn timeouts_of(config: &Config) -> RaftTimeouts {
     }
 }
 
-fn memory_limit(config: &Config) -> u64 {
-    config.limits.memory.unwrap_or_else(memory_limit::default_memory_limit)
-}
-
 fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {
-    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     MemberOptions {
         busy_timeout: config.timeouts.busy,
         idle_writer_max: config.timeouts.idle_writer,
         transaction_max: config.timeouts.transaction_max(),
         statement_max: config.timeouts.statement,
         import_idle_max: config.timeouts.import,
-        databases_max: usize::try_from(config.limits.databases).unwrap_or(usize::MAX),
-        run_ahead_transactions_max: usize::try_from(config.limits.run_ahead_transactions)
-            .unwrap_or(usize::MAX),
+        databases_max: size(config.limits.databases),
+        run_ahead_transactions_max: size(config.limits.run_ahead_transactions),
         run_ahead_bytes_max: size(config.limits.run_ahead_bytes),
         transaction_bytes_max: config.limits.transaction_bytes,
         lease: without_drift(timeouts.lease()),
@@ -590,8 +563,8 @@ fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {
         roles: RoleOptions {
             automatic: config.roles.automatic,
             targets: Targets {
-                voters: usize::try_from(config.roles.voters).unwrap_or(usize::MAX),
-                standbys: usize::try_from(config.roles.standbys).unwrap_or(usize::MAX),
+                voters: size(config.roles.voters),
+                standbys: size(config.roles.standbys),
             },
             offline_after: config.roles.offline_after,
         },

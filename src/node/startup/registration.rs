@@ -18,15 +18,11 @@ use tokio::sync::watch;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
-use crate::raft::Core;
 use crate::raft::connection::Identity;
 use crate::raft::messages::Question;
-use crate::raft::network::Network;
-use quire_base::{Env, NodeId, limits};
-use quire_store::log::Log;
+use quire_base::{NodeId, limits};
 
 use super::founding::Founding;
-use crate::config::Config;
 use crate::node::calls::{self, Hooks, Joined};
 use crate::node::{NodeError, failed};
 
@@ -36,12 +32,11 @@ const LOOK: Duration = Duration::from_secs(10);
 /// Founds a cluster of this node alone, if `bootstrap` is set, `join` is empty, and the node was
 /// never a member.
 pub(crate) async fn found(
-    config: &Config,
-    core: &Core,
+    member: &Member,
     hooks: &Hooks,
     identity: &Identity,
-    env: &Env,
 ) -> Result<(), NodeError> {
+    let config = member.config();
     // `node.toml` says if the node was ever a member. An empty log does not show that the node is
     // new, because a damaged log is replaced by an empty log.
     let has_belonged =
@@ -50,12 +45,12 @@ pub(crate) async fn found(
         return Ok(());
     }
     if identity.cluster() == 0 {
-        let cluster = env.random.next_u64().max(1);
+        let cluster = member.env().random.next_u64().max(1);
         hooks.found_alone(cluster).map_err(failed("node.toml"))?;
         identity.join(cluster);
     }
     let alone = [(identity.node(), config.listed_address())].into();
-    core.begin_cluster(&alone).await.map_err(NodeError::Failed)
+    member.core().begin_cluster(&alone).await.map_err(NodeError::Failed)
 }
 
 /// State of the task that keeps this node listed in its cluster.
@@ -72,13 +67,11 @@ pub(crate) struct Registration {
     pub founding: Arc<Founding>,
     pub member: Arc<Member>,
     pub hooks: Arc<Hooks>,
-    pub network: Network,
-    pub log: Log,
 }
 
 impl Registration {
     pub(crate) async fn keep(mut self, mut stopping: watch::Receiver<bool>) {
-        let network = self.network.clone();
+        let network = self.member.network().clone();
         let promises = network.promises();
         let mut said = String::new();
         let mut listed = self.past().await == Past::Member;
@@ -152,7 +145,7 @@ impl Registration {
     /// why the node is not listed yet.
     async fn attempt(&self) -> Result<(), String> {
         if self.member.leading_term().is_ok() {
-            return match self.network.promises().is_silent() {
+            return match self.member.network().promises().is_silent() {
                 true => self.stop_leading(),
                 false => self.list_self().await,
             };
@@ -166,10 +159,9 @@ impl Registration {
         while let Some(next) = ask.pop() {
             let past = self.past().await;
             let body = calls::encode_join(self.id, past, &self.address);
-            let answer = self
-                .network
-                .call_patiently(&next, Question::Join, body, limits::JOIN_TIMEOUT)
-                .await;
+            let network = self.member.network();
+            let answer =
+                network.call_patiently(&next, Question::Join, body, limits::JOIN_TIMEOUT).await;
             what = match answer.as_deref().map(calls::decode_joined) {
                 Ok(Ok(Joined::AskLeader(leader))) if leader != next && redirects > 0 => {
                     redirects -= 1;
@@ -200,10 +192,10 @@ impl Registration {
                 // leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another `past`,
                 // the node became silent after it had asked, so it must ask again.
                 let has_no_vote = matches!(past, Past::Forgot | Past::Fresh | Past::Told);
-                if self.network.promises().is_silent() && has_no_vote {
+                if self.member.network().promises().is_silent() && has_no_vote {
                     let noted = self.hooks.remember_silence(false).await;
                     noted.map_err(|error| format!("cannot write node.toml: {error}"))?;
-                    self.network.promises().end_silence();
+                    self.member.network().promises().end_silence();
                     tracing::info!("this node's vote was removed until it has caught up");
                 }
                 let kept = self.hooks.remember_joined(entries).await;
@@ -215,7 +207,7 @@ impl Registration {
             }
             JoinAnswer::Refused(why) => Err(why),
             JoinAnswer::Runs(at) => {
-                self.network.promises().fall_silent();
+                self.member.network().promises().fall_silent();
                 let why = format!(
                     "node {} already runs at {at}, and this is a copy of its data directory: stop \
                      one of them; for a new member, empty the directory and choose another --id",
@@ -262,7 +254,7 @@ impl Registration {
     fn addresses(&self) -> Vec<String> {
         let leadership = self.member.leadership();
         // Members that reported a new address are asked there.
-        let now = |id, listed| self.network.address_of(id).unwrap_or(listed);
+        let now = |id, listed| self.member.network().address_of(id).unwrap_or(listed);
         let leader = leadership.leader.map(|(id, listed)| now(id, listed));
         let members = leadership.members.into_iter().filter(|member| member.id != self.id);
         let mut all: Vec<String> = members.map(|member| now(member.id, member.address)).collect();
@@ -278,8 +270,8 @@ impl Registration {
 
     async fn past(&self) -> Past {
         let seen = self.member.has_applied(self.id).await;
-        let empty = self.log.state().is_empty();
-        let is_silent = self.network.promises().is_silent();
+        let empty = self.member.log().state().is_empty();
+        let is_silent = self.member.network().promises().is_silent();
         match (seen, self.hooks.has_joined(), empty) {
             (false, false, true) => Past::Fresh,
             _ if is_silent => Past::Forgot,

@@ -85,19 +85,16 @@ pub(crate) fn renew_stamp(disk: &dyn Disk) -> bool {
 pub(crate) struct Verification {
     /// Result of [`examine`].
     pub cause: Option<&'static str>,
-    /// Other nodes' addresses from the configuration.
-    pub known: Vec<String>,
     /// Time that the only voter waits for calls. Its cluster may have grown since the copy.
     pub listen: Duration,
     pub member: Arc<Member>,
     pub hooks: Arc<Hooks>,
     pub disk: Arc<dyn Disk>,
-    pub log: Log,
 }
 
 impl Verification {
     pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
-        let mut stamped = Some(Promise::of(&self.log.state()));
+        let mut stamped = Some(Promise::of(&self.member.log().state()));
         if let Some(cause) = self.cause {
             if let Some(floor) = self.find_floor(cause).await {
                 self.reach(floor, cause).await;
@@ -106,10 +103,10 @@ impl Verification {
             stamped = None;
         }
         loop {
-            let now = Some(Promise::of(&self.log.state()));
+            let now = Some(Promise::of(&self.member.log().state()));
             if stamped != now {
                 let (disk, log, is_first) =
-                    (self.disk.clone(), self.log.clone(), stamped.is_none());
+                    (self.disk.clone(), self.member.log().clone(), stamped.is_none());
                 let renew = move || match is_first && wait_durable(&log).is_err() {
                     true => false,
                     false => renew_stamp(&*disk),
@@ -138,7 +135,8 @@ impl Verification {
     /// Asks until all voters answer in one round. `None` if this node's vote was removed instead.
     async fn find_floor(&self, cause: &str) -> Option<Floor> {
         let (began, trust) = (Instant::now(), self.promises().trust());
-        let (mut addresses, mut said) = (BTreeSet::from_iter(self.known.clone()), String::new());
+        let mut addresses = BTreeSet::from_iter(self.member.config().known_addresses());
+        let mut said = String::new();
         while !trust.is_sure() {
             let own = self.member.progress().await?;
             self.add_addresses(&mut addresses, &own.members);
@@ -239,7 +237,7 @@ impl Verification {
             _ => tracing::info!(last, "all voters have answered, so this node takes part"),
         }
         while !trust.is_sure() {
-            let state = self.log.state();
+            let state = self.member.log().state();
             if floor.is_reached(&state) {
                 return trust.set(Certainty::Sure, None);
             }

@@ -81,7 +81,7 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
         all.extend(limit.map(|it| format!("UPDATE _quire_changes_kept SET {column} = {it}")));
     }
     call.at_leader(|| async {
-        call.member().check_voters_record().await?;
+        call.member().builds.check_voters_record().await?;
         call.client.audit(&act);
         let mut session = tables::change(call.member(), &name, &all).await?;
         let kept = read(&mut session, "SELECT seconds, bytes FROM _quire_changes_kept", vec![]);
