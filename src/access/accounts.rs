@@ -147,7 +147,7 @@ impl Access {
         for (id, token) in &rules.tables().tokens {
             tokens.entry(&token.user).or_default().push(HashedToken {
                 id: id.clone(),
-                hash: token.hash.iter().map(|byte| format!("{byte:02x}")).collect(),
+                hash: crate::tls::hexadecimal(&token.hash),
                 database: token.database.clone(),
                 role: token.role.map(|role| role.name().to_owned()),
                 expires: token.expires,

@@ -9,7 +9,7 @@ use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 
 use crate::member::{Failure, Member};
-use crate::sqlite::{AllRows, Cancel, Surplus, Value};
+use crate::sqlite::Value;
 use quire_base::{DatabaseId, DatabaseName, NodeId, Permission};
 
 use super::caller::{Caller, Proof};
@@ -277,19 +277,9 @@ impl Tables {
         };
         let account = member.memory().open_account();
         // A session would wait for a leader after a restart. A plain reader does not.
-        let read = move || {
-            let (reader, mut rows) =
-                (database.reader(&account, Permission::Admin)?, AllRows::default());
-            let ran =
-                reader.connection.run(READ, &[], Surplus::Refused, &Cancel::default(), &mut rows);
-            database.return_reader(reader);
-            ran.map(|_| rows.0)
-        };
-        match member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)? {
-            Ok(rows) => rows.iter().for_each(|row| _ = tables.add(row, now)),
-            Err(error) if error.is_no_table() => {}
-            Err(error) => return Err(error.into()),
-        }
+        let read = move || database.read_all(&account, READ);
+        let rows = member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??;
+        rows.iter().for_each(|row| _ = tables.add(row, now));
         Ok(Some(tables))
     }
 

@@ -14,7 +14,7 @@ use crate::member::{Concern, Failure, Member, Session};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Question;
 use crate::sqlite::{AllRows, Cancel, Value};
-use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits};
+use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
 use super::destination;
@@ -56,10 +56,6 @@ const TEXT_MAX: usize = 1000;
 
 fn integer(number: u64) -> Value {
     Value::Integer(number.cast_signed())
-}
-
-fn millis(time: Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns the primary key of a schedule's row.

@@ -44,6 +44,7 @@ use std::time::Duration;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
+use quire_base::millis;
 use quire_base::planted::{Bug, planted};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,10 +136,6 @@ pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError
         ..Config::default()
     }
     .validate()
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -22,7 +22,3 @@ pub use net::closings::Closings;
 pub use net::dispatch::TUNNEL;
 pub use net::listen::{Listener, Listeners, serve};
 pub use net::sockets::Sockets;
-
-fn millis(time: std::time::Duration) -> u64 {
-    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
-}

@@ -94,6 +94,11 @@ impl Randomness for SplitMix {
     }
 }
 
+/// Returns `time` in whole milliseconds, at most `u64::MAX`.
+pub fn millis(time: std::time::Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
 fn system_seed() -> u64 {
     use std::hash::{BuildHasher, Hasher};
     // RandomState gets its seed from the operating system, once per thread.

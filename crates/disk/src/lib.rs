@@ -132,6 +132,15 @@ pub fn read_all(disk: &dyn Disk, path: &str) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Removes a file of the top directory durably, if it exists.
+pub fn discard(disk: &dyn Disk, name: &str) -> io::Result<()> {
+    if disk.exists(name)? {
+        disk.remove(name)?;
+        disk.sync_dir("")?;
+    }
+    Ok(())
+}
+
 /// Replaces a small file as a whole, durably: new file, fsync, rename, fsync of the directory.
 pub fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> io::Result<()> {
     let new = format!("{path}.new");

@@ -14,7 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::sqlite::{
-    Cancel, Connection, ConnectionOptions, RequestClock, SqlError, TempSpace, TimeLimit, View,
+    AllRows, Cancel, Connection, ConnectionOptions, RequestClock, SqlError, Surplus, TempSpace,
+    TimeLimit, Value, View,
 };
 use quire_base::memory::Account;
 use quire_base::{DatabaseName, Env, Permission, limits};
@@ -295,6 +296,21 @@ impl Database {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
         self.readers.put(borrowed);
+    }
+
+    /// Runs a query on this member's copy, without a session. A missing table has no rows.
+    pub(crate) fn read_all(
+        &self,
+        account: &Arc<Account>,
+        sql: &str,
+    ) -> Result<Vec<Vec<Value>>, SqlError> {
+        let (reader, mut rows) = (self.reader(account, Permission::Admin)?, AllRows::default());
+        let ran = reader.connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut rows);
+        self.return_reader(reader);
+        match ran {
+            Err(error) if error.is_no_table() => Ok(Vec::new()),
+            ran => ran.map(|_| rows.0),
+        }
     }
 
     /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.

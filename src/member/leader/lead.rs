@@ -107,7 +107,7 @@ impl Leader {
         if !opened.await || self.closed_again(stores).await {
             return;
         }
-        let now_ms = u64::try_from(self.shared.now().as_millis()).unwrap_or(u64::MAX);
+        let now_ms = quire_base::millis(self.shared.now());
         self.leads_since_ms.store(now_ms, Ordering::Release);
         let opened = self.leadership.send_if_modified(|now| {
             // A handover may have begun after the slots were opened.

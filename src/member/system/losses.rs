@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use crate::sqlite::{AllRows, BatchStatement, Cancel, Surplus, Value};
-use quire_base::{DatabaseName, NodeId, Permission};
+use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use quire_base::{DatabaseName, NodeId};
 use quire_store::log::LogId;
 
 use crate::member::{Failure, Member, Session};
@@ -54,21 +54,11 @@ pub(crate) async fn holders(member: &Member) -> Result<Vec<NodeId>, Failure> {
         return Ok(Vec::new());
     };
     let account = member.memory().open_account();
-    let read = move || {
-        let (reader, mut rows) =
-            (database.reader(&account, Permission::Admin)?, AllRows::default());
-        let sql = "SELECT node FROM lost_writes ORDER BY node";
-        let ran = reader.connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut rows);
-        database.return_reader(reader);
-        ran.map(|_| rows.0)
-    };
+    let read = move || database.read_all(&account, "SELECT node FROM lost_writes ORDER BY node");
     let node = |row: &Vec<Value>| match row.first() {
         Some(Value::Integer(node)) => Some(node.cast_unsigned()),
         _ => None,
     };
-    match member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)? {
-        Ok(rows) => Ok(rows.iter().filter_map(node).collect()),
-        Err(error) if error.is_no_table() => Ok(Vec::new()),
-        Err(error) => Err(error.into()),
-    }
+    let rows = member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??;
+    Ok(rows.iter().filter_map(node).collect())
 }

@@ -51,11 +51,7 @@ pub(crate) fn mark(disk: &dyn Disk) -> io::Result<()> {
 
 /// Removes the mark, when a recovery continues with this directory.
 pub(super) fn unmark(disk: &dyn Disk) -> io::Result<()> {
-    if disk.exists(MARK)? {
-        disk.remove(MARK)?;
-        disk.sync_dir("")?;
-    }
-    Ok(())
+    quire_disk::discard(disk, MARK)
 }
 
 pub(crate) fn refuse_marked(disk: &dyn Disk) -> Result<(), NodeError> {

@@ -141,11 +141,7 @@ pub(crate) async fn remember(
 /// Removes the file of promises. Called when a recovery makes this node the only member of a new
 /// cluster.
 pub(crate) fn forget_others(disk: &dyn Disk) -> io::Result<()> {
-    if disk.exists(PATH)? {
-        disk.remove(PATH)?;
-        disk.sync_dir("")?;
-    }
-    Ok(())
+    quire_disk::discard(disk, PATH)
 }
 
 #[cfg(test)]

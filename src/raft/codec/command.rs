@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
-use quire_store::pages::{Change, Part, is_page_size, put_name, read_name};
+use quire_store::pages::{Change, Part, put_name, read_name, read_page_size};
 
 use crate::raft::types::Command;
 
@@ -120,16 +120,6 @@ fn read_change(reader: &mut Reader<&[u8]>) -> Result<Change, Malformed> {
         CHANGE_DROP => Change::Drop { id: reader.u64()?, name: read_name(reader)? },
         _ => return Err(Malformed::expected("a change of a known kind")),
     })
-}
-
-fn read_page_size(reader: &mut Reader<&[u8]>) -> Result<usize, Malformed> {
-    let offset = reader.offset();
-    let page_size = usize::try_from(reader.u32()?).unwrap_or(0);
-    if is_page_size(page_size) {
-        Ok(page_size)
-    } else {
-        Err(Malformed { offset, what: "a page size" })
-    }
 }
 
 fn put_delta(database: DatabaseId, id: DeltaId, out: &mut Vec<u8>) {

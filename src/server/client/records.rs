@@ -22,10 +22,9 @@ use tokio::sync::oneshot;
 
 use crate::member::Member;
 use crate::member::write::SlotUse;
-use crate::server::millis;
 use crate::sqlite::Cancel;
 use quire_base::memory::Account;
-use quire_base::{Clock, limits};
+use quire_base::{Clock, limits, millis};
 use quire_client::wire::response::NEVER_MS;
 use quire_client::wire::sessions::{
     ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,

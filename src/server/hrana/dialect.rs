@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use crate::server::client::ClientError;
 use crate::server::http::statement::{JsonSession, sql_error};
-use crate::sqlite::tokens::{offset, tokens, unquote};
+use crate::sqlite::tokens::{offset, quoted, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
 
 /// Condition with which drizzle-kit leaves out the tables of libSQL's server.
@@ -40,10 +40,6 @@ pub(super) struct AlterColumn<'a> {
 
 fn is(token: Option<&str>, word: &str) -> bool {
     token.is_some_and(|token| token.eq_ignore_ascii_case(word))
-}
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 fn refused(why: &str) -> ClientError {

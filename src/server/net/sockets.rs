@@ -23,8 +23,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_rustls::server::TlsStream;
 
-use crate::server::millis;
-use quire_base::limits;
+use quire_base::{limits, millis};
 use quire_client::Stream;
 
 /// Reason in the log when an idle connection is closed to make room for another one.

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::attempt::{Effect, Fault};
 use super::request_id::Sending;
 use crate::transport::connection::Connection;
+use crate::wire::field::len_u64;
 use crate::wire::{
     self, EXTENSION_VERSION_BATCH, Params, Request, Response, RowsDecoder, Step, Text, ValueRef,
     WireError,
@@ -153,10 +154,6 @@ impl Op {
             None => connection.request(&request, deadline).await,
         }
     }
-}
-
-fn len_u64(len: usize) -> u64 {
-    u64::try_from(len).unwrap_or(u64::MAX)
 }
 
 fn join(statements: &[wire::BatchItem]) -> (String, Params) {

@@ -87,7 +87,7 @@ impl<'a> Sending<'a> {
                 Duration::ZERO
             }
         };
-        u64::try_from((self.id.age + since).as_millis()).unwrap_or(u64::MAX)
+        quire_base::millis(self.id.age + since)
     }
 
     /// Notes that this attempt was certainly not executed. Earlier attempts may have been.

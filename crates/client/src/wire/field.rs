@@ -95,7 +95,7 @@ pub(super) fn padding(len: usize) -> usize {
     len.next_multiple_of(WORD).saturating_sub(len)
 }
 
-pub(super) fn len_u64(len: usize) -> u64 {
+pub(crate) fn len_u64(len: usize) -> u64 {
     u64::try_from(len).unwrap_or(u64::MAX)
 }
 

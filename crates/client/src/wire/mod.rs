@@ -32,7 +32,7 @@
 pub mod code;
 pub mod databases;
 pub mod error;
-mod field;
+pub(crate) mod field;
 pub mod files;
 pub mod frame;
 pub mod request;

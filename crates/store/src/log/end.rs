@@ -47,11 +47,7 @@ pub(super) fn check(disk: &dyn Disk, recovered: &Recovered) -> Result<(), LogErr
 /// end. Damage before the end is still an error. Called, for example, when an operator accepts the
 /// loss of the last records.
 pub fn forget_end(disk: &dyn Disk) -> io::Result<()> {
-    if disk.exists(PATH)? {
-        disk.remove(PATH)?;
-        disk.sync_dir("")?;
-    }
-    Ok(())
+    quire_disk::discard(disk, PATH)
 }
 
 /// Reads the segment's number and length from `log.end`. `None` when the file is damaged or

@@ -43,7 +43,7 @@ pub use delta::freeze::{Freeze, Frozen};
 pub use delta::{ChangedPage, DeltaHeader, encode_changed, encode_whole};
 pub use error::{PagesError, Removal};
 pub use formats::newer_format;
-pub use page::{PageNo, is_page_size, lock_byte_page, page_hash};
+pub use page::{PageNo, is_page_size, lock_byte_page, page_hash, read_page_size};
 pub use position::{Applied, DatabaseDescription, Folded, Place, Point, put_name, read_name};
 pub use store::snapshot::Snapshot;
 pub use store::{ApplyOutcome, Outgoing, Resolution, Store, Waiting};

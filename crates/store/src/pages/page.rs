@@ -6,6 +6,7 @@ use std::{fmt, io};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::spill::{HeapPage, SpillFile};
+use quire_base::codec::{Malformed, Reader};
 
 /// Number of a page, from 1 as in SQLite.
 pub type PageNo = u32;
@@ -13,6 +14,12 @@ pub type PageNo = u32;
 /// True for a page size that SQLite allows.
 pub fn is_page_size(bytes: usize) -> bool {
     bytes.is_power_of_two() && (512..=65_536).contains(&bytes)
+}
+
+pub fn read_page_size(reader: &mut Reader<&[u8]>) -> Result<usize, Malformed> {
+    let offset = reader.offset();
+    let bytes = usize::try_from(reader.u32()?).unwrap_or(0);
+    if is_page_size(bytes) { Ok(bytes) } else { Err(Malformed { offset, what: "a page size" }) }
 }
 
 /// Number of the page that holds SQLite's lock bytes, at 1 GiB. SQLite stores no data in this page.

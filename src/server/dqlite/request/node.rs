@@ -1,7 +1,6 @@
 //! Answers about this node, its cluster and its sessions. They need no open database.
 
-use crate::server::millis;
-use quire_base::address;
+use quire_base::{address, millis};
 use quire_client::wire::response::{NEVER_MS, NodeInfo, Status, StatusMember, UNKNOWN};
 use quire_client::wire::{Response, Text, code};
 

@@ -20,7 +20,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use quire_base::codec::Reader;
+use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, limits};
 use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
@@ -142,10 +142,7 @@ impl Store {
         if self.half_copied.load(Ordering::Acquire) || !self.has_ckpt.load(Ordering::Acquire) {
             return Ok(());
         }
-        match self.node.disk.remove(&ckpt_path(self.stem().as_str())) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+        super::moves::remove(&*self.node.disk, &ckpt_path(self.stem().as_str()))?;
         self.has_ckpt.store(false, Ordering::Release);
         Ok(())
     }
@@ -434,12 +431,10 @@ pub(crate) fn matches_checksum(file: &dyn DiskFile, end: u64) -> io::Result<bool
     Ok(crc == u32::from_le_bytes(stored))
 }
 
-fn decode_header(
-    bytes: &[u8],
-) -> Result<(DatabaseId, u32, Folded, u32), quire_base::codec::Malformed> {
+fn decode_header(bytes: &[u8]) -> Result<(DatabaseId, u32, Folded, u32), Malformed> {
     let mut reader = Reader::new(bytes);
     if reader.take(MAGIC.len())? != MAGIC {
-        return Err(quire_base::codec::Malformed::expected("a known format"));
+        return Err(Malformed::expected("a known format"));
     }
     let of = reader.u64()?;
     let folded = Folded::decode(&mut reader)?;

@@ -17,7 +17,7 @@ use quire_disk::{self, Disk};
 
 use crate::log::LogId;
 use crate::pages::error::PagesError;
-use crate::pages::page::is_page_size;
+use crate::pages::page::read_page_size;
 use crate::pages::position::{Applied, DatabaseDescription, Folded, put_name, read_name};
 
 const MAGIC_1: &[u8; 8] = b"QUIRECP1";
@@ -180,17 +180,9 @@ fn decode_record_body(body: &[u8], has_changes: bool) -> Result<CheckpointRecord
     for _ in 0..reader.u32()? {
         let id = reader.u64()?;
         let name = read_name(&mut reader)?;
-        let offset = reader.offset();
-        let page_size = usize::try_from(reader.u32()?).unwrap_or(0);
-        if !is_page_size(page_size) {
-            return Err(Malformed { offset, what: "a page size" });
-        }
-        databases.push(DatabaseDescription {
-            id,
-            name,
-            page_size,
-            folded: Folded::decode(&mut reader)?,
-        });
+        let page_size = read_page_size(&mut reader)?;
+        let folded = Folded::decode(&mut reader)?;
+        databases.push(DatabaseDescription { id, name, page_size, folded });
     }
     let applied = Applied { last: present.then_some(id), membership };
     let mut record = CheckpointRecord { applied, databases, ..CheckpointRecord::default() };
