@@ -189,10 +189,8 @@ impl NodeArgs {
     }
 
     fn overrides(&self, log: &LogArgs) -> Result<Vec<Override>, CommandError> {
-        let mut flags = Vec::new();
-        for text in &self.set {
-            flags.push(Override::parse(text)?);
-        }
+        let mut flags: Vec<_> =
+            self.set.iter().map(|text| Override::parse(text)).collect::<Result<_, _>>()?;
         let text = |text: &Option<String>| text.clone().map(Value::from);
         let list = |list: &[String]| (!list.is_empty()).then(|| Value::from(list.to_vec()));
         let switch = |is_on: bool| is_on.then_some(Value::Boolean(true));

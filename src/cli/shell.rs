@@ -30,10 +30,9 @@ use super::process::progress_bar;
 use super::table::{Mode, Output};
 use editor::{Names, ShellPrompt};
 use pager::Pager;
-use quire_client::params;
 use quire_client::sql::Piece;
 use quire_client::wire::code;
-use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value};
+use quire_client::{Client, DriverError, Options, ReadLevel, Session, Value, params};
 use script::{Script, Step};
 
 #[derive(Clone, Debug, clap::Args)]

@@ -18,16 +18,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Client;
 use super::error::DriverError;
 use super::last_writes::LastWrites;
 use super::options::ReadFrom;
 use super::retry::attempt::{Effect, unexpected};
 use super::retry::call::Call;
 use super::retry::op::Op;
-use super::sql;
 use super::statements::statement_methods;
 use super::types::rows::{ExecResult, RowStream, Rows, Source};
+use super::{Client, sql};
 use crate::wire::{DatabaseVersion, EXTENSION_VERSION_WATCH, Params, Request, Response};
 use quire_base::{Freshness, ReadLevel, limits};
 

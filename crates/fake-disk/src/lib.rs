@@ -74,6 +74,7 @@ struct Shared {
     released: Condvar,
 }
 
+#[derive(Default)]
 struct Inner {
     state: State,
     initial: State,
@@ -135,21 +136,8 @@ impl FakeDisk {
             initial: if recording { state.clone() } else { State::default() },
             state,
             history: recording.then(Vec::new),
-            marks: Vec::new(),
-            ticks: Vec::new(),
-            count: Arc::default(),
-            calls: 0,
-            faults: BTreeMap::new(),
-            fault_from: None,
-            reads: 0,
-            read_faults: BTreeMap::new(),
-            bytes_max: None,
             files_max: usize::MAX,
-            halted: false,
-            hold_syncs: false,
-            waiting_syncs: 0,
-            foreign_locks: BTreeMap::new(),
-            open: BTreeMap::new(),
+            ..Inner::default()
         };
         FakeDisk { shared: Arc::new(Shared { inner: Mutex::new(inner), released: Condvar::new() }) }
     }

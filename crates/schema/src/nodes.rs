@@ -15,8 +15,7 @@ use super::database::query::{config, count_own, execute, has_table, rows, update
 use super::error::Error;
 use super::gate::level::Level;
 use super::gate::{LEVEL_COLUMNS, level_of};
-use quire_client::Value;
-use quire_client::params;
+use quire_client::{Value, params};
 
 /// Time without a heartbeat after which a node is offline; the key `cluster.offline_threshold` in
 /// the table `quire_config` overrides this default.

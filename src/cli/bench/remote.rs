@@ -9,8 +9,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
-use quire_client::params;
-use quire_client::{Client, Database, DriverError, Options, Session, Statement};
+use quire_client::{Client, Database, DriverError, Options, Session, Statement, params};
 
 use super::measure::{Figures, Sample};
 use super::workload::{

@@ -30,7 +30,7 @@ impl Measurement {
     }
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct ResultLine<'a> {
     workload: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,14 +47,11 @@ struct ResultLine<'a> {
 pub(crate) fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Vec<String>> {
     let disk = ResultLine {
         workload: "fdatasync",
-        read: None,
         clients: 1,
         rate_per_s: tenth(disk.rate_per_s),
         p50_us: tenth(disk.p50_us),
         p99_us: tenth(disk.p99_us),
-        local_rate_per_s: None,
-        ratio_to_local: None,
-        errors: 0,
+        ..ResultLine::default()
     };
     let line = |outcome: &Measurement| ResultLine {
         workload: outcome.case.workload.name(),

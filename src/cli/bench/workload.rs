@@ -5,8 +5,7 @@
 
 use clap::ValueEnum;
 
-use quire_base::ReadLevel;
-use quire_base::{Randomness, SplitMix};
+use quire_base::{Randomness, ReadLevel, SplitMix};
 
 pub(crate) const SCHEMA: [&str; 2] = [
     "CREATE TABLE IF NOT EXISTS bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)",

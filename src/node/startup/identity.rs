@@ -37,7 +37,7 @@ const HEAD: &str =
 
 const CHECKSUM: &str = "# checksum = ";
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StoredIdentity {
     pub format: u32,
@@ -77,19 +77,7 @@ pub struct StoredIdentity {
 impl StoredIdentity {
     pub(crate) fn new(id: NodeId, address: &str) -> StoredIdentity {
         let address = address.to_owned();
-        StoredIdentity {
-            format: FORMAT,
-            id,
-            cluster: None,
-            address,
-            joined: false,
-            silent: false,
-            entries_needed: None,
-            others: Vec::new(),
-            founding: false,
-            old_members: Vec::new(),
-            recovered_at: None,
-        }
+        StoredIdentity { format: FORMAT, id, address, ..StoredIdentity::default() }
     }
 
     /// Reads `node.toml`; `None` in a new data directory.

@@ -84,6 +84,7 @@ impl From<String> for PeerAddress {
 
 /// Identity of this node, and its knowledge of the members. The cluster id is set once, when the
 /// node joins a cluster.
+#[derive(Default)]
 pub struct Identity {
     node: u64,
     cluster: AtomicU64,
@@ -107,15 +108,7 @@ struct KnownMembers {
 impl Identity {
     /// Creates the identity of `node`. `cluster` is 0 until the node joins a cluster.
     pub fn new(node: u64, cluster: u64) -> Arc<Identity> {
-        let identity = Identity {
-            node,
-            cluster: AtomicU64::new(cluster),
-            members: Mutex::default(),
-            promises: Promises::default(),
-            history: OnceLock::new(),
-            other_clusters: OtherClusters::default(),
-            lease_ms: AtomicU32::new(0),
-        };
+        let identity = Identity { node, cluster: AtomicU64::new(cluster), ..Identity::default() };
         identity.set_lease(RaftTimeouts::default().lease());
         Arc::new(identity)
     }

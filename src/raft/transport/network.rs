@@ -39,8 +39,7 @@ use crate::raft::codec::messages::{
 };
 use crate::raft::lease::LeaseGuard;
 use crate::raft::promises::Promises;
-use crate::raft::snapshot::SnapshotHandle;
-use crate::raft::snapshot::transfer;
+use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
     AppendAnswer, AppendRequest, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
     TypeConfig, VoteAnswer, VoteRequest,

@@ -18,8 +18,7 @@ use tokio::time::Instant;
 use super::address::check;
 use crate::error::{Attempt, DriverError, Outcome};
 use crate::store::{Role, SERVERS_MAX, Server};
-use crate::wire::NodeInfo;
-use crate::wire::Status;
+use crate::wire::{NodeInfo, Status};
 use quire_base::quorum::{self, Reachability};
 
 /// Maximum number of addresses that a node named and no leader confirmed.

@@ -503,11 +503,7 @@ fn read_nodes(reader: &mut Fields<'_>, roles: bool) -> Result<Vec<NodeInfo>, Wir
 
 fn read_names(reader: &mut Fields<'_>) -> Result<Vec<Text>, WireError> {
     let count = reader.u64("a count of databases")?;
-    let mut names = Vec::new();
-    for _ in 0..count {
-        names.push(reader.text("a database name")?.into());
-    }
-    Ok(names)
+    (0..count).map(|_| reader.text("a database name").map(Text::from)).collect()
 }
 
 fn put_status(out: &mut BytesMut, status: &Status) {

@@ -6,8 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::Tx;
 use crate::error::{DatabaseError, Error};
-use quire_client::Value;
-use quire_client::params;
+use quire_client::{Value, params};
 
 /// Returns the one number of a query such as `SELECT count(*) ..`.
 ///

@@ -15,8 +15,7 @@ use super::{
 use crate::database::Tx;
 use crate::database::query::{count_own, execute, rows, update_one};
 use crate::error::{Context, Error};
-use quire_client::Value;
-use quire_client::params;
+use quire_client::{Value, params};
 
 /// Identity of this node, with which the gate writes the node's row.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -35,8 +35,7 @@ use super::{backup, old_names, tables};
 use join::Registration;
 use level::{Detail, Level};
 use quire_base::planted::{Bug, planted};
-use quire_client::Value;
-use quire_client::params;
+use quire_client::{Value, params};
 use quire_disk::Disk;
 
 /// Address of an unclustered node: a node that uses its database alone. At most one row of
@@ -259,10 +258,7 @@ pub(super) fn level_of(row: LevelRow) -> Level {
     // `api_extensions`.
     let detail = modules.and_then(|text| {
         let modules: BTreeMap<String, u64> = serde_json::from_str(&text).ok()?;
-        let extensions = match extensions {
-            Some(text) => Some(serde_json::from_str(&text).ok()?),
-            None => None,
-        };
+        let extensions = extensions.map(|text| serde_json::from_str(&text)).transpose().ok()?;
         Some(Detail { modules, extensions })
     });
     Level::pair(schema, api_extensions).with_detail(detail)

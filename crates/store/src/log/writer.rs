@@ -88,6 +88,7 @@ pub(super) struct Writer {
     calls: Vec<Call>,
 }
 
+#[derive(Default)]
 struct Group {
     /// Space for a segment header, then the records.
     buf: Vec<u8>,
@@ -227,15 +228,7 @@ fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segmen
 
 impl Group {
     fn new(state: LogState, chain: u64) -> Group {
-        Group {
-            buf: vec![0; SEGMENT_HEADER_BYTES],
-            state,
-            chain,
-            changes: Vec::new(),
-            done: Vec::new(),
-            call: 0,
-            purges: false,
-        }
+        Group { buf: vec![0; SEGMENT_HEADER_BYTES], state, chain, ..Group::default() }
     }
 
     fn bytes(&self) -> u64 {

@@ -19,7 +19,6 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
-use super::position::Applied;
 use crate::log::LogId;
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, NodeEnd, limits};
@@ -30,7 +29,7 @@ use super::checkpoint::moves::{self, StoreMove};
 use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::error::PagesError;
 use super::node_wide::NodeWide;
-use super::position::{DatabaseDescription, Folded, Place, Point};
+use super::position::{Applied, DatabaseDescription, Folded, Place, Point};
 use super::spill::SpillSpace;
 use super::store::Store;
 use super::transfer::incoming::{Claims, remove_received};

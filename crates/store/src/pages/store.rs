@@ -105,6 +105,7 @@ struct Rewind {
     floor: u64,
 }
 
+#[derive(Default)]
 pub(super) struct State {
     pub(super) base: Point,
     pub(super) base_place: Place,
@@ -323,17 +324,7 @@ impl Store {
                 applied: base,
                 place,
                 head: base,
-                epoch: 0,
-                open: None,
-                sequence: 0,
-                pending: VecDeque::new(),
-                unproposed: 0,
-                pending_bytes: 0,
-                rewinds: VecDeque::new(),
-                readers: BTreeMap::new(),
-                oldest_readable: 0,
-                waiters: BTreeMap::new(),
-                waiter_count: 0,
+                ..State::default()
             }),
             epoch: AtomicU64::new(0),
             fold_count: AtomicU64::new(0),

@@ -116,14 +116,9 @@ impl Plan {
     fn decode_body(body: &[u8]) -> Result<Plan, BodyError> {
         let mut reader = Reader::new(body);
         let whole = reader.u8()? != 0;
-        let mut moved = Vec::new();
-        for _ in 0..reader.u32()? {
-            moved.push(reader.u64()?);
-        }
-        let mut dropped = Vec::new();
-        for _ in 0..reader.u32()? {
-            dropped.push(read_name(&mut reader)?);
-        }
+        let moved = (0..reader.u32()?).map(|_| reader.u64()).collect::<Result<_, _>>()?;
+        let dropped =
+            (0..reader.u32()?).map(|_| read_name(&mut reader)).collect::<Result<_, _>>()?;
         let record = decode_record(reader.bytes_u32()?)?;
         reader.finish()?;
         Ok(Plan { whole, moved, dropped, record })
