@@ -12,9 +12,7 @@ use crate::member::{Concern, Failure, Member};
 use crate::raft::holds::PurgeHolds;
 use crate::sqlite::give_back_memory;
 use quire_base::limits;
-use quire_store::log::{Log, LogId};
-
-use crate::config::Limits;
+use quire_store::log::LogId;
 
 /// Interval at which the need for a checkpoint is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -89,7 +87,7 @@ pub(crate) async fn keep(
     holds: PurgeHolds,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let (log, limits) = (member.log(), &member.config().limits);
+    let limits = &member.config().limits;
     let mut seen = (None, Duration::ZERO);
     let (mut failures, mut rested) = (Failures::default(), true);
     // Log id of the entry that was applied last before the latest successful checkpoint.
@@ -113,8 +111,8 @@ pub(crate) async fn keep(
         }
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
-        let (of, bytes, max) = (member.clone(), log.clone(), limits.clone());
-        let look = move || (of.catalog().applied().last, is_due(&of, &bytes, &max, tried));
+        let of = member.clone();
+        let look = move || (of.catalog().applied().last, is_due(&of, tried));
         let Some((applied, due)) = member.env().executor.blocking(look).await else {
             let why = "the system starts no more threads, or one of them panicked";
             return member.catalog().node_end().fail(why);
@@ -133,7 +131,7 @@ pub(crate) async fn keep(
             // entries now, or no purge has followed the last checkpoint yet.
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
-                purge(&member, log, &holds, recorded.index, keep_bytes, held_bytes).await;
+                purge(&member, &holds, recorded.index, keep_bytes, held_bytes).await;
             }
             if idle && !rested {
                 member.env().executor.blocking(give_back_memory).await;
@@ -154,7 +152,7 @@ pub(crate) async fn keep(
             let keep_bytes = if short { limits::LOG_SEGMENT_BYTES } else { u64::MAX };
             let keep_bytes = limits.log_keep_bytes.min(keep_bytes);
             let held_bytes = if short { 0 } else { limits::LOG_HELD_BYTES_MAX };
-            purge(&member, log, &holds, index, keep_bytes, held_bytes).await;
+            purge(&member, &holds, index, keep_bytes, held_bytes).await;
             member.env().executor.blocking(give_back_memory).await;
             checkpointed = now;
         }
@@ -168,7 +166,8 @@ pub(crate) async fn keep(
 /// - Old page images that are kept for a reader do not count.
 /// - A database does not count if it is damaged, or if another program has locked its base file.
 /// - The log counts only after `tried`, the last applied entry at the previous checkpoint.
-fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> bool {
+fn is_due(member: &Member, tried: Option<LogId>) -> bool {
+    let (log, limits) = (member.log(), &member.config().limits);
     let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
     let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
@@ -181,14 +180,8 @@ fn is_due(member: &Member, log: &Log, limits: &Limits, tried: Option<LogId>) -> 
 /// Purges the log up to index `folded`, which the last checkpoint covers, but keeps the newest
 /// `keep_bytes`. Also keeps the entries that a follower will need after its snapshot (`holds`), if
 /// they add at most `held_bytes`.
-async fn purge(
-    member: &Arc<Member>,
-    log: &Log,
-    holds: &PurgeHolds,
-    folded: u64,
-    keep_bytes: u64,
-    held_bytes: u64,
-) {
+async fn purge(member: &Member, holds: &PurgeHolds, folded: u64, keep_bytes: u64, held_bytes: u64) {
+    let log = member.log();
     let held_bytes_max = keep_bytes + held_bytes;
     let bounded = |held: &u64| log.bytes_since(held + 1) <= held_bytes_max;
     let folded = folded.min(holds.lowest().filter(bounded).unwrap_or(u64::MAX));

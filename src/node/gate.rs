@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -127,10 +127,6 @@ pub(crate) struct NodeGate {
     cluster: Cluster,
     client: Client,
     database: String,
-    address: String,
-    /// Data directory. An operator may put a patch file there: SQL that the gate runs once.
-    dir: PathBuf,
-    when_behind: quire_schema::WhenBehind,
     /// Wakes the waiting gate, so that it checks the levels again. `follow` and `note_upgraded`
     /// send this signal.
     signal: Arc<Signal>,
@@ -153,8 +149,7 @@ impl NodeGate {
         let client = Client::with_store(Arc::new(known), options);
         let database = config.schema.database.clone();
         let address = config.address.clone();
-        let registration =
-            Registration { id: member.id(), name: name_of(member.id()), address: address.clone() };
+        let registration = Registration { id: member.id(), name: name_of(member.id()), address };
         let cluster = Cluster::builder()
             .module(program.module)
             .api_extensions(Arc::new(program.extensions))
@@ -182,12 +177,6 @@ impl NodeGate {
             cluster,
             client,
             database,
-            address,
-            dir: config.data_dir.clone(),
-            when_behind: match config.schema.when_behind {
-                WhenBehind::Wait => quire_schema::WhenBehind::Wait,
-                WhenBehind::Exit => quire_schema::WhenBehind::Exit,
-            },
             signal: Arc::default(),
             failed: watch::Sender::new(None),
         };
@@ -301,10 +290,15 @@ impl NodeGate {
     }
 
     async fn try_to_pass(&self) -> Result<(), Error> {
-        let options = WaitOptions { when_behind: self.when_behind, ..WaitOptions::default() };
+        // An operator may put a patch file into the data directory: SQL that the gate runs once.
+        let Config { address, data_dir, schema, .. } = self.member.config();
+        let when_behind = match schema.when_behind {
+            WhenBehind::Wait => quire_schema::WhenBehind::Wait,
+            WhenBehind::Exit => quire_schema::WhenBehind::Exit,
+        };
+        let options = WaitOptions { when_behind, ..WaitOptions::default() };
         loop {
-            let passed =
-                self.cluster.wait_ready(&self.address, &self.dir, &*self.signal, &options).await;
+            let passed = self.cluster.wait_ready(address, data_dir, &*self.signal, &options).await;
             match passed {
                 Ok(()) => break,
                 // Another row in the table of nodes has this node's address or name. That row may
@@ -337,7 +331,7 @@ impl NodeGate {
 
     /// Reads a table of the gate on this replica.
     async fn read_here<T: DeserializeOwned>(&self, level: ReadLevel, sql: &str) -> Option<Vec<T>> {
-        let here = self.client.at(&self.address).ok()?;
+        let here = self.client.at(&self.member.config().address).ok()?;
         let database = here.database(&self.database).read_level(level).timeout(LOOK_MAX);
         // In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
         let old: Vec<i64> = database.query_as(quire_schema::OLD_NAMES_QUERY, ()).await.ok()?;

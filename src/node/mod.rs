@@ -281,7 +281,7 @@ impl Node {
             env: env.clone(),
             core: core.clone(),
             log: log.clone(),
-            network: network.clone(),
+            network,
             catalog,
             space,
             memory: Memory::new(config.limits.memory.unwrap_or_else(default_memory_limit)),
@@ -304,16 +304,7 @@ impl Node {
         let gate = gate.transpose()?;
         let list = config.cluster.clone();
         let hooks = Hooks::new(disk.clone(), log.clone(), env.executor, stored.clone(), list);
-        let founding = Arc::new(Founding {
-            id: stored.id,
-            address: config.address.clone(),
-            list: config.cluster.clone(),
-            core: core.clone(),
-            hooks: hooks.clone(),
-            network: network.clone(),
-            identity: identity.clone(),
-            env: env.clone(),
-        });
+        let founding = Arc::new(Founding { member: member.clone(), hooks: hooks.clone() });
         hooks.attach(&member, gate.as_ref(), &founding);
         core.set_entries_needed(stored.entries_needed);
         core.set_unsure(doubt.is_some());
@@ -369,7 +360,7 @@ impl Node {
         if founding::founds_alone(&config) {
             founding::check_not_called(listen, &hooks, &identity).await?;
         }
-        registration::found(&member, &hooks, &identity).await?;
+        registration::found(&member, &hooks).await?;
         let verification = Verification {
             cause: doubt,
             listen,
@@ -378,8 +369,7 @@ impl Node {
             disk: disk.clone(),
         };
         tasks.push(quire_base::spawn(verification.keep(stopping.subscribe())));
-        let listening = ended::listen(hooks.clone(), member.clone(), identity.clone());
-        tasks.push(quire_base::spawn(listening));
+        tasks.push(quire_base::spawn(ended::listen(hooks.clone(), member.clone())));
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(quire_base::spawn(telling));
         let address = config.address.clone();
@@ -402,8 +392,7 @@ impl Node {
             tasks.push(quire_base::spawn(crate::member::builds::keep(member.clone())));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();
-            let watch =
-                LossWatch { member: of, identity, history, disk: disk.clone(), may_have_founded };
+            let watch = LossWatch { member: of, history, disk: disk.clone(), may_have_founded };
             tasks.push(quire_base::spawn(watch.keep()));
             tasks.push(quire_base::spawn(access.keep(disk.clone())));
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));

@@ -79,7 +79,8 @@ pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: 
 }
 
 /// Stops this node when a recovered node refuses it as a member of an ended cluster.
-pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>, identity: Arc<Identity>) {
+pub(crate) async fn listen(hooks: Arc<Hooks>, member: Arc<Member>) {
+    let identity = member.network().identity();
     let address = identity.other_clusters().wait_for_successor().await.to_owned();
     if let Err(error) = hooks.give_way(&member, address).await {
         tracing::warn!(%error, "cannot store in node.toml that this cluster has ended");

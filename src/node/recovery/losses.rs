@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::{Concern, Member, losses};
-use crate::raft::connection::Identity;
 use crate::raft::history::{History, Suspect};
 use crate::raft::messages::Inquiry;
 use quire_base::{DatabaseName, Executor, NodeId};
@@ -82,7 +81,6 @@ fn store(disk: &dyn Disk, history: &History) -> io::Result<()> {
 
 pub(crate) struct LossWatch {
     pub member: Arc<Member>,
-    pub identity: Arc<Identity>,
     pub history: Arc<History>,
     pub disk: Arc<dyn Disk>,
     /// True if `bootstrap` is set, so that this node may have founded its cluster by mistake.
@@ -153,7 +151,7 @@ impl LossWatch {
         holders.sort_unstable();
         holders.dedup();
         if holders.is_empty() {
-            let listed = self.identity.other_clusters().listed_ago();
+            let listed = self.member.network().identity().other_clusters().listed_ago();
             let is_second = self.may_have_founded && listed.is_some_and(|it| it < CALLER_ALIVE_FOR);
             return is_second.then(|| SECOND_CLUSTER.to_owned());
         }

@@ -27,11 +27,10 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
 
-use crate::raft::Core;
+use crate::member::Member;
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::{ConnectError, Identity};
 use crate::raft::messages::{PeerRequest, Question};
-use crate::raft::network::Network;
 use crate::raft::peers::PeerHooks as _;
 use quire_base::address::has_host_name;
 use quire_base::codec::{Malformed, Reader};
@@ -110,14 +109,8 @@ fn numbered(list: &[String]) -> BTreeMap<NodeId, String> {
 
 /// State of a node that is in the list and belongs to no cluster yet.
 pub(crate) struct Founding {
-    pub id: NodeId,
-    pub address: String,
-    pub list: Vec<String>,
-    pub core: Core,
+    pub member: Arc<Member>,
     pub hooks: Arc<Hooks>,
-    pub network: Network,
-    pub identity: Arc<Identity>,
-    pub env: Env,
 }
 
 impl Founding {
@@ -125,20 +118,21 @@ impl Founding {
     /// first of the list, or continues a founding that has begun. Succeeds when the cluster exists,
     /// or when the list is empty. An error says what the node waits for.
     pub(crate) async fn attempt(&self) -> Result<(), String> {
-        let own = self.hooks.status_for(&self.address);
+        let Config { address: here, cluster: list, .. } = self.member.config();
+        let own = self.hooks.status_for(here);
         let has_begun = own.standing == FoundingState::Founds && self.hooks.has_history();
-        if self.list.is_empty() || own.standing == FoundingState::Belongs || has_begun {
+        if list.is_empty() || own.standing == FoundingState::Belongs || has_begun {
             return Ok(());
         }
-        let others = self.list.iter().filter(|address| **address != self.address);
+        let (id, network) = (self.member.id(), self.member.network());
+        let others = list.iter().filter(|address| *address != here);
         // The question always has the state `Empty`. `Founds` would make the receiver write its
         // first log entry, which must not happen before all nodes have answered.
         let question = NodeStatus { standing: FoundingState::Empty, ..own.clone() }.encode();
         let ask = |address: &String| {
             let (address, body) = (address.clone(), question.clone());
             async move {
-                let call =
-                    self.network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
+                let call = network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
                 let answer = call.await;
                 let obstacle = answer.as_ref().err().and_then(obstacle);
                 let reply = answer.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
@@ -151,13 +145,13 @@ impl Founding {
         if reply().any(|reply| reply.standing == FoundingState::Belongs) {
             return Ok(());
         }
-        if let Some(other) = reply().find(|reply| reply.list != self.list) {
+        if let Some(other) = reply().find(|reply| reply.list != *list) {
             return Err(format!(
                 "{} has the cluster list {}, but this node has {}: start all nodes with the same \
                  list",
                 other.address,
                 other.list.join(", "),
-                self.list.join(", ")
+                list.join(", ")
             ));
         }
         let silent = answers.iter().filter(|(_, reply)| reply.is_none());
@@ -171,29 +165,27 @@ impl Founding {
                 obstacle.map(|why| format!("; {why}")).unwrap_or_default()
             ));
         }
-        if numbered(&self.list).get(&self.id) != Some(&self.address) {
+        if numbered(list).get(&id) != Some(here) {
             return Err(format!(
-                "the id of a founder is its place in `cluster`, but this node, {}, has the id {}: \
-                 leave --id out, and start it with an empty directory",
-                self.address, self.id
+                "the id of a founder is its place in `cluster`, but this node, {here}, has the id \
+                 {id}: leave --id out, and start it with an empty directory"
             ));
         }
         let founded = reply().map(|reply| reply.cluster).chain([own.cluster]).max().unwrap_or(0);
-        if founded == 0 && self.list.first() != Some(&self.address) {
-            return Err(format!("{} founds the cluster", self.list[0]));
+        if founded == 0 && list.first() != Some(here) {
+            return Err(format!("{} founds the cluster", list[0]));
         }
-        let cluster = if founded == 0 { self.env.random.next_u64().max(1) } else { founded };
+        let cluster =
+            if founded == 0 { self.member.env().random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
         let word = NodeStatus { standing: FoundingState::Founds, cluster, ..own }.encode();
         let tell = |(address, _): &(String, _)| {
             let (address, word) = (address.clone(), word.clone());
-            async move {
-                self.network.call_address(0, &address, Question::Found, word, ANSWER_MAX).await
-            }
+            async move { network.call_address(0, &address, Question::Found, word, ANSWER_MAX).await }
         };
         // A node that misses this message learns the cluster id in its own next attempt.
         join_all(answers.iter().map(tell)).await;
-        self.core.begin_cluster(&numbered(&self.list)).await?;
+        self.member.core().begin_cluster(&numbered(list)).await?;
         tracing::info!(cluster = format!("{cluster:016x}"), "the cluster is founded");
         Ok(())
     }
@@ -202,13 +194,13 @@ impl Founding {
     /// founders as voters.
     pub(crate) async fn take_part(&self, cluster: u64) -> Result<(), String> {
         self.enter(cluster).await?;
-        self.core.begin_cluster(&numbered(&self.list)).await
+        self.member.core().begin_cluster(&numbered(&self.member.config().cluster)).await
     }
 
     async fn enter(&self, cluster: u64) -> Result<(), String> {
         let noted = self.hooks.begin_founding(cluster).await;
         noted.map_err(|error| format!("node.toml: {error}"))?;
-        if !self.identity.join(cluster) {
+        if !self.member.network().identity().join(cluster) {
             return Err("this node belongs to another cluster".to_owned());
         }
         Ok(())

@@ -18,7 +18,6 @@ use tokio::sync::watch;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
-use crate::raft::connection::Identity;
 use crate::raft::messages::Question;
 use quire_base::{NodeId, limits};
 
@@ -31,12 +30,8 @@ const LOOK: Duration = Duration::from_secs(10);
 
 /// Founds a cluster of this node alone, if `bootstrap` is set, `join` is empty, and the node was
 /// never a member.
-pub(crate) async fn found(
-    member: &Member,
-    hooks: &Hooks,
-    identity: &Identity,
-) -> Result<(), NodeError> {
-    let config = member.config();
+pub(crate) async fn found(member: &Member, hooks: &Hooks) -> Result<(), NodeError> {
+    let (config, identity) = (member.config(), member.network().identity());
     // `node.toml` says if the node was ever a member. An empty log does not show that the node is
     // new, because a damaged log is replaced by an empty log.
     let has_belonged =
