@@ -262,10 +262,7 @@ impl ClientSession {
 
     fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<(), Denied> {
         self.check_role()?;
-        // The check reads the clock. A wait that began after the last statement was supervised.
-        if !self.waited.is_zero() {
-            self.roll_back_if_overdue();
-        }
+        self.roll_back_if_overdue();
         self.record.begin(sql);
         self.set_request_id(once);
         Ok(())
