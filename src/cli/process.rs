@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use futures::FutureExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::node::{ConfigError, NodeError};
@@ -58,13 +59,13 @@ pub(crate) fn progress_bar(bytes: u64) -> ProgressBar {
 
 /// Runs `work` on a new runtime.
 pub(crate) fn block_on<F: Future>(work: F) -> Result<F::Output, CommandError> {
-    Ok(runtime()?.block_on(work))
+    Ok(runtime()?.block_on(work.boxed_local()))
 }
 
 /// Like [`block_on`], but does not wait for threads that still block, for example after Ctrl-C.
 pub(crate) fn block_on_detached<F: Future>(work: F) -> Result<F::Output, CommandError> {
     let runtime = runtime()?;
-    let outcome = runtime.block_on(work);
+    let outcome = runtime.block_on(work.boxed_local());
     runtime.shutdown_background();
     Ok(outcome)
 }
