@@ -1,4 +1,4 @@
-//! Who may do what. Every request of every protocol is decided here, by [`Rules::check`].
+//! Who may do what. Every request of every protocol is decided here, by `Rules::check`.
 //!
 //! The rules are rows in the node's own database, so they are replicated like all data. Each member
 //! keeps a copy in memory, and reads it again when that database changes.

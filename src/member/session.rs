@@ -6,7 +6,7 @@
 //! temp table, `PRAGMA foreign_keys = ..`).
 //!
 //! An answer waits until the pending versions that its statements read or made are applied
-//! ([`PendingVersions`]). If such a version is dropped instead, an error replaces the answer.
+//! (`PendingVersions`). If such a version is dropped instead, an error replaces the answer.
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
 //! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and

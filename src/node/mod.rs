@@ -4,7 +4,7 @@
 //! A start binds the address first, so it writes nothing if the address is in use. Then the node
 //! locks the directory, recovers the log, and opens the databases at their last checkpoint.
 //! Consensus applies the rest of the log. Then the node accepts connections, founds or joins a
-//! cluster ([`registration`]), and passes its schema gate ([`gate`]).
+//! cluster (`registration`), and passes its schema gate (`gate`).
 //!
 //! *Invariant*: nothing is written before the configuration is valid and the address is bound. No
 //! client reads a database before the versions that were applied before the last stop are applied

@@ -2,16 +2,16 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`types`] | openraft's types under short names; conversions to the log's types |
-//! | [`core`] | interface of the running openraft instance for the rest of the node |
-//! | [`changes`] | changes of the membership |
+//! | `types` | openraft's types under short names; conversions to the log's types |
+//! | `core` | interface of the running openraft instance for the rest of the node |
+//! | `changes` | changes of the membership |
 //! | [`machine`] | state machine |
-//! | [`config`] | openraft's settings and its timing |
-//! | [`lease`] | keeps a restarted node out of elections until leases that it granted expire |
+//! | `config` | openraft's settings and its timing |
+//! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
 //! | [`promises`] | promises of members, and silent members |
-//! | [`trust`] | rules for a node that may run on an older copy of its directory |
-//! | [`history`] | finds a member with committed entries that the leader lacks |
-//! | [`log_store`] | openraft's log storage over the log on disk |
+//! | `trust` | rules for a node that may run on an older copy of its directory |
+//! | `history` | finds a member with committed entries that the leader lacks |
+//! | `log_store` | openraft's log storage over the log on disk |
 //! | `codec` | commands, frames and messages in bytes |
 //! | `transport` | connections, requests to peers, and answers to their requests |
 //! | `snapshot` | copies of all databases for a follower that the log cannot serve |

@@ -34,7 +34,7 @@ pub enum Stored {
         changes: u64,
         /// Growth of `total_changes()`.
         total_changes: u64,
-        /// Columns and rows in the form that [`Recorder`] writes.
+        /// Columns and rows in the form that `Recorder` writes.
         rows: Vec<u8>,
     },
     /// The statement failed, but its changes before the error were kept (`INSERT OR FAIL`).

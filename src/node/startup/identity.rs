@@ -53,7 +53,7 @@ pub struct StoredIdentity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub silent: bool,
     /// Number of log entries that the node must apply before it may campaign. Set while the node is
-    /// new or has lost entries. [`ENTRIES_NEEDED_UNKNOWN`] until a leader has given the number.
+    /// new or has lost entries. `ENTRIES_NEEDED_UNKNOWN` until a leader has given the number.
     #[serde(rename = "lacks", default, skip_serializing_if = "Option::is_none")]
     pub entries_needed: Option<u64>,
     /// Other members' addresses, saved here when a damaged log is replaced by an empty log. Cleared
@@ -64,7 +64,7 @@ pub struct StoredIdentity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub founding: bool,
     /// After a recovery on this node: members of the old cluster that were not told yet that their
-    /// cluster has ended ([`crate::node::recovery::ended`]). An entry without an address only names
+    /// cluster has ended (`crate::node::recovery::ended`). An entry without an address only names
     /// such a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_members: Vec<String>,

@@ -114,7 +114,7 @@ impl Listener {
         }
     }
 
-    /// Moves the listener to the current runtime: see [`WatchedStream::move_here`].
+    /// Moves the listener to the current runtime: see `WatchedStream::move_here`.
     pub fn move_here(self) -> io::Result<Listener> {
         Ok(match self {
             Listener::Tcp(tcp) => Listener::Tcp(TcpListener::from_std(tcp.into_std()?)?),

@@ -131,7 +131,7 @@ impl Sockets {
         Some(ConnectionPermit { sockets, id: Some(id), state, from, scarce, is_client: false })
     }
 
-    /// Closes the longest idle socket that is not [kept](SocketState::keep). Returns false if
+    /// Closes the longest idle socket that is not kept. Returns false if
     /// there is none.
     pub fn close_silent(&self) -> bool {
         self.taken.lock().close_silent(u64::MAX)

@@ -38,7 +38,7 @@ impl SqlError {
         matches!(self.primary(), ffi::SQLITE_NOMEM | ffi::SQLITE_IOERR | ffi::SQLITE_FULL)
     }
 
-    /// True when a [`Cancel`] stopped the statement. An interrupt by the time limit has another
+    /// True when a `Cancel` stopped the statement. An interrupt by the time limit has another
     /// message, so it does not count.
     pub fn is_interrupted(&self) -> bool {
         self.primary() == ffi::SQLITE_INTERRUPT && self.message == INTERRUPTED
