@@ -24,10 +24,11 @@ const ENDLESS: &str = "WITH c(n) AS (SELECT 1 UNION ALL SELECT n FROM c) SELECT 
 
 /// Makes a test of each row: the rule, what a protocol needs for it, and the node's settings.
 macro_rules! table {
-    ($($rule:ident $needs:tt $($part:ident.$key:ident = $value:expr),*;)*) => {
+    ($($(#[$mark:meta])? $rule:ident $needs:tt $($part:ident.$key:ident = $value:expr),*;)*) => {
         mod each_protocol {
             use super::*;
             $(#[tokio::test(flavor = "multi_thread")]
+            $(#[$mark])?
             async fn $rule() -> Result<()> {
                 run_row(super::$rule, &$needs, |_config| { $(_config.$part.$key = $value;)* }).await
             })*
@@ -43,7 +44,8 @@ table! {
     a_removed_user_cannot_commit [Remote, Transactions];
     a_full_node_refuses_a_client [] limits.connections = 1;
     a_long_request_is_refused [] limits.frame_bytes = 128 << 10;
-    a_client_gets_half_of_the_memory [] limits.memory = Some(16 << 20);
+    #[ignore = "a_client_gets_half_of_the_memory runs it"]
+    subprocess_half_of_the_memory [] limits.memory = Some(16 << 20);
     a_long_statement_is_stopped [] timeouts.statement = Some(SHORT);
     an_idle_writer_gives_way [Transactions] timeouts.idle_writer = SHORT;
     a_busy_writer_gives_way [Transactions]
@@ -123,7 +125,16 @@ async fn a_long_request_is_refused(case: &Case) -> Result<()> {
     case.has_rows(1).await
 }
 
-async fn a_client_gets_half_of_the_memory(case: &Case) -> Result<()> {
+/// A node counts SQLite's memory only if nothing in its process has used SQLite before it.
+#[test]
+fn a_client_gets_half_of_the_memory() -> Result<()> {
+    let mut command = std::process::Command::new(std::env::current_exe()?);
+    let output = command.args(["--ignored", "subprocess_half_of_the_memory"]).output()?;
+    ensure!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    Ok(())
+}
+
+async fn subprocess_half_of_the_memory(case: &Case) -> Result<()> {
     let mut client = case.connect();
     client.fails("SELECT length(randomblob(10000000))", "limits.memory").await?;
     client.runs("SELECT length(randomblob(1000000))").await
