@@ -9,14 +9,14 @@
 //! - a peer sends entries;
 //! - a search finds a single changed byte, a vote, or a record of the committed index.
 //!
-//! A search hashes at most [`SEARCH_BYTES_MAX`]. With so few attempts, wrong records are very
+//! A search hashes at most `SEARCH_BYTES_MAX`. With so few attempts, wrong records are very
 //! unlikely to match the 64 bits of the chain.
 //!
 //! If no records fit the chain, the repair fails. Skipping the gap is unsafe: it may have contained
 //! a vote, and a node that forgets its vote could vote twice. See
 //! docs/decisions/0011-a-damaged-log-is-repaired-by-proof.md.
 //!
-//! A copy of the damaged segment is kept under [`KEPT_DIR`].
+//! A copy of the damaged segment is kept under `KEPT_DIR`.
 //!
 //! *Invariant*: a segment is replaced as a whole, by one rename. The hash chain of the new content
 //! fits the good records on both sides of the gap.
@@ -535,7 +535,7 @@ fn replace(disk: &dyn Disk, segment: u64, bytes: &[u8], what: &str) -> io::Resul
     Ok(Repaired { what: what.to_owned(), kept })
 }
 
-/// Moves the whole log to [`KEPT_DIR`]. Used when damage cannot be repaired: the lost records may
+/// Moves the whole log to `KEPT_DIR`. Used when damage cannot be repaired: the lost records may
 /// have changed the vote or truncated entries, so the rest cannot be trusted.
 pub fn set_aside(disk: &dyn Disk) -> io::Result<()> {
     disk.create_dir(KEPT_DIR)?;

@@ -82,7 +82,7 @@ impl Store {
         self.catching_up.load(Ordering::Acquire)
     }
 
-    /// Serves a repaired copy again, after it has caught up. See [`Store::begin_catching_up`].
+    /// Serves a repaired copy again, after it has caught up. See `Store::begin_catching_up`.
     pub fn finish_catching_up(&self) {
         self.catching_up.store(false, Ordering::Release);
         *self.damage.lock() = None;
