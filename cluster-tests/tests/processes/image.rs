@@ -22,7 +22,7 @@ const COMPOSE: &str = include_str!("../../../compose.yaml");
 const ENTER: &str = r#"set -e
 hostname "$1"; root=$2; user=$3; shift 3
 mount -t proc proc "$root/proc"
-for device in null urandom; do mount --bind /dev/$device "$root/dev/$device"; done
+for device in null random urandom; do mount --bind /dev/$device "$root/dev/$device"; done
 chroot=$(command -v chroot)
 while [ "${1#*=}" != "$1" ]; do variables="$variables $1"; shift; done
 exec env -i $variables "$chroot" --userspec="$user" "$root" "$@""#;
@@ -158,7 +158,8 @@ fn fill(root: &Path) -> Result<()> {
         ))?;
         chown(root.join("data"), Some(10001), Some(10001))?;
     }
-    run(&format!("cd '{shown}'; mkdir -p dev etc proc; touch dev/null dev/urandom")).map(drop)
+    run(&format!("cd '{shown}'; mkdir -p dev etc proc; touch dev/null dev/random dev/urandom"))
+        .map(drop)
 }
 
 #[tokio::test]
