@@ -28,6 +28,7 @@ use super::args::{ServerArgs, parse_wait};
 use super::data::database::{self, DatabaseCommand};
 use super::process::progress_bar;
 use super::table::{Mode, Output};
+use crate::sqlite::pragma;
 use editor::{Names, ShellPrompt};
 use pager::Pager;
 use quire_client::sql::Piece;
@@ -237,6 +238,15 @@ impl<W: Write> Shell<W> {
 
     /// Runs a script after which the session ends.
     async fn whole_script(&mut self, text: &str) -> Result<(), ScriptEnd> {
+        let mut settings = quire_base::sql::pieces(text).map(|piece| pragma::setting(piece.text));
+        if let (Some(Some(only)), None) = (settings.next(), settings.next())
+            && only.name() == pragma::FOREIGN_KEYS
+            && !only.is_on
+        {
+            let why = "PRAGMA foreign_keys would have no effect, because its session ends with \
+                       this command: send it in one script with the statements that need it";
+            return Err(ScriptEnd::Refused(why.to_owned()));
+        }
         match self.script(text).await {
             Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) if self.has_uncommitted => {
                 let why = "the script ends without COMMIT, so its transaction was rolled back";

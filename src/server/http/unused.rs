@@ -61,7 +61,7 @@ impl JsonSession {
         };
         let mut why = format!(
             "{what} would have no effect, because its session ends with this request: \
-             send it {remedy}, or use `quire sql`"
+             send it {remedy}, or in one script of `quire sql`"
         );
         if what.ends_with(pragma::FOREIGN_KEYS) {
             why += ". With @libsql/client use migrate(), and with drizzle-kit the dialect turso";

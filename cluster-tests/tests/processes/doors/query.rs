@@ -334,6 +334,10 @@ async fn a_comment_that_hides_sql_is_refused() -> Result<()> {
     for (body, words) in [
         ("DELETE FROM t -- only one rowWHERE n = 2;", "--data-binary"),
         ("DELETE FROM t -- only one rowwhere n = 2", "--data-binary"),
+        ("DELETE FROM t WHERE n > 0 -- oldAND n = 2", "--data-binary"),
+        ("DELETE FROM t WHERE n -- old  IN (2)", "--data-binary"),
+        ("INSERT INTO t VALUES(4) -- four,(5)", "--data-binary"),
+        ("DELETE FROM t; -- refillINSERT INTO t VALUES(5)", "--data-binary"),
         ("DELETE FROM t /* one row\nWHERE n = 2;", "line 1"),
         (r#"{"sql": "DELETE FROM t -- one row\rWHERE n = 2;"}"#, "line 1"),
     ] {

@@ -50,6 +50,7 @@ async fn a_script_with_a_part_that_has_no_effect_fails() -> Result<()> {
     let late = write(&cluster, "late.sql", "CREATE TABLE t(a);\n\nDELETE FROM t;\n/* ;\n")?;
     refused(&cluster.quire(&["import", "--replace", "slips", &late])?, "in line 4 is never")?;
     refused(&cluster.quire(&["sql", "slips", "BEGIN; DROP TABLE t;\n.quit"])?, "without COMMIT")?;
+    refused(&cluster.quire(&["sql", "slips", "PRAGMA foreign_keys = OFF"])?, "no effect")?;
     let joined = ".mode csv; INSERT INTO t VALUES(1)";
     refused(&cluster.quire(&["sql", "slips", joined])?, "takes one argument")?;
 

@@ -107,6 +107,8 @@ fn check_names_what_would_be_skipped() -> Result<()> {
         ("0002_b.sql", "CREATE TABLE b(n)\0 STRICT;", "NUL"),
         ("0002_b.sql", "PRAGMA foreign_key = OFF;", "no PRAGMA foreign_key"),
         ("0002_b.sql", "PRAGMA auto_vacuum = FULL;", "VACUUM"),
+        ("0002_b.sql", "PRAGMA foreign_keys = OFF;", "ends with this file"),
+        ("0002_b.sql", "CREATE TABLE b(n); PRAGMA foreign_keys(0)", "ends with this file"),
     ]
     .into_iter()
     .enumerate()

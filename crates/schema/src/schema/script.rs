@@ -108,6 +108,17 @@ impl<'a> Script<'a> {
             let nul = format!("line {line} has a NUL character, where SQLite stops reading");
             self.doubt(&nul).within(self.file)?;
         }
+        let keys = |piece: sql::Piece<'_>| {
+            Pragma::parse(piece.text).filter(|it| is_listed(it.name, "foreign_keys"))?.switch()
+        };
+        // After an ON, a closing OFF only restores SQLite's default.
+        if sql::pieces(text).last().and_then(keys) == Some(false)
+            && sql::pieces(text).all(|piece| keys(piece) != Some(true))
+        {
+            let unused = "PRAGMA foreign_keys = OFF ends with this file: put it into the file \
+                          that needs it";
+            self.doubt(unused).within(self.file)?;
+        }
         let rebuilds = Rebuilds::of(text);
         for (number, piece) in (1..).zip(sql::pieces(text)) {
             let done = self.run_piece(piece.text, number, &rebuilds).await;

@@ -90,15 +90,19 @@ fn reused() -> Problem {
 /// Fails if `sql` looks like a file from which `curl -d @FILE` has removed the line ends. A `--`
 /// comment then hides the rest of the file, which may be the condition of a DELETE.
 fn check_line_ends(sql: &str) -> Result<(), Problem> {
+    const CLAUSES: &str = "=|<|>|(|WHERE | AND | NULL| LIKE | GLOB | MATCH |LIMIT ";
+    const STATEMENTS: &str =
+        ";|INSERT INTO |REPLACE INTO |DELETE FROM |CREATE TABLE |ALTER TABLE |DROP TABLE ";
     if !sql.contains("--") || sql.contains('\n') {
         return Ok(());
     }
     let comment = tokens::with_comments(sql).find(|token| token.starts_with("--"));
     let comment = comment.unwrap_or_default().to_ascii_uppercase();
     let is_open_write = |last: sql::Piece<'_>| !last.complete && !sql::is_read_only(last.text);
-    let hides_condition = ["WHERE ", " AND "].iter().any(|word| comment.contains(word))
-        && sql::pieces(sql).last().is_some_and(is_open_write);
-    if !comment.contains(';') && !hides_condition {
+    let hides = |signs: &str| signs.split('|').any(|sign| comment.contains(sign));
+    let hides_statement = hides(STATEMENTS) || hides("UPDATE ") && hides("SET ");
+    let hides_condition = hides(CLAUSES) && sql::pieces(sql).last().is_some_and(is_open_write);
+    if !hides_statement && !hides_condition {
         return Ok(());
     }
     let why = "the body has no line end, so its -- comment hides the SQL after it. `curl -d @FILE` \
