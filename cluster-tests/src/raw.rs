@@ -1,7 +1,7 @@
 //! A low-level client that sends and reads frames on one socket, and never retries. A test controls
 //! each byte and its timing, and can send what no correct client sends.
 //!
-//! *Invariant*: every wait for the server ends after [`PATIENCE`](crate::PATIENCE).
+//! *Invariant*: every wait for the server ends after [`PATIENCE`].
 
 use std::net::Ipv4Addr;
 

@@ -9,7 +9,7 @@
 //! | [`workload`] | the operations of clients |
 //! | [`clients`] | clients in Go and Python |
 //! | [`ledger`] | the answers that clients got |
-//! | [`run`] | a whole run, and its report |
+//! | [`mod@run`] | a whole run, and its report |
 //! | [`failover`] | the time without writes after a leader stops |
 //! | [`hostile`] | clients that try to exhaust resources |
 //! | [`files`] | damaged files of stopped nodes |

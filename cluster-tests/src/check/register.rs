@@ -2,7 +2,7 @@
 //! at one moment between its call and its return. The algorithm is by Wing, Gong and Lowe.
 //!
 //! Each key is checked by itself. The checker goes through calls and returns in time order, and
-//! keeps all possible [`State`]s of the register. An operation is *pending* between its call and
+//! keeps all possible `State`s of the register. An operation is *pending* between its call and
 //! its return. The checker applies pending changes as late as possible: only when some operation
 //! returns. It applies an operation that changes nothing as soon as the value fits, because that
 //! loses no possible state. When an operation returns, all states without its effect are dropped.

@@ -4,7 +4,7 @@
 //!
 //! Damaged files have drills of their own, in [`crate::chaos::files`].
 //!
-//! *Invariant*: each drill ends with [`Drill::finish`](drill::Drill::finish). That call checks that
+//! *Invariant*: each drill ends with `Drill::finish`. That call checks that
 //! all acknowledged rows exist, the replicas are equal, and the running nodes are healthy.
 
 mod data;

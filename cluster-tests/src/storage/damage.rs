@@ -9,7 +9,7 @@
 //! damaged record for a torn write if a valid record follows.
 //!
 //! There are four series of cases: for a lone node, one of three nodes, a follower that receives a
-//! snapshot, and all three nodes ([`all`]). In the second and third series, a damaged node that
+//! snapshot, and all three nodes (`all`). In the second and third series, a damaged node that
 //! starts must end with the same database files as its peers.
 //!
 //! *Invariant*: the expected content of a lone node is read from a copy of its undamaged directory.

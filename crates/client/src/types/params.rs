@@ -26,7 +26,7 @@ use crate::wire::{Params, Text, Value};
 use crate::{DriverError, sql};
 
 /// Parameters of a statement: `()`, a tuple of up to 16 values, an array, a `Vec<Value>`,
-/// [`params!`](super::params!) or [`named_params!`](crate::named_params).
+/// [`params!`](crate::params!) or [`named_params!`](crate::named_params).
 pub trait IntoParams {
     /// Returns the values by position. Named parameters take their positions from `sql`.
     ///
