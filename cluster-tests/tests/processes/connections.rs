@@ -375,6 +375,8 @@ async fn clients_leave_file_descriptors_to_the_node() -> Result<()> {
         open.push(Raw::dial(&address).await?);
     }
     answers_an_operator(&cluster, 1)?;
+    let has_spare = async || Ok((open_files(&cluster)? as u64 + 8 <= DESCRIPTORS).then_some(()));
+    wait_for("free file descriptors", has_spare).await?;
     // These writes make the log and a checkpoint create new files, which needs file descriptors.
     open[0].run("CREATE TABLE t(b)").await?;
     for _ in 0..5 {

@@ -13,6 +13,7 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileTypeExt as _;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -73,7 +74,8 @@ enum Descriptors {
     /// The process has begun to use the reserve.
     Scarce,
     /// At least half of the reserve is in use.
-    Last,
+    /// Idle sockets may keep the given number of these.
+    Last(u64),
 }
 
 impl Descriptors {
@@ -83,7 +85,7 @@ impl Descriptors {
         let Some(max) = getrlimit(Resource::Nofile).current else { return Descriptors::Plenty };
         let left = max.saturating_sub(u64::try_from(socket.as_raw_fd()).unwrap_or_default());
         match limits::DESCRIPTORS_RESERVED.min(max / 4) {
-            reserve if left <= reserve / 2 => Descriptors::Last,
+            reserve if left <= reserve / 2 => Descriptors::Last(reserve / 4),
             reserve if left <= reserve => Descriptors::Scarce,
             _ => Descriptors::Plenty,
         }
@@ -272,7 +274,9 @@ pub async fn serve(
             Ok(Incoming { stream, from, descriptors }) => {
                 // The node needs the last descriptors for its files. So it closes the least
                 // recently active socket. No minimum idle time applies here.
-                if descriptors == Descriptors::Last && context.sockets.close_silent() {
+                if let Descriptors::Last(max) = descriptors
+                    && context.sockets.free_last(max)
+                {
                     tokio::time::sleep(CLOSE_PAUSE).await;
                 }
                 let scarce = descriptors != Descriptors::Plenty;
@@ -282,6 +286,8 @@ pub async fn serve(
                     dispatcher.refuse("unknown", "room", why);
                     continue;
                 };
+                let is_last = matches!(descriptors, Descriptors::Last(_));
+                permit.state().is_last.store(is_last, Ordering::Relaxed);
                 let mut caller = Caller::stranger(&name_of(&*stream));
                 trusted_as.inspect(|name| caller.trust(name));
                 let stream = WatchedStream::new(stream, &permit);

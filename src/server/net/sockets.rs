@@ -51,6 +51,8 @@ pub struct SocketState {
     heard_ms: AtomicU64,
     /// Set while the socket must not be closed to make room for another one.
     kept: AtomicBool,
+    /// Set if the socket has one of the last file descriptors.
+    pub(super) is_last: AtomicBool,
     /// Number of clients that use a database. They keep the socket too.
     requests: AtomicUsize,
     close: Notify,
@@ -115,13 +117,13 @@ impl Sockets {
         let mut taken = self.taken.lock();
         let now_ms = millis(self.began.elapsed());
         if taken.sockets.len() >= self.clients_max.saturating_add(limits::SOCKETS_SPARE) {
-            if !taken.close_silent(now_ms) {
+            if !taken.close_silent(now_ms, false) {
                 return None;
             }
         } else if scarce {
             // Closes a socket only if it has been idle for `SOCKET_SILENCE_MIN`. If there is no
             // such socket, the new socket is still accepted.
-            taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)));
+            taken.close_silent(now_ms.saturating_sub(millis(limits::SOCKET_SILENCE_MIN)), false);
         }
         let state = SocketState::new(self.began);
         let id = taken.next_id;
@@ -131,18 +133,27 @@ impl Sockets {
         Some(ConnectionPermit { sockets, id: Some(id), state, from, scarce, is_client: false })
     }
 
-    /// Closes the longest idle socket that is not kept. Returns false if
-    /// there is none.
+    /// Closes the longest idle socket that is not kept. Returns false if there is none.
     pub fn close_silent(&self) -> bool {
-        self.taken.lock().close_silent(u64::MAX)
+        self.taken.lock().close_silent(u64::MAX, false)
+    }
+
+    /// Like [`Sockets::close_silent`]. If `max` idle sockets have one of the last file descriptors,
+    /// closes one of those: a lower descriptor would only go to the next socket.
+    pub(super) fn free_last(&self, max: u64) -> bool {
+        let mut taken = self.taken.lock();
+        let idle = taken.sockets.values().filter(|it| !it.is_kept());
+        let last: u64 = idle.map(|it| u64::from(it.is_last.load(Ordering::Relaxed))).sum();
+        taken.close_silent(u64::MAX, last >= max)
     }
 }
 
 impl Taken {
     /// Like [`Sockets::close_silent`], but only for sockets with no activity after `heard_ms`.
-    fn close_silent(&mut self, heard_ms: u64) -> bool {
+    fn close_silent(&mut self, heard_ms: u64, only_last: bool) -> bool {
         let heard = |state: &SocketState| state.heard_ms.load(Ordering::Relaxed);
         let others = self.sockets.iter().filter(|(_, state)| !state.is_kept());
+        let others = others.filter(|(_, it)| !only_last || it.is_last.load(Ordering::Relaxed));
         let longest = others.min_by_key(|(_, state)| heard(state));
         let Some(id) = longest.filter(|(_, state)| heard(state) <= heard_ms).map(|(id, _)| *id)
         else {
@@ -161,6 +172,7 @@ impl SocketState {
             began,
             heard_ms: AtomicU64::new(millis(began.elapsed())),
             kept: AtomicBool::new(false),
+            is_last: AtomicBool::new(false),
             requests: AtomicUsize::new(0),
             close: Notify::new(),
         })
