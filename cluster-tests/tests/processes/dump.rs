@@ -209,8 +209,9 @@ async fn a_large_copy_costs_the_node_little_and_keeps_its_version() -> Result<()
     Ok(())
 }
 
-/// A dump that reaches a damaged page ends with an error, so it never looks complete. Then the node
-/// refuses further dumps of that database. The cluster has one node, so no repair is possible.
+/// A dump that reaches a damaged page ends with an error, so it never looks complete. The cluster
+/// has one node, so no repair is possible. The node refuses further dumps until it knows that. Then
+/// it serves the undamaged pages, and each dump breaks off again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_copy_is_never_given_out_whole() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -238,14 +239,15 @@ async fn a_damaged_copy_is_never_given_out_whole() -> Result<()> {
     let file = dir.path().join("copy.db");
     let at = cluster.address(1);
     let arguments = ["--at", at, "shop", file.to_str().context("a path")?];
-    wait_for("a refusal", async || {
+    for _ in 0..3 {
+        let broken = || cluster.log(1).matches("why=\"database shop is damaged").count();
+        let before = broken();
         let output = cluster.quire(&[&["dump"][..], &arguments].concat())?;
         ensure!(!output.status.success(), "{output:?}");
         ensure!(std::fs::read_dir(dir.path())?.next().is_none(), "something was written");
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        Ok(said.contains("damaged").then_some(()))
-    })
-    .await?;
+        let is_refused = String::from_utf8_lossy(&output.stderr).contains("damaged");
+        ensure!(is_refused || broken() > before, "another reason: {output:?}");
+    }
     Ok(())
 }
 
