@@ -11,7 +11,6 @@ pub struct Step {
     pub refusal: Option<(&'static [Door], &'static str)>,
 }
 
-const QUERY: &[Door] = &[Door::Query, Door::QueryLines];
 const TAKE_SCRIPTS: &[Door] = &[Door::Query, Door::QueryLines, Door::Shell];
 
 const VALUES: &[&str] = &[
@@ -157,7 +156,7 @@ fn pragmas(script: &mut Script) {
 /// The session of a request to `/query` ends at once, so the PRAGMA cannot have an effect.
 fn lone_pragma(script: &mut Script) {
     script.family();
-    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((QUERY, "foreign_keys"));
+    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((TAKE_SCRIPTS, "foreign_keys"));
     script.step(&["DELETE FROM parent WHERE id >= $n"]);
 }
 
