@@ -68,13 +68,13 @@ pub trait SchemaProvider: Send + Sync + 'static {
 pub struct StandardSchema;
 
 const STANDARD: [(&str, &str); 2] = [
-    ("0001_nodes.sql", include_str!("../../../schema/0001_nodes.sql")),
-    ("0002_config.sql", include_str!("../../../schema/0002_config.sql")),
+    ("0001_nodes.sql", include_str!("../sql/0001_nodes.sql")),
+    ("0002_config.sql", include_str!("../sql/0002_config.sql")),
 ];
 
 /// Returns the flattened schema of Quire's own updates.
 pub fn fresh_schema() -> &'static str {
-    include_str!("../../../schema/fresh.sql")
+    include_str!("../sql/fresh.sql")
 }
 
 /// Returns Quire's own updates as the module `quire`.

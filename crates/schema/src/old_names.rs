@@ -113,7 +113,7 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
             tx.execute(&format!("ALTER TABLE {name} RENAME TO quire_{name}"), params![]).await?;
         }
     }
-    tx.execute(include_str!("../../../schema/0002_config.sql"), params![]).await?;
+    tx.execute(include_str!("../sql/0002_config.sql"), params![]).await?;
     if has_table(tx, "config").await? {
         tx.execute("INSERT INTO quire_config SELECT id, key, value FROM config", params![]).await?;
     }
