@@ -384,6 +384,7 @@ impl Session {
         let work = checked.map(|statement| {
             let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
             work.is_whole = self.is_single_request && outside && work.verb.counts_changes();
+            work.rebuilt.clone_from(&self.keys.rebuilt);
             work
         });
         let answer = self.answer(work).await;

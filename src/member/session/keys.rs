@@ -8,6 +8,7 @@
 
 use rusqlite::ffi;
 
+use crate::sqlite::connection::keys::dropped_table;
 use crate::sqlite::{RowSink, SqlError, pragma};
 use quire_base::sql::Verb;
 
@@ -18,16 +19,28 @@ use super::{Answer, Session};
 
 const TOO_LATE: &str = "PRAGMA foreign_keys has no effect after BEGIN: send it before BEGIN";
 
-/// State of the open transaction.
+/// State of the open transaction, and of the request.
 #[derive(Default)]
 pub(super) struct TransactionKeys {
     /// Set once the transaction has had a statement other than a setting.
     has_worked: bool,
     /// Set while a PRAGMA in the transaction has turned foreign keys off.
     are_suspended: bool,
+    /// Set by [`Session::announce`].
+    pub rebuilt: Vec<String>,
 }
 
 impl Session {
+    /// Takes the statements of a request before they run. Its rebuilds keep the child rows, unless it
+    /// sets foreign keys first: the client's OFF may have ended with an earlier request.
+    pub(crate) fn announce(&mut self, statements: &[&str]) {
+        let sets_keys =
+            |sql: &&str| pragma::setting(sql).is_some_and(|it| it.name() == pragma::FOREIGN_KEYS);
+        let first_drop = statements.iter().position(|sql| dropped_table(sql).is_some());
+        let is_unsaid = first_drop.is_some_and(|at| !statements[..at].iter().any(sets_keys));
+        self.keys.rebuilt = quire_schema::rebuilt_tables(if is_unsaid { statements } else { &[] });
+    }
+
     /// Runs a statement on the own connection, with foreign keys as the client has asked.
     pub(super) async fn run_following_keys<S: RowSink + Send + 'static>(
         &mut self,

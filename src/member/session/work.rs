@@ -35,6 +35,8 @@ pub(crate) struct Work<S> {
     pub request: Option<Request>,
     /// Set if an error must undo the statement, even with the conflict rule FAIL.
     pub is_whole: bool,
+    /// Tables that the client drops only to rebuild them.
+    pub rebuilt: Vec<String>,
     pub cancel: Cancel,
     pub sink: S,
 }
@@ -75,8 +77,8 @@ impl<S: RowSink> Work<S> {
         sink: S,
     ) -> Work<S> {
         let (verb, kind, cancel) = (Verb::of(sql), kind_of(sql), cancel.clone());
-        let (sql, batch, is_whole) = (sql.into(), vec![], false);
-        Work { sql, verb, kind, params, surplus, batch, request, is_whole, cancel, sink }
+        let (sql, batch, is_whole, rebuilt) = (sql.into(), vec![], false, vec![]);
+        Work { sql, verb, kind, params, surplus, batch, request, is_whole, rebuilt, cancel, sink }
     }
 
     /// Creates the work for several statements that run as one transaction.
@@ -147,8 +149,9 @@ impl<S: RowSink> Work<S> {
 
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         self.sink.begin(Delivery::Hold);
+        let rebuilt = self.rebuilt.clone();
         let result = match self.dropped_table() {
-            Some(table) => connection.keeping_children(&table, || self.run(connection)),
+            Some(table) => connection.keeping_children(&table, &rebuilt, || self.run(connection)),
             None => self.run(connection),
         };
         done(connection, result)

@@ -359,6 +359,10 @@ impl ClientSession {
         self.session.set_level(level);
     }
 
+    pub(crate) fn announce<'a>(&mut self, statements: impl Iterator<Item = &'a str>) {
+        self.session.announce(&statements.collect::<Vec<_>>());
+    }
+
     pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
         self.session.set_outcome(outcome)
     }

@@ -42,7 +42,9 @@ pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     let mut found = None;
     for (_, value) in all(uri).filter(|(name, _)| *name == key) {
         let is_on = match value.to_ascii_lowercase().as_str() {
-            "" | "true" | "1" | "yes" | "on" => true,
+            // `key=` is what a variable without a value leaves.
+            "" if uri.query().is_some_and(|all| all.split('&').any(|it| it == key)) => true,
+            "true" | "1" | "yes" | "on" => true,
             "false" | "0" | "no" | "off" => false,
             _ => return Err(refuse("must be true or false")),
         };

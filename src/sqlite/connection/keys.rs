@@ -36,16 +36,18 @@ impl Connection {
         Ok(before)
     }
 
-    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if a migration tool has
-    /// copied the table, and will put the copy in its place.
+    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if the table is one of
+    /// `rebuilt`, or a migration tool has copied it and will put the copy in its place.
     pub(crate) fn keeping_children<T>(
         &self,
         table: &str,
+        rebuilt: &[String],
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         self.check_valid()?;
         let find = || self.raw.prepare(FIND_COPY)?.exists((table, !self.is_autocommit()));
-        if !self.unjudged(find).map_err(|error| with_cause(&self.link, error.into()))? {
+        let has_copy = self.unjudged(find).map_err(|error| with_cause(&self.link, error.into()))?;
+        if !has_copy && !rebuilt.iter().any(|name| name.eq_ignore_ascii_case(table)) {
             return drop();
         }
         let before = self.set_foreign_keys(false)?;

@@ -237,7 +237,7 @@ async fn only_a_clear_yes_replaces_a_database() -> Result<()> {
         http.ok("POST /db/flags/query", "INSERT INTO t VALUES(1)").await?;
         for (values, words) in [
             (&["=False", "=no", "=OFF", "=0"][..], "use ?replace"),
-            (&["=None", "=f", "=2"], "must be true or false"),
+            (&["=None", "=", "=&a", "=f", "=2"], "must be true or false"),
             (&["&replace=false"], "both true and false"),
         ] {
             for value in values {

@@ -91,12 +91,50 @@ async fn deferred_keys_last_until_a_transaction_with_an_id() -> Result<()> {
     Ok(())
 }
 
+/// Python's `libsql` hides the refusal of a lone `PRAGMA foreign_keys=OFF`, and sends the rebuild.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_in_one_request_needs_no_pragma() -> Result<()> {
+    let (_cluster, mut http) = database("unsaid", FAMILY).await?;
+    let refilled = format!(
+        "CREATE TABLE saved AS SELECT * FROM child; {REBUILD}; \
+         INSERT INTO child SELECT * FROM saved; DROP TABLE saved"
+    );
+    for (sql, children) in [
+        (REBUILD.to_owned(), 2),
+        (
+            format!("{REBUILD}; {}; PRAGMA foreign_keys=ON", REBUILD.replace("parent", "[Parent]")),
+            2,
+        ),
+        (refilled, 2),
+        (format!("{REBUILD}; DELETE FROM parent WHERE id = 1"), 1),
+        (format!("{REBUILD}; DROP TABLE parent"), 0),
+        (format!("PRAGMA foreign_keys=ON; {REBUILD}"), 0),
+    ] {
+        let steps: Vec<_> = sql.split("; ").map(|sql| json!({ "stmt": { "sql": sql } })).collect();
+        let pipeline = |request| json!({ "requests": [request, { "type": "close" }] });
+        for (route, body) in [
+            ("query", json!({ "sql": sql })),
+            ("v2/pipeline", pipeline(json!({ "type": "sequence", "sql": sql }))),
+            ("v2/pipeline", pipeline(json!({ "type": "batch", "batch": { "steps": steps } }))),
+            ("v3/cursor", json!({ "batch": { "steps": steps } })),
+        ] {
+            let reply = http.send(&format!("POST /db/unsaid/{route}"), &body.to_string()).await?;
+            ensure!(!reply.text().contains("message"), "{body}: {}", reply.text());
+            assert_eq!(http.rows("unsaid", CHILDREN).await?, json!([[children]]), "{body}");
+            let again = format!("DROP TABLE child; DROP TABLE IF EXISTS parent; {FAMILY}");
+            http.rows("unsaid", &again).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Alembic and knex send no PRAGMA, because SQLite starts with foreign keys off.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_copy_of_a_migration_tool_protects_the_children() -> Result<()> {
     let (_cluster, mut http) = database("copied", FAMILY).await?;
     for copy in ["_alembic_tmp_parent", "__new_parent", "_knex_temp_alter123"] {
-        http.rows("copied", &REBUILD.replace("next", copy)).await?;
+        let sql = format!("PRAGMA foreign_keys=ON; {}", REBUILD.replace("next", copy));
+        http.rows("copied", &sql).await?;
         assert_eq!(http.rows("copied", CHILDREN).await?, json!([[2]]), "{copy}");
     }
     for sql in REBUILD.replace("next", "__new_parent").split("; ") {

@@ -26,7 +26,7 @@ mod exercise;
 mod files;
 mod old_tables;
 mod patch;
-mod rebuild;
+pub(crate) mod rebuild;
 mod script;
 mod update;
 
