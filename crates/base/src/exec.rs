@@ -94,28 +94,32 @@ impl Executor {
         match self {
             Executor::Inline => Some(work()),
             Executor::Threads => {
-                let work = Arc::new(Mutex::new(Some(work)));
-                let queued = work.clone();
-                let run = move || {
-                    threads::lower_priority();
-                    let work = queued.lock().take()?;
-                    Some(work())
-                };
-                // If the pool has no thread and cannot start one, tokio panics but keeps `run`
-                // queued. `work` may hold a write slot, and must not run after this function has
-                // returned `None`. So after such a panic, `work` is taken out of the mutex and
-                // dropped.
-                let spawn = AssertUnwindSafe(|| tokio::task::spawn_blocking(run));
-                let Ok(running) = catch_unwind(spawn) else {
-                    tracing::error!("the system starts no more threads: raise its limit of tasks");
-                    drop(work.lock().take());
-                    return None;
-                };
-                drop(work);
-                running.await.ok().flatten()
+                let done = start_blocking(Box::new(|| Box::new(work())))?.await.ok()??;
+                done.downcast().ok().map(|done| *done)
             }
         }
     }
+}
+
+/// A result without its type, for the same reason as in [`spawn`].
+type Untyped = Box<dyn std::any::Any + Send>;
+
+fn start_blocking(work: Job<Untyped>) -> Option<tokio::task::JoinHandle<Option<Untyped>>> {
+    let work = Arc::new(Mutex::new(Some(work)));
+    let queued = work.clone();
+    let run = move || {
+        threads::lower_priority();
+        let work = queued.lock().take()?;
+        Some(work())
+    };
+    // If the pool has no thread and cannot start one, tokio panics but keeps `run` queued. `work`
+    // may hold a write slot, and must not run after this function has returned `None`.
+    let running = catch_unwind(AssertUnwindSafe(|| tokio::task::spawn_blocking(run))).ok();
+    if running.is_none() {
+        tracing::error!("the system starts no more threads: raise its limit of tasks");
+        drop(work.lock().take());
+    }
+    running
 }
 
 struct LaneState {
@@ -224,7 +228,7 @@ impl Drop for LaneInner {
     }
 }
 
-type Job = Box<dyn FnOnce() + Send>;
+type Job<T = ()> = Box<dyn FnOnce() -> T + Send>;
 
 /// Lane that runs closures in order. Clones share it.
 #[derive(Clone)]
