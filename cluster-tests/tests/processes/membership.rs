@@ -302,6 +302,8 @@ async fn the_commands_do_the_same() -> Result<()> {
     quire(&cluster, &["cluster", "transfer", "2"])?;
     let leader = quire(&cluster, &["cluster", "leader"])?;
     assert_eq!(leader.trim(), format!("{} (node 2)", cluster.address(2)));
+    let again = quire(&cluster, &["cluster", "transfer", "2"]).unwrap_err().to_string();
+    ensure!(again.contains("member 2 is already the leader"), "{again}");
     quire(&cluster, &["cluster", "remove", "2"])?;
     let table = quire(&cluster, &["cluster", "list"])?;
     ensure!(!table.contains(cluster.address(2)) && table.contains("leader"), "{table}");

@@ -194,11 +194,14 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             named.asked.change(async |client| client.assign(id, (*role).into()).await).await
         }
         ClusterCommand::Transfer { asked, member } => {
-            let to = match member {
-                Some(member) => Some(find(&asked.client()?, member).await?.id),
-                None => None,
-            };
-            Ok(asked.client()?.transfer(to).await?)
+            let client = asked.client()?;
+            let Some(member) = member else { return Ok(client.transfer(None).await?) };
+            let id = find(&client, member).await?.id;
+            // The leader would answer as dqlite does, that the id is not valid.
+            if client.leader().await?.id == id {
+                bail!("member {id} is already the leader");
+            }
+            Ok(client.transfer(Some(id)).await?)
         }
         ClusterCommand::Describe(named) => {
             let member = named.find().await?;

@@ -142,6 +142,10 @@ impl Diagnosis {
             // Called only for its side effect: it updates `copy_age`.
             self.entries_behind();
             let view = self.shared.core.view();
+            // A founder first listens for an existing cluster. It expects no leader meanwhile.
+            if self.shared.config.bootstrap && self.shared.network.identity().cluster() == 0 {
+                continue;
+            }
             if !self.is_leaderless(&view) || !self.speaks() {
                 if logged.take().is_some() {
                     let leader = self.status().leader;
