@@ -389,7 +389,7 @@ async fn a_conflict_ends_the_session() {
     assert!(answers.next().await.is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_silent_peer_is_given_up() {
     let (handler, door, _) = handler(2, CLUSTER, true);
     *door.held.lock() = Some(Vec::new());

@@ -218,11 +218,12 @@ async fn without_a_leader_the_error_says_who_did_what() {
         silent.next(kind::LEADER, Reply::Hang);
     }
     let addresses = [&none.address, &follower.address, &silent.address];
-    let client = Client::new(addresses.map(String::clone), options()).unwrap();
-    let began = Instant::now();
+    // Only the database's own timeout can end the first call in time.
+    let patient = Options { call_timeout: Duration::from_secs(3600), ..options() };
+    let client = Client::new(addresses.map(String::clone), patient).unwrap();
     let db = client.database("db").timeout(Duration::from_secs(2));
-    let error = db.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap_err();
-    assert!(began.elapsed() < Duration::from_secs(4));
+    let call = db.execute("INSERT INTO t VALUES(1)", vec![]);
+    let error = tokio::time::timeout(Duration::from_secs(60), call).await.unwrap().unwrap_err();
     assert_eq!(error.fate(), Fate::RetryElsewhere);
     let text = error.to_string();
     for part in [
@@ -235,7 +236,7 @@ async fn without_a_leader_the_error_says_who_did_what() {
         assert!(text.contains(&part), "{text}\nlacks {part}");
     }
     // A call succeeds if a leader appears before the call's deadline.
-    let db = client.database("db");
+    let db = client.database("db").timeout(Duration::from_secs(60));
     let call = tokio::spawn(async move { db.execute("INSERT INTO t VALUES(1)", vec![]).await });
     tokio::time::sleep(Duration::from_millis(300)).await;
     none.follow(&none.address);
