@@ -4,7 +4,7 @@
 
 use std::fmt::Display;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Once;
 use std::time::Duration;
 
@@ -72,16 +72,12 @@ fn name_of(value: Option<impl ValueEnum>) -> Option<String> {
 }
 
 impl LogArgs {
-    /// Returns the same settings as flags for another `quire` process.
-    pub(crate) fn as_flags(&self) -> Vec<String> {
-        let mut flags = Vec::new();
-        if let Some(level) = &self.log_level {
-            flags.extend(["--log-level".to_owned(), level.clone()]);
-        }
-        if let Some(format) = name_of(self.log_format) {
-            flags.extend(["--log-format".to_owned(), format]);
-        }
-        flags
+    /// Returns these settings and the values `set` of `--set` as flags for `quire serve`.
+    pub(crate) fn serve_flags(&self, set: &[String]) -> Vec<String> {
+        let level = self.log_level.clone().map(|level| ["--log-level".to_owned(), level]);
+        let format = name_of(self.log_format).map(|format| ["--log-format".to_owned(), format]);
+        let set = set.iter().map(|text| ["--set".to_owned(), text.clone()]);
+        level.into_iter().chain(format).chain(set).flatten().collect()
     }
 }
 
@@ -245,7 +241,8 @@ impl ServerArgs {
                 return vec![address];
             }
             if let Some(dir) = credentials::found_dir() {
-                name_choice(&stored_address(dir).unwrap_or_else(|| "?".to_owned()), dir.display());
+                let address = StoredIdentity::last_address(dir);
+                name_choice(address.as_deref().unwrap_or("?"), dir.display());
             }
             return vec![credentials::THIS_NODE.into()];
         }
@@ -282,12 +279,6 @@ fn name_choice(address: &str, source: impl Display) {
             let _ = writeln!(std::io::stderr(), "using the node at {address} (from {source})");
         });
     }
-}
-
-/// Returns the address of the node with the data directory `dir`.
-fn stored_address(dir: &Path) -> Option<String> {
-    let text = std::fs::read_to_string(dir.join("node.toml")).ok()?;
-    Some(toml::from_str::<StoredIdentity>(&text).ok()?.address)
 }
 
 fn this_machines_node() -> String {

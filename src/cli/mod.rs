@@ -94,7 +94,8 @@ enum Action {
     /// Check that nodes answer and know a leader
     Health(health::HealthArgs),
     /// Check a configuration file, or show the configuration in effect
-    Config(Box<config::ConfigArgs>),
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
 }
 
 pub fn main() -> ExitCode {
@@ -139,7 +140,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Salvage(args) => salvage::run(&args)?,
         Action::Bench(args) => bench::run(&args, log)?,
         Action::Health(args) => block_on(health::run(&args))??,
-        Action::Config(args) => config::run(&args, log)?,
+        Action::Config(command) => config::run(&command, log)?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -158,21 +159,13 @@ fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {
 /// printed unchanged. Any other message is joined into one line.
 fn refuse(error: &clap::Error) -> ExitCode {
     use clap::error::ErrorKind;
-    match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            // A failed write is ignored, because the reader may close the pipe early (`| head`).
-            let _ = error.print();
-            ExitCode::SUCCESS
-        }
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            let _ = error.print();
-            ExitCode::from(2)
-        }
-        _ => {
-            print_error(&in_one_line(&error.to_string()));
-            ExitCode::from(2)
-        }
+    if error.use_stderr() && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        print_error(&in_one_line(&error.to_string()));
+    } else {
+        // A failed write is ignored, because the reader may close the pipe early (`| head`).
+        let _ = error.print();
     }
+    ExitCode::from(if error.use_stderr() { 2 } else { 0 })
 }
 
 /// Joins the paragraphs of Clap's message, without its usage block.

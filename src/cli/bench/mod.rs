@@ -14,14 +14,14 @@ mod remote;
 mod report;
 mod workload;
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use clap::{Args, ValueEnum as _};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressStyle};
 
 use quire_base::ReadLevel;
 
@@ -164,7 +164,7 @@ async fn until_stopped(
     let addresses: Vec<String> =
         found.iter().map(|port| format!("{}:{port}", ports::HOST)).collect();
     let mut cluster =
-        LocalCluster::start(local::plan(scratch, &addresses, &local::flags(&args.set, log)))?;
+        LocalCluster::start(local::plan(scratch, &addresses, &log.serve_flags(&args.set)))?;
     let work = async {
         tokio::time::timeout(START_MAX, local::leader(&addresses))
             .await
@@ -268,19 +268,13 @@ impl Measurements {
             let errors = self.errors.iter().filter(|(c, _)| c == case).map(|(_, n)| n).sum();
             outcomes.push(Measurement { case: *case, cluster, local, errors });
         }
-        match Figures::medians(&self.disk) {
-            Some(disk) => Ok((outcomes, disk)),
-            None => bail!("nothing was measured"),
-        }
+        Ok((outcomes, Figures::medians(&self.disk).context("nothing was measured")?))
     }
 }
 
 /// Returns a progress bar. The bar is hidden if stderr is not a terminal.
 fn progress(steps: usize) -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let bar = ProgressBar::with_draw_target(Some(steps as u64), ProgressDrawTarget::stderr());
+    let bar = ProgressBar::new(steps as u64);
     match ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} (about {eta} more)") {
         Ok(style) => bar.with_style(style),
         Err(_) => bar,

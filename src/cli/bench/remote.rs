@@ -65,10 +65,7 @@ pub(crate) async fn run(
         workers.spawn(async move {
             let worker = Worker::start(client, case, data).await;
             ready.wait().await;
-            match worker {
-                Ok(worker) => worker.work(Instant::now() + length).await,
-                Err(error) => Err(error),
-            }
+            worker?.work(Instant::now() + length).await
         });
     }
     ready.wait().await;

@@ -49,10 +49,7 @@ pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
         true => say_json(answers.iter().map(MemberDigest::line))?,
         false => say(table(&answers)),
     }
-    match verdict {
-        Comparison::Equal => Ok(()),
-        Comparison::Bad(why) => Err(anyhow::anyhow!(why)),
-    }
+    verdict.map_err(anyhow::Error::msg)
 }
 
 #[derive(Clone, Debug)]
@@ -124,17 +121,12 @@ fn table(answers: &[MemberDigest]) -> String {
     table.to_string()
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Comparison {
-    Equal,
-    /// The contents differ, or could not be compared. The text says why.
-    Bad(String),
-}
+/// An error says why the contents differ, or could not be compared.
+type Comparison = Result<(), String>;
 
 async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
-    let deadline = Instant::now() + args.timeout;
-    let call_timeout = args.timeout;
-    let options = Options { call_timeout, ..Options::default() };
+    let mut deadline = Instant::now() + args.timeout;
+    let options = Options { call_timeout: args.timeout, ..Options::default() };
     let client = args.server.client(options.clone())?;
     let leader = client.leader().await.context("no leader")?;
     let members: Vec<(u64, String)> =
@@ -152,7 +144,6 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
         answers = ask(&client, &members, leader.id, &args.database, false).await?;
     }
     let mut history = History::default();
-    let mut deadline = deadline;
     if args.deep {
         // With --deep each member reads all its pages and reports damage, which works at any
         // version. These answers are slow, so under writes their versions rarely match. In that
@@ -178,7 +169,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
                      never at one version within {} s; try again when there are fewer writes",
                     args.timeout.as_secs()
                 );
-                return Ok((answers, Comparison::Bad(why)));
+                return Ok((answers, Err(why)));
             }
             None => tokio::time::sleep(PAUSE).await,
         }
@@ -189,7 +180,7 @@ async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
 fn ahead(answers: &[MemberDigest], target: u64) -> Option<Comparison> {
     answers.iter().find(|answer| answer.leads && answer.digest.version == target)?;
     let ahead = answers.iter().find(|answer| answer.digest.version > target)?;
-    Some(Comparison::Bad(format!(
+    Some(Err(format!(
         "{} is at version {}, but the leader stays at {target}: that member may have writes that \
          the cluster has lost. Do not empty its data directory: see `quire salvage`",
         ahead.name(),
@@ -203,7 +194,7 @@ fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> Comparison {
         .filter(|answer| answer.digest.version < target)
         .map(|answer| format!("{} is at version {}", answer.name(), answer.digest.version))
         .collect();
-    Comparison::Bad(format!(
+    Err(format!(
         "some members did not reach the leader's version {target} within {seconds} s: {}",
         late.join(", ")
     ))
@@ -231,12 +222,12 @@ async fn ask(
 struct History(Vec<MemberDigest>);
 
 impl History {
-    /// Adds one answer of each member. Returns `Bad` if a copy is damaged, or if two copies differ
-    /// at the same version. Returns `Equal` if each member has matched the leader at some version.
+    /// Adds one answer of each member. Returns `Err` if a copy is damaged, or if two copies differ
+    /// at the same version. Returns `Ok` if each member has matched the leader at some version.
     /// Returns `None` if more answers are needed.
     fn judge(&mut self, answers: &[MemberDigest]) -> Option<Comparison> {
         if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
-            return Some(Comparison::Bad(format!("{} is damaged", damaged.name())));
+            return Some(Err(format!("{} is damaged", damaged.name())));
         }
         self.0.extend(answers.iter().cloned());
         let what = |digest: &Digest| (digest.database, digest.digest, digest.pages);
@@ -250,7 +241,7 @@ impl History {
                 for other in self.0.iter().filter(same_version) {
                     compared |= other.leads;
                     if what(&other.digest) != what(&mine.digest) {
-                        return Some(Comparison::Bad(format!(
+                        return Some(Err(format!(
                             "{} and {} disagree at version {}",
                             mine.name(),
                             other.name(),
@@ -261,13 +252,13 @@ impl History {
             }
             all_compared &= compared;
         }
-        all_compared.then_some(Comparison::Equal)
+        all_compared.then_some(Ok(()))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Comparison, Digest, History, MemberDigest, behind};
+    use super::{Digest, History, MemberDigest, behind};
 
     fn answer(id: u64, version: u64, digest: u64) -> MemberDigest {
         MemberDigest {
@@ -281,15 +272,15 @@ mod tests {
     #[test]
     fn equal_at_one_version() {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 7)];
-        assert_eq!(History::default().judge(&answers), Some(Comparison::Equal));
-        assert_eq!(History::default().judge(&answers[..1]), Some(Comparison::Equal));
+        assert_eq!(History::default().judge(&answers), Some(Ok(())));
+        assert_eq!(History::default().judge(&answers[..1]), Some(Ok(())));
     }
 
     #[test]
     fn compared_over_several_rounds() {
         let mut history = History::default();
         assert_eq!(history.judge(&[answer(1, 5, 7), answer(2, 6, 8)]), None);
-        assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Comparison::Equal));
+        assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Ok(())));
     }
 
     #[test]
@@ -297,7 +288,7 @@ mod tests {
         let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 8)];
         assert_eq!(
             History::default().judge(&answers),
-            Some(Comparison::Bad(
+            Some(Err(
                 "member 1 (127.0.0.1:1) and member 3 (127.0.0.1:3) disagree at version 5".into()
             ))
         );
@@ -305,7 +296,7 @@ mod tests {
         damaged.digest.state = 1;
         assert_eq!(
             History::default().judge(&[answer(1, 5, 7), damaged]),
-            Some(Comparison::Bad("member 2 (127.0.0.1:2) is damaged".into()))
+            Some(Err("member 2 (127.0.0.1:2) is damaged".into()))
         );
     }
 
@@ -313,11 +304,9 @@ mod tests {
     fn late_members_are_named() {
         assert_eq!(
             behind(&[answer(1, 5, 7), answer(2, 3, 7)], 5, 30),
-            Comparison::Bad(
-                "some members did not reach the leader's version 5 within 30 s: member 2 \
+            Err("some members did not reach the leader's version 5 within 30 s: member 2 \
                  (127.0.0.1:2) is at version 3"
-                    .into()
-            )
+                .into())
         );
     }
 }

@@ -154,21 +154,13 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         }
         ClusterCommand::RenameCertificate { named, name } => {
             let path = format!("/members/{}/certificate", named.find().await?.id);
-            named
-                .asked
-                .api()
-                .call(Method::PUT, &path, serde_json::json!({ "name": name }))
-                .await
-                .map(drop)
+            let body = serde_json::json!({ "name": name });
+            named.asked.api().call(Method::PUT, &path, body).await.map(drop)
         }
         ClusterCommand::Leader(asked) => {
             let leader = asked.client()?.leader().await?;
-            let line = LeaderLine { id: leader.id, address: leader.address };
-            let text = |lines: &[LeaderLine]| match lines.first() {
-                Some(line) => format!("{} (node {})", line.address, line.id),
-                None => String::new(),
-            };
-            asked.show(&[line], text)
+            let text = format!("{} (node {})", leader.address, leader.id);
+            asked.show(&[LeaderLine { id: leader.id, address: leader.address }], |_| text)
         }
         ClusterCommand::Add { asked, id, address } => {
             asked.change(async |client| client.add(*id, address).await).await
@@ -300,7 +292,7 @@ impl RequestArgs {
         Ok(lines)
     }
 
-    fn show<T: Serialize>(&self, lines: &[T], text: impl Fn(&[T]) -> String) -> Result<()> {
+    fn show<T: Serialize>(&self, lines: &[T], text: impl FnOnce(&[T]) -> String) -> Result<()> {
         if self.json {
             say_json(lines)?;
         } else {

@@ -154,10 +154,8 @@ async fn end(servers: &[String], session: Name) -> Result<()> {
     let members = members(servers).await?;
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
-    let what = match ask::client(&member.address, ANSWER_MAX, END_MAX)?
-        .end_session(session.number)
-        .await
-    {
+    let client = ask::client(&member.address, ANSWER_MAX, END_MAX)?;
+    let what = match client.end_session(session.number).await {
         Ok(ENDED_TRANSACTION) => "its transaction was rolled back; the client gets an error",
         Ok(ENDED_STATEMENT) => "its statement was interrupted; the client gets an error",
         Ok(ENDED_CONNECTION) => "it had no transaction and ran nothing: its connection was closed",

@@ -30,21 +30,13 @@ pub(crate) struct DumpArgs {
 }
 
 pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
-    // This check only avoids a useless download. The hard link in `dump` prevents overwriting.
+    let file = args.file.display();
+    let exists =
+        CommandError::Usage(format!("{file} exists: name another file, or move it away first"));
+    // This check only avoids a useless download. The hard link below prevents overwriting.
     if args.file.symlink_metadata().is_ok() {
-        return Err(exists(&args.file));
+        return Err(exists);
     }
-    let bytes = dump(args).await?;
-    say(format_args!("{}: {bytes} bytes", args.file.display()));
-    Ok(())
-}
-
-fn exists(file: &Path) -> CommandError {
-    let file = file.display();
-    CommandError::Usage(format!("{file} exists: name another file, or move it away first"))
-}
-
-async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
     let usage = |error: quire_client::DriverError| CommandError::Usage(error.to_string());
     let mut client = args.server.client(Options::default()).map_err(usage)?;
     if let Some(address) = &args.at {
@@ -59,10 +51,8 @@ async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
     // A hard link fails if the file was created meanwhile. A rename would replace the file.
     let placed = match written {
         Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
-            std::io::ErrorKind::AlreadyExists => exists(&args.file),
-            _ => CommandError::Operation(
-                anyhow::Error::new(error).context(args.file.display().to_string()),
-            ),
+            std::io::ErrorKind::AlreadyExists => exists,
+            _ => CommandError::Operation(anyhow::Error::new(error).context(file.to_string())),
         }),
         Err(error) => Err(error.into()),
     };
@@ -70,7 +60,8 @@ async fn dump(args: &DumpArgs) -> Result<u64, CommandError> {
     let _ = fs::remove_file(&partial).await;
     placed?;
     sync_directory(&args.file).await?;
-    Ok(dump.bytes())
+    say(format_args!("{file}: {} bytes", dump.bytes()));
+    Ok(())
 }
 
 async fn write(dump: &mut Dump, path: &Path) -> Result<()> {

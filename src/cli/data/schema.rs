@@ -69,7 +69,7 @@ pub(crate) struct Dir {
 
 pub(crate) async fn run(command: &SchemaCommand) -> Result<()> {
     match command {
-        SchemaCommand::Status { server, json } => status(&client(server)?, *json).await,
+        SchemaCommand::Status { server, json } => status(server, *json).await,
         SchemaCommand::Check(Dir { dir }) => check(dir).await,
         SchemaCommand::Dump { dir: Dir { dir }, database: None, .. } => {
             let schema = read(dir)?;
@@ -80,16 +80,12 @@ pub(crate) async fn run(command: &SchemaCommand) -> Result<()> {
             Ok(())
         }
         SchemaCommand::Dump { dir: Dir { dir }, database: Some(name), server } => {
-            let database = Replicated::new(client(server)?, name);
+            let database = Replicated::new(server.client(Options::default())?, name);
             say(read(dir)?.dump(&database).await?.trim_end());
             Ok(())
         }
         SchemaCommand::New { dir: Dir { dir }, name } => new(dir, name),
     }
-}
-
-fn client(server: &ServerArgs) -> Result<Client> {
-    Ok(server.client(Options::default())?)
 }
 
 fn read(dir: &Path) -> Result<Schema> {
@@ -184,24 +180,24 @@ struct LevelLine {
     gate: Option<String>,
 }
 
-async fn status(client: &Client, json: bool) -> Result<()> {
+async fn status(server: &ServerArgs, json: bool) -> Result<()> {
+    let client = &server.client(Options::default())?;
     let reply = ask(client)
         .await?
         .ok_or_else(|| anyhow!("no node has a schema gate: start the nodes with --schema DIR"))?;
     let mut lines = Vec::new();
     for node in &reply.nodes {
         let address = node.address.to_string();
-        let reply = async { client.at(&address)?.schema().await };
-        let own = tokio::time::timeout(ASK_MAX, reply).await;
+        let own = ask_at(client, &address, ASK_MAX).await;
         lines.push(LevelLine {
             id: node.id,
             name: node.name.to_string(),
-            address: address.clone(),
+            address,
             schema: node.schema,
             api_extensions: node.api_extensions,
             status: node.status.to_string(),
             message: node.message.to_string(),
-            gate: own.ok().and_then(Result::ok).map(|own| own.gate.to_string()),
+            gate: own.map(|own| own.gate.to_string()),
         });
     }
     if json {
@@ -223,11 +219,13 @@ pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
         return Ok(Some(ask_migrating(client, &status).await.unwrap_or(status)));
     }
     let members = client.cluster().await?;
-    let asked = members.iter().map(async |member| {
-        let reply = async { client.at(&member.address.to_string())?.schema().await };
-        tokio::time::timeout(ASK_MAX, reply).await.ok()?.ok()
-    });
+    let asked = members.iter().map(|member| ask_at(client, &member.address, ASK_MAX));
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
+}
+
+async fn ask_at(client: &Client, node: &impl ToString, within: Duration) -> Option<SchemaStatus> {
+    let client = client.at(&node.to_string()).ok()?;
+    tokio::time::timeout(within, client.schema()).await.ok()?.ok()
 }
 
 /// Looks for a node that is running a schema migration, and returns the status that it reports.
@@ -236,11 +234,8 @@ pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
 /// `known` may list the node as not online, and this function asks each such node directly.
 async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
     let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
-    let asked =
-        known.nodes.iter().filter(|node| !has(node, NodeStatus::Online)).map(async |node| {
-            let reply = async { client.at(&node.address.to_string())?.schema().await };
-            tokio::time::timeout(ASK_MIGRATING_MAX, reply).await.ok()?.ok()
-        });
+    let absent = known.nodes.iter().filter(|node| !has(node, NodeStatus::Online));
+    let asked = absent.map(|node| ask_at(client, &node.address, ASK_MIGRATING_MAX));
     let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
     let reports = futures::future::join_all(asked).await;
     reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))

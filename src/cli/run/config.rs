@@ -4,21 +4,15 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use crate::node::Config;
 
 use crate::cli::args::{LogArgs, NodeArgs};
 use crate::cli::process::{CommandError, say};
 
-#[derive(Clone, Debug, Args)]
-pub(crate) struct ConfigArgs {
-    #[command(subcommand)]
-    command: ConfigCommand,
-}
-
 #[derive(Clone, Debug, Subcommand)]
-enum ConfigCommand {
+pub(crate) enum ConfigCommand {
     /// Check a configuration file; an error gives one line and exit code 2
     Check {
         /// Configuration file
@@ -28,8 +22,8 @@ enum ConfigCommand {
     Print(Box<NodeArgs>),
 }
 
-pub(crate) fn run(args: &ConfigArgs, log: &LogArgs) -> Result<(), CommandError> {
-    match &args.command {
+pub(crate) fn run(command: &ConfigCommand, log: &LogArgs) -> Result<(), CommandError> {
+    match command {
         ConfigCommand::Check { file } => {
             Config::from_file(file)?;
             say(format_args!("{}: ok", file.display()));

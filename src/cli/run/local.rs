@@ -91,15 +91,8 @@ pub(crate) fn check_settings(set: &[String], log: &LogArgs) -> Result<(), Comman
     NodeArgs { set: set.to_vec(), ..NodeArgs::default() }.load_without(&DECIDED_HERE, log).map(drop)
 }
 
-/// Turns the `--set` values and the logging options into flags for `quire serve`.
-pub(crate) fn flags(set: &[String], log: &LogArgs) -> Vec<String> {
-    let mut flags = log.as_flags();
-    flags.extend(set.iter().flat_map(|text| ["--set".to_owned(), text.clone()]));
-    flags
-}
-
 pub(crate) struct LocalCluster {
-    addresses: Vec<String>,
+    size: usize,
     stop: CancellationToken,
     ended: CancellationToken,
     keepers: JoinSet<Result<()>>,
@@ -111,19 +104,14 @@ impl LocalCluster {
     pub(crate) fn start(nodes: Vec<NodePlan>) -> Result<LocalCluster> {
         let program = std::env::current_exe().context("cannot find this executable")?;
         let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
-        let addresses = nodes.iter().map(|node| node.address.clone()).collect();
+        let size = nodes.len();
         let (mut keepers, mut copiers) = (JoinSet::new(), JoinSet::new());
         for node in nodes {
             let log = node.open_log()?;
             copiers.spawn(copy_warnings(node.id, node.log_path(), ended.clone()));
             keepers.spawn(keep(program.clone(), node, log, stop.clone()));
         }
-        Ok(LocalCluster { addresses, stop, ended, keepers, copiers })
-    }
-
-    /// Returns the nodes' addresses in the order of their ids.
-    pub(crate) fn addresses(&self) -> &[String] {
-        &self.addresses
+        Ok(LocalCluster { size, stop, ended, keepers, copiers })
     }
 
     /// Waits until so many nodes cannot be restarted that no majority is left. Returns the error of
@@ -131,7 +119,7 @@ impl LocalCluster {
     pub(crate) async fn broken(&mut self) -> anyhow::Error {
         loop {
             match self.keepers.join_next().await {
-                Some(Ok(Err(error))) if self.keepers.len() > self.addresses.len() / 2 => {
+                Some(Ok(Err(error))) if self.keepers.len() > self.size / 2 => {
                     say(format_args!("{error:#}; the other nodes keep running"));
                 }
                 Some(Ok(Err(error))) => return error,

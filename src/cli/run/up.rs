@@ -72,7 +72,7 @@ pub(crate) fn run(args: &UpArgs, log: &LogArgs) -> Result<(), CommandError> {
 
     let addresses: Vec<String> =
         (0..mark.nodes).map(|n| format!("{}:{}", ports::HOST, mark.port + n)).collect();
-    let flags = local::flags(&args.set, log);
+    let flags = log.serve_flags(&args.set);
     block_on_detached(run_cluster(&args.dir, &addresses, &flags))?
 }
 
@@ -88,7 +88,7 @@ async fn run_cluster(
     let mut cluster = LocalCluster::start(local::plan(dir, addresses, flags))?;
     let outcome = tokio::select! {
         why = stop.requested() => Ok(why),
-        error = watch(&mut cluster) => Err(error),
+        error = watch(&mut cluster, addresses) => Err(error),
     };
     if let Ok(why) = outcome {
         say(format_args!("{why}: stopping {} nodes", addresses.len()));
@@ -108,12 +108,11 @@ async fn run_cluster(
 }
 
 /// Prints the leader once there is one. Returns only when the cluster cannot be kept running.
-async fn watch(cluster: &mut LocalCluster) -> anyhow::Error {
-    let addresses = cluster.addresses().to_vec();
+async fn watch(cluster: &mut LocalCluster, addresses: &[String]) -> anyhow::Error {
     tokio::select! {
-        leader = local::leader(&addresses) => {
+        leader = local::leader(addresses) => {
             say(format_args!("leader  {} (node {})", leader.address, leader.id));
-            say(how_to_connect(&addresses));
+            say(how_to_connect(addresses));
         }
         error = cluster.broken() => return error,
     }
@@ -143,10 +142,14 @@ fn program() -> String {
 fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
     let name = dir.display();
     let path = dir.join(MARK);
+    let unusable = |error: std::io::Error| {
+        let advice = "choose another directory with --dir";
+        CommandError::Usage(format!("{name} cannot be used ({error}): {advice}"))
+    };
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return if is_empty(dir)? {
+            return if is_empty(dir).map_err(unusable)? {
                 Ok(None)
             } else {
                 Err(CommandError::Usage(format!(
@@ -155,11 +158,7 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
                 )))
             };
         }
-        Err(error) => {
-            return Err(CommandError::Usage(format!(
-                "{name} cannot be used ({error}): choose another directory with --dir"
-            )));
-        }
+        Err(error) => return Err(unusable(error)),
     };
     let damaged = |error: toml::de::Error| {
         let why = error.message().trim_end().replace('\n', " ");
@@ -181,14 +180,11 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
     Ok(Some((mark, lock)))
 }
 
-fn is_empty(dir: &Path) -> Result<bool, CommandError> {
+fn is_empty(dir: &Path) -> std::io::Result<bool> {
     match std::fs::read_dir(dir) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(CommandError::Usage(format!(
-            "{} cannot be used ({error}): choose another directory with --dir",
-            dir.display()
-        ))),
+        Err(error) => Err(error),
     }
 }
 
