@@ -9,10 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::member::Failure;
 use crate::sqlite::BatchStatement;
-use quire_base::{DatabaseName, Permission};
+use quire_base::Permission;
 
 use super::caller::Hash;
-use super::manage::{check_count, check_database, check_user_name, refuse, set_access, statement};
+use super::manage::{
+    check_count, check_scope, check_user_name, refuse, set_access, set_roles, statement,
+};
 use super::rules::{ALL, Rules};
 use super::{Access, passwords};
 
@@ -110,20 +112,13 @@ impl Account {
         }
         let row = [name.into(), password_hash.into()];
         statements.push(statement("REPLACE INTO users VALUES(?, ?)", row));
-        statements.push(statement("DELETE FROM grants WHERE user = ?", [name.into()]));
-        for (database, role) in roles {
-            check_database(database)?;
-            role.parse::<Permission>().or_else(refuse)?;
-            let row = [name.into(), database.into(), role.into()];
-            statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
-        }
+        statements.extend(set_roles(name, roles)?);
         for HashedToken { id, hash, database, role, expires } in tokens {
             let hash: Option<Hash> = from_hexadecimal::<4>(id).and(from_hexadecimal(hash));
             let Some(hash) = hash else {
                 return refuse("a token's id has 8 hexadecimal digits, and its hash has 64");
             };
-            database.as_deref().map(DatabaseName::new).transpose().or_else(refuse)?;
-            role.as_deref().map(str::parse::<Permission>).transpose().or_else(refuse)?;
+            check_scope(database.as_deref(), role.as_deref())?;
             let expires = (*expires).into();
             let row = [id.into(), hash.into(), name.into(), database.into(), role.into(), expires];
             statements.push(statement("REPLACE INTO tokens VALUES(?, ?, ?, ?, ?, ?)", row));
@@ -169,10 +164,9 @@ impl Access {
             self.member.check_builds(|said| said.checks_access).await?;
         }
         self.change(|rules| {
-            accounts.statements().and_then(|all| {
-                accounts.check_against(rules)?;
-                Ok(all)
-            })
+            let statements = accounts.statements()?;
+            accounts.check_against(rules)?;
+            Ok(statements)
         })
         .await
     }

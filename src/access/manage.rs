@@ -95,8 +95,23 @@ pub(super) fn check_user_name(name: &str) -> Result<(), Failure> {
     }
 }
 
-pub(super) fn check_database(name: &str) -> Result<(), Failure> {
-    if name == ALL { Ok(()) } else { DatabaseName::new(name).map(drop).or_else(refuse) }
+/// Returns the statements that replace all roles of a user.
+pub(super) fn set_roles(
+    user: &str,
+    roles: &BTreeMap<String, String>,
+) -> Result<Vec<BatchStatement>, Failure> {
+    let mut statements = vec![statement("DELETE FROM grants WHERE user = ?", [user.into()])];
+    for (database, role) in roles {
+        check_scope((database != ALL).then_some(database.as_str()), Some(role.as_str()))?;
+        let row = [user.into(), database.into(), role.into()];
+        statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
+    }
+    Ok(statements)
+}
+
+pub(super) fn check_scope(database: Option<&str>, role: Option<&str>) -> Result<(), Failure> {
+    database.map(DatabaseName::new).transpose().or_else(refuse)?;
+    role.map(str::parse::<Permission>).transpose().map(drop).or_else(refuse)
 }
 
 pub(super) fn check_count(count: usize, of: &str) -> Result<(), Failure> {
@@ -219,13 +234,7 @@ impl Access {
             if roles.get(ALL).is_none_or(|role| role != Permission::Admin.name()) {
                 check_other_admin(rules, name)?;
             }
-            statements.push(statement("DELETE FROM grants WHERE user = ?", [name.into()]));
-            for (database, role) in roles {
-                check_database(database)?;
-                role.parse::<Permission>().or_else(refuse)?;
-                let row = [name.into(), database.into(), role.into()];
-                statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
-            }
+            statements.extend(set_roles(name, roles)?);
             Ok(statements)
         })
         .await
@@ -248,14 +257,7 @@ impl Access {
         user: &str,
         scope: &TokenScope,
     ) -> Result<String, Failure> {
-        scope
-            .database
-            .iter()
-            .try_for_each(|name| DatabaseName::new(name).map(drop).or_else(refuse))?;
-        scope
-            .role
-            .iter()
-            .try_for_each(|role| role.parse::<Permission>().map(drop).or_else(refuse))?;
+        check_scope(scope.database.as_deref(), scope.role.as_deref())?;
         let (token, now) = (caller::draw(TOKEN), self.now());
         self.change(|rules| {
             check_user(rules, user)?;

@@ -306,7 +306,6 @@ impl Hooks {
         inquiry: Inquiry,
         body: &[u8],
     ) -> Result<Bytes, PeerRefusal> {
-        let stopping = || PeerRefusal::new("this node is stopping");
         match inquiry {
             Inquiry::Build => Ok(member.builds.answer_build(from, body)),
             Inquiry::Abstention => Ok(member.abstention().into()),
@@ -436,14 +435,8 @@ impl PeerHooks for Hooks {
                 }
                 Question::Backup => crate::backup::job::answer(&member, &body).await,
                 Question::Ping => Ok(member.answer_there()),
-                Question::Found => match own.upgrade() {
-                    Some(hooks) => hooks.answer_founder(&body).await,
-                    None => Err(PeerRefusal::new("this node is stopping")),
-                },
-                Question::Ended => match own.upgrade() {
-                    Some(hooks) => hooks.end(&member, &body).await,
-                    None => Err(PeerRefusal::new("this node is stopping")),
-                },
+                Question::Found => own.upgrade().ok_or_else(stopping)?.answer_founder(&body).await,
+                Question::Ended => own.upgrade().ok_or_else(stopping)?.end(&member, &body).await,
             }
         })
     }
@@ -503,13 +496,13 @@ pub(crate) async fn entries<E: ToString + Send + 'static>(
     read: impl FnOnce(Range<u64>) -> Result<Vec<log::Entry>, E> + Send + 'static,
 ) -> Result<Bytes, PeerRefusal> {
     let mut reader = Reader::new(&body);
-    let refuse = |error: quire_base::codec::Malformed| PeerRefusal::new(error);
-    let wanted = reader.u64().map_err(refuse)?..reader.u64().map_err(refuse)?;
-    match executor.blocking(move || read(wanted)).await {
-        Some(Ok(entries)) => Ok(encode_entries(&entries)),
-        Some(Err(error)) => Err(PeerRefusal::new(error)),
-        None => Err(PeerRefusal::new("this node is stopping")),
-    }
+    let wanted = reader.u64().map_err(PeerRefusal::new)?..reader.u64().map_err(PeerRefusal::new)?;
+    let found = executor.blocking(move || read(wanted)).await.ok_or_else(stopping)?;
+    Ok(encode_entries(&found.map_err(PeerRefusal::new)?))
+}
+
+fn stopping() -> PeerRefusal {
+    PeerRefusal::new("this node is stopping")
 }
 
 async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {

@@ -253,20 +253,23 @@ impl NodeGate {
     /// Waits until the gate opens, and lets clients in. Sets `failed` if the gate cannot open, or
     /// if this node later loses its row in the table of nodes.
     async fn pass(&self, was_replaced: bool) {
+        let node = self.member.id();
+        let is_listed = |now: &Leadership| now.members.iter().any(|member| member.id == node);
         let passed = loop {
-            self.wait_for_leader().await;
+            // Every query of the gate fails until this node belongs to a cluster with a leader.
+            self.wait_for_leadership(|now| now.leader.is_some() && is_listed(now)).await;
             let leader = self.member.leadership().leader;
+            let is_other = |now: &Leadership| now.leader.is_some() && now.leader != leader;
             tokio::select! {
                 biased;
                 passed = self.try_to_pass() => break passed,
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
-                () = self.wait_for_other_leader(leader) => {}
+                () = self.wait_for_leadership(is_other) => {}
                 never = self.follow() => match never {},
                 never = self.tell() => match never {},
             }
         };
-        let node = self.member.id();
         match passed {
             Ok(()) => {
                 self.member.admit_clients();
@@ -357,28 +360,9 @@ impl NodeGate {
         }
     }
 
-    /// Waits until this node knows a leader other than `than`.
-    async fn wait_for_other_leader(&self, than: Option<(NodeId, String)>) {
-        let mut leadership = self.member.watch_leadership();
-        let is_other = |now: &Leadership| now.leader.is_some() && now.leader != than;
-        if leadership.wait_for(is_other).await.map(drop).is_err() {
-            // The member was dropped, so the node is stopping and will abort this task.
-            std::future::pending().await
-        }
-    }
-
-    /// Waits until this node belongs to a cluster that has a leader. Until then, every query of the
-    /// gate would fail.
-    async fn wait_for_leader(&self) {
-        let id = self.member.id();
-        let mut leadership = self.member.watch_leadership();
-        // `wait_for` cannot fail: the member owns the channel's sender, and `self` holds the
-        // member.
-        let _ = leadership
-            .wait_for(|now| {
-                now.leader.is_some() && now.members.iter().any(|member| member.id == id)
-            })
-            .await;
+    async fn wait_for_leadership(&self, is_wanted: impl FnMut(&Leadership) -> bool) {
+        // This cannot fail: the member owns the channel's sender, and `self` holds the member.
+        let _ = self.member.watch_leadership().wait_for(is_wanted).await;
     }
 
     /// Updates the reason that clients get while the gate is closed.

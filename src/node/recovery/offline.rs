@@ -259,7 +259,7 @@ fn durable(call: impl FnOnce(Done)) -> Result<(), NodeError> {
     receiver.recv().map_err(failed)?.map_err(failed)
 }
 
-fn failed(error: impl ToString) -> NodeError {
+pub(super) fn failed(error: impl ToString) -> NodeError {
     NodeError::Failed(error.to_string())
 }
 

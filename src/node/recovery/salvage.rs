@@ -6,14 +6,12 @@
 //! *Invariant*: a page is returned only if it matches its hash.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use crate::raft::machine::replay;
-use quire_disk::Disk;
 use quire_store::log::ReadOnlyLog;
 use quire_store::pages::{Catalog, PageNo, PagesError, Snapshot};
 
-use super::offline::open_at_rest;
+use super::offline::{failed, open_at_rest};
 use crate::node::NodeError;
 
 /// Readable part of a database.
@@ -32,19 +30,15 @@ impl Salvaged {
         match self.snapshot.read(page, 0, out) {
             Ok(is_there) => Ok(is_there),
             Err(PagesError::Damaged { .. }) => Ok(false),
-            Err(error) => Err(NodeError::Failed(error.to_string())),
+            Err(error) => Err(failed(error)),
         }
     }
 }
 
 /// Opens the databases of the data directory at `path`.
 pub fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
-    salvage(open_at_rest(path)?)
-}
-
-fn salvage(disk: Arc<dyn Disk>) -> Result<Vec<Salvaged>, NodeError> {
-    let failed = |error: &dyn std::fmt::Display| NodeError::Failed(error.to_string());
-    let catalog = Catalog::open(disk.clone()).map_err(|error| failed(&error))?;
+    let disk = open_at_rest(path)?;
+    let catalog = Catalog::open(disk.clone()).map_err(failed)?;
     catalog.all().iter().for_each(|store| store.serve_undamaged_pages());
     let after_checkpoint = match ReadOnlyLog::at(&*disk, catalog.recorded().last) {
         Ok(look) => apply_log(&catalog, &look).err().map(|error| error.to_string()),
@@ -53,7 +47,7 @@ fn salvage(disk: Arc<dyn Disk>) -> Result<Vec<Salvaged>, NodeError> {
     let salvaged = catalog.all().into_iter().filter(|it| !it.name().is_hidden()).map(|store| {
         let lost = store.damage().or(after_checkpoint.clone());
         store.finish_catching_up();
-        let snapshot = store.snapshot_applied().map_err(|error| failed(&error))?;
+        let snapshot = store.snapshot_applied().map_err(failed)?;
         let (name, page_size) = (store.name().to_string(), store.page_size());
         Ok(Salvaged { name, pages: snapshot.point().page_count, page_size, lost, snapshot })
     });

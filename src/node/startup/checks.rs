@@ -38,10 +38,7 @@ pub(crate) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), 
     let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
     loop {
         let wait = threads::is_any_ending() && Instant::now() < deadline;
-        let claimed = match bind(config).await {
-            Ok(listener) => open_directory(config).map(|disk| (listener, disk)),
-            Err(error) => Err(error),
-        };
+        let claimed = bind(config).await.and_then(|bound| Ok((bound, open_directory(config)?)));
         match claimed {
             Err(_) if wait => tokio::time::sleep(RELEASE_LOOK).await,
             Err(error) => return Err(error),

@@ -131,18 +131,11 @@ impl StoredIdentity {
         self
     }
 
-    /// Notes that a leader has said that the node is a member.
-    pub(crate) fn with_membership(self) -> StoredIdentity {
-        StoredIdentity { joined: true, founding: false, ..self }
-    }
-
     /// Notes that a leader has let the node in. The leader had applied `entries` entries by then,
     /// so a larger `entries_needed` is lowered to that number.
     pub(crate) fn with_admission(self, entries: u64) -> StoredIdentity {
-        StoredIdentity {
-            entries_needed: self.entries_needed.map(|known| known.min(entries)),
-            ..self.with_membership()
-        }
+        let entries_needed = self.entries_needed.map(|known| known.min(entries));
+        StoredIdentity { joined: true, founding: false, entries_needed, ..self }
     }
 
     /// Notes that other members have entries that this node lacks.

@@ -230,15 +230,11 @@ impl LogRepair<'_> {
         dialer: &Arc<dyn Dial>,
     ) -> Result<Result<Repaired, String>, NodeError> {
         let identity = Identity::new(stored.id, stored.cluster_id());
-        let clients: Vec<_> = self
-            .peers
-            .iter()
-            .map(|(address, id)| {
-                let client =
-                    CallClient::new(dialer.clone(), identity.clone(), *id, address.clone());
-                (address, client)
-            })
-            .collect();
+        let mut clients = Vec::new();
+        for (address, id) in &self.peers {
+            let client = CallClient::new(dialer.clone(), identity.clone(), *id, address.clone());
+            clients.push((address, client));
+        }
         let mut waits_for = BTreeSet::new();
         loop {
             let (mut silent, mut why) = (BTreeSet::new(), Vec::new());
