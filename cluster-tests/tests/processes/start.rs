@@ -198,7 +198,7 @@ async fn a_log_without_its_node_toml_is_not_used() -> Result<()> {
 async fn a_directory_of_an_early_build_opens() -> Result<()> {
     // Past bug: a founder warned of a missing leader while it listened for an existing cluster.
     let mut cluster = Cluster::start_with(Options::new(1).set("timeouts.bootstrap", "2s")).await?;
-    ensure!(!cluster.log(1).contains("belongs to no cluster yet"), "{}", cluster.log(1));
+    ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     cluster.kill(1)?;
     let dir = cluster.dir(1).to_owned();
     std::fs::remove_dir_all(&dir)?;

@@ -137,13 +137,16 @@ impl Diagnosis {
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let node = self.shared.id;
         let mut logged: Option<String> = None;
+        // A founder listens for an existing cluster before it elects itself. That is no fault.
+        let is_new = self.shared.network.identity().cluster() == 0;
+        let mut is_founding = is_new && self.shared.config.bootstrap;
         loop {
             look.tick().await;
             // Called only for its side effect: it updates `copy_age`.
             self.entries_behind();
             let view = self.shared.core.view();
-            // A founder first listens for an existing cluster. It expects no leader meanwhile.
-            if self.shared.config.bootstrap && self.shared.network.identity().cluster() == 0 {
+            is_founding &= !view.leads && view.members.len() <= 1;
+            if is_founding {
                 continue;
             }
             if !self.is_leaderless(&view) || !self.speaks() {
