@@ -333,9 +333,14 @@ fn a_script_is_cut_into_statements_without_reading_it_over_and_over() {
     script += &long;
     script += &"SELECT 1; ".repeat(1000);
     assert!(script.len() > 500_000);
-    let begun = std::time::Instant::now();
+    // Other load on the machine does not add to this thread's processor time.
+    let used = || {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+        std::time::Duration::try_from(time).unwrap()
+    };
+    let before = used();
     run(&writer, &script);
-    assert!(begun.elapsed().as_secs() < 5);
+    assert!((used() - before).as_secs() < 5);
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "3001");
 }
 
