@@ -10,26 +10,20 @@ use hdrhistogram::Histogram;
 const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
 pub(crate) struct Sample {
-    operations: u64,
     latencies_ns: Histogram<u64>,
 }
 
 impl Sample {
     pub(crate) fn new() -> anyhow::Result<Sample> {
-        Ok(Sample {
-            operations: 0,
-            latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?,
-        })
+        Ok(Sample { latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)? })
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {
-        self.operations += 1;
         let ns = u64::try_from(latency.as_nanos()).unwrap_or(LATENCY_NS_MAX);
         self.latencies_ns.saturating_record(ns);
     }
 
     pub(crate) fn add(&mut self, other: &Sample) {
-        self.operations += other.operations;
         // `add` cannot fail, because both histograms have the same bounds.
         let _ = self.latencies_ns.add(&other.latencies_ns);
     }
@@ -37,7 +31,7 @@ impl Sample {
     pub(crate) fn figures(&self, elapsed: Duration) -> Figures {
         let us = |quantile| self.latencies_ns.value_at_quantile(quantile) as f64 / 1000.0;
         Figures {
-            rate_per_s: self.operations as f64 / elapsed.as_secs_f64(),
+            rate_per_s: self.latencies_ns.len() as f64 / elapsed.as_secs_f64(),
             p50_us: us(0.5),
             p99_us: us(0.99),
         }

@@ -101,8 +101,10 @@ pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
             base.display()
         )));
     }
-    let scratch = Scratch::create(&base)?;
-    let (outcomes, disk) = block_on_detached(until_stopped(args, log, &scratch.path))??;
+    let path = base.join(format!("quire-bench-{}", std::process::id()));
+    std::fs::create_dir(&path).with_context(|| path.display().to_string())?;
+    let scratch = Scratch(path);
+    let (outcomes, disk) = block_on_detached(until_stopped(args, log, &scratch.0))??;
     if disk.p50_us < SYNC_US_LEAST {
         tracing::warn!(p50_us = disk.p50_us, dir = %base.display(), "fdatasync takes no time: is this memory, not a disk?");
     }
@@ -126,22 +128,12 @@ pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
 }
 
 /// Temporary directory, removed at the end.
-struct Scratch {
-    path: PathBuf,
-}
-
-impl Scratch {
-    fn create(base: &Path) -> Result<Scratch> {
-        let path = base.join(format!("quire-bench-{}", std::process::id()));
-        std::fs::create_dir(&path).with_context(|| path.display().to_string())?;
-        Ok(Scratch { path })
-    }
-}
+struct Scratch(PathBuf);
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_dir_all(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "cannot remove");
+        if let Err(error) = std::fs::remove_dir_all(&self.0) {
+            tracing::warn!(path = %self.0.display(), %error, "cannot remove");
         }
     }
 }

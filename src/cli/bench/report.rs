@@ -119,37 +119,21 @@ enum Baseline {
     Ping,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Threshold {
-    case: Case,
-    baseline: Baseline,
-    least: f64,
-}
-
-const THRESHOLDS: [Threshold; 3] = [
-    Threshold {
-        case: Case { workload: Workload::Insert, level: None, clients: 64 },
-        baseline: Baseline::Local,
-        least: 0.5,
-    },
-    Threshold {
-        case: Case { workload: Workload::Insert, level: None, clients: 1 },
-        baseline: Baseline::Local,
-        least: 0.2,
-    },
-    Threshold {
-        case: Case { workload: Workload::Select, level: Some(ReadLevel::Lease), clients: 8 },
-        baseline: Baseline::Ping,
-        least: 0.5,
-    },
+/// Each checked case, its reference, and the minimum of the ratio.
+const THRESHOLDS: [(Case, Baseline, f64); 3] = [
+    (Case { clients: 64, ..INSERT }, Baseline::Local, 0.5),
+    (INSERT, Baseline::Local, 0.2),
+    (SELECT, Baseline::Ping, 0.5),
 ];
 
+const INSERT: Case = Case { workload: Workload::Insert, level: None, clients: 1 };
+const SELECT: Case = Case { workload: Workload::Select, level: Some(ReadLevel::Lease), clients: 8 };
 const PING: Case = Case { workload: Workload::Ping, level: None, clients: 8 };
 
 /// Lists the cases that `--check` must measure: the cases of `THRESHOLDS`, and `PING` as a
 /// reference.
 pub(crate) fn checked_cases() -> Vec<Case> {
-    THRESHOLDS.iter().map(|bar| bar.case).chain([PING]).collect()
+    THRESHOLDS.iter().map(|(case, ..)| *case).chain([PING]).collect()
 }
 
 /// Compares `outcomes` with the minimum ratios in `THRESHOLDS`. Returns a line of text for each
@@ -157,7 +141,7 @@ pub(crate) fn checked_cases() -> Vec<Case> {
 pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
     let mut lines = Vec::new();
     let mut passed = true;
-    for Threshold { case, baseline, least } in THRESHOLDS {
+    for (case, baseline, least) in THRESHOLDS {
         let find = |case: Case| outcomes.iter().find(|outcome| outcome.case == case);
         let (ratio, to) = match baseline {
             Baseline::Local => (find(case).and_then(Measurement::ratio), "local SQLite"),

@@ -225,7 +225,10 @@ async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationTok
         let mut child = node.spawn(&program, &log)?;
         // Takes the pipe out of `child`, because `child.wait()` would close it.
         let parent_pipe = child.stdin.take();
-        write_pid(&node, &child)?;
+        if let Some(pid) = child.id() {
+            std::fs::write(node.pid_path(), format!("{pid}\n"))
+                .with_context(|| node.pid_path().display().to_string())?;
+        }
         let status = tokio::select! {
             status = child.wait() => status?,
             () = stop.cancelled() => {
@@ -264,12 +267,6 @@ fn ending(status: ExitStatus) -> String {
         (None, Some(signal)) => format!("signal {signal}"),
         (None, None) => "no exit code".to_owned(),
     }
-}
-
-fn write_pid(node: &NodePlan, child: &Child) -> Result<()> {
-    let Some(pid) = child.id() else { return Ok(()) };
-    std::fs::write(node.pid_path(), format!("{pid}\n"))
-        .with_context(|| node.pid_path().display().to_string())
 }
 
 fn remove_pid(node: &NodePlan) {
