@@ -379,13 +379,15 @@ impl Core {
         let Some(entries) = entries else { return };
         let core = self.clone();
         // This task allows campaigns again once the entries are applied. It also ends when the core
-        // stops.
+        // stops, or the ban is replaced: otherwise each entry would wake it for ever.
         self.runtime.spawn(async move {
-            let last = Some(entries.saturating_sub(1));
-            let wait = core.raft.wait(None);
-            if wait.applied_index_at_least(last, "it catches up").await.is_ok() {
-                core.weigh(|against| against.lacks = against.lacks.filter(|now| *now != entries));
+            let mut metrics = core.metrics.clone();
+            while core.applied_index() < Some(entries.saturating_sub(1)) {
+                if metrics.changed().await.is_err() || core.against.lock().lacks != Some(entries) {
+                    return;
+                }
             }
+            core.weigh(|against| against.lacks = against.lacks.filter(|now| *now != entries));
         });
     }
 
