@@ -102,7 +102,7 @@ enum Route {
 enum Attempt<S> {
     Answer(Answer<S>),
     /// The statement has not run: SQLite says that it needs another connection.
-    Elsewhere(Route, Work<S>),
+    Elsewhere(Route, Box<Work<S>>),
 }
 
 /// A session's own connection. `borrowed` is declared first, so that a drop closes the connection
@@ -393,7 +393,7 @@ impl Session {
 
     async fn answer<S: RowSink + Send + 'static>(
         &mut self,
-        work: Result<Work<S>, Failure>,
+        work: Result<Box<Work<S>>, Failure>,
     ) -> Result<Answer<S>, Failure> {
         let mut pending = PendingVersions::default();
         let result = match work {
@@ -433,9 +433,10 @@ impl Session {
             // A statement that was only prepared can see pending versions, too.
             pending.add(PendingVersions::of(&own.borrowed.connection));
         }
+        let store = self.database.store();
         let applied = match pending.is_empty() {
             true => Ok(()),
-            false => pending.wait_applied(&self.member, self.database.store(), self.level).await,
+            false => Box::pin(pending.wait_applied(&self.member, store, self.level)).await,
         };
         self.abandon_unless_applied(&applied);
         self.follow_transaction(result.is_err());
@@ -474,7 +475,7 @@ impl Session {
     /// connection if SQLite finds that it writes, or that it needs the own connection.
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
-        mut work: Work<S>,
+        mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
         self.leave_old_epoch()?;
@@ -511,7 +512,7 @@ impl Session {
 
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
-        mut work: Work<S>,
+        mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Attempt<S>, Failure> {
         self.wait_for_window(&work.cancel).await?;
@@ -558,7 +559,7 @@ impl Session {
 
     async fn run_on_own<S: RowSink + Send + 'static>(
         &mut self,
-        mut work: Work<S>,
+        mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
         let writes = self.prepare_own(&work, pending).await?;

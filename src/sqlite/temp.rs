@@ -108,8 +108,9 @@ impl TempFile {
     /// Creates an empty file for the node that last called [`TempSpace::enter`] on this thread.
     pub(crate) fn new(heap_bytes_max: usize) -> TempFile {
         let space = CURRENT.with_borrow(Weak::upgrade);
-        let heap_bytes_max = heap_bytes_max as u64;
-        TempFile { space, content: Content::Heap(Vec::new()), size: 0, heap_bytes_max }
+        // The journal of a small transaction fits, so it is never copied to grow.
+        let content = Content::Heap(Vec::with_capacity(heap_bytes_max.min(28 << 10)));
+        TempFile { space, content, size: 0, heap_bytes_max: heap_bytes_max as u64 }
     }
 
     pub(crate) fn size(&self) -> i64 {

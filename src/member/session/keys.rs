@@ -44,7 +44,7 @@ impl Session {
     /// Runs a statement on the own connection, with foreign keys as the client has asked.
     pub(super) async fn run_following_keys<S: RowSink + Send + 'static>(
         &mut self,
-        work: Work<S>,
+        work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
         if !self.in_transaction() {

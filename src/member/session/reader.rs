@@ -15,13 +15,13 @@ use super::{Answer, Attempt, Route, Session};
 impl Session {
     pub(super) async fn run_on_reader<S: RowSink + Send + 'static>(
         &mut self,
-        mut work: Work<S>,
+        mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Attempt<S>, Failure> {
         // A reader sees only applied versions. So wait until the changes of this request's earlier
         // statements are applied.
         if !pending.is_empty() {
-            pending.wait_applied(&self.member, self.database.store(), self.level).await?;
+            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await?;
         }
         self.member.check_level(self.level).await?;
         // While it waited, a follower may have applied a change of the database's name.
@@ -44,7 +44,7 @@ impl Session {
     /// `may_be_short`, the statement goes straight to a thread for SQL.
     async fn describe_and_read<S: RowSink + Send + 'static>(
         &mut self,
-        mut work: Work<S>,
+        mut work: Box<Work<S>>,
         may_be_short: bool,
     ) -> Result<Attempt<S>, Failure> {
         let (described, reader) = self.reader_for(&work.sql).await?;
@@ -90,7 +90,7 @@ impl Session {
     /// answer.
     fn answer_short<S>(
         &mut self,
-        work: Work<S>,
+        work: Box<Work<S>>,
         reader: Borrowed,
         ran: Result<Ran, SqlError>,
     ) -> Result<Attempt<S>, Failure> {

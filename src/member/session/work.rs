@@ -19,7 +19,7 @@ use super::route::{Kind, kind_of};
 /// most this many bytes.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
-/// Statement or batch that is ready to run.
+/// Statement or batch that is ready to run. It is boxed, or each future on its way would hold a copy.
 pub(crate) struct Work<S> {
     /// Text of the statement. For a batch, the last statement that sets `changes()`, or else the
     /// first statement.
@@ -75,10 +75,22 @@ impl<S: RowSink> Work<S> {
         request: Option<Request>,
         cancel: &Cancel,
         sink: S,
-    ) -> Work<S> {
+    ) -> Box<Work<S>> {
         let (verb, kind, cancel) = (Verb::of(sql), kind_of(sql), cancel.clone());
         let (sql, batch, is_whole, rebuilt) = (sql.into(), vec![], false, vec![]);
-        Work { sql, verb, kind, params, surplus, batch, request, is_whole, rebuilt, cancel, sink }
+        Box::new(Work {
+            sql,
+            verb,
+            kind,
+            params,
+            surplus,
+            batch,
+            request,
+            is_whole,
+            rebuilt,
+            cancel,
+            sink,
+        })
     }
 
     /// Creates the work for several statements that run as one transaction.
@@ -87,11 +99,11 @@ impl<S: RowSink> Work<S> {
         request: Option<Request>,
         cancel: &Cancel,
         sink: S,
-    ) -> Work<S> {
+    ) -> Box<Work<S>> {
         let counts = |statement: &&BatchStatement| Verb::of(&statement.sql).counts_changes();
         let sql = batch.iter().rfind(counts).or(batch.first()).map_or("", |found| &found.sql);
         let work = Work::new(sql, vec![], Surplus::Refused, request, cancel, sink);
-        Work { kind: Kind::Write, batch, ..work }
+        Box::new(Work { kind: Kind::Write, batch, ..*work })
     }
 
     /// Returns a hash of the text without its literals, plus the length of a batch. The node uses

@@ -96,10 +96,11 @@ impl RowsSink {
 
 impl RowSink for RowsSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        self.names_bytes = columns.names().map(str::len).sum();
+        let columns: smallvec::SmallVec<[_; 8]> = columns.iter().collect();
+        self.names_bytes = columns.iter().map(|column| column.name.len()).sum();
         self.make_room(&[])?;
-        self.encoder = RowsEncoder::new(columns.names().map(str::as_bytes));
-        self.declared = columns.each(|column| Declared::of(column.declared)).collect();
+        self.encoder = RowsEncoder::new(columns.iter().map(|column| column.name.as_bytes()));
+        self.declared = columns.iter().map(|column| Declared::of(column.declared)).collect();
         Ok(())
     }
 

@@ -37,7 +37,7 @@ impl<'a> Columns<'a> {
         self.iter().map(look)
     }
 
-    fn iter(self) -> impl Iterator<Item = Column<'a>> {
+    pub(crate) fn iter(self) -> impl Iterator<Item = Column<'a>> {
         let (statement, listed) = match self.0 {
             Source::Statement(statement) => (Some(statement), &[][..]),
             Source::Listed(listed) => (None, listed),

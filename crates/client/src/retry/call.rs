@@ -139,8 +139,8 @@ impl Inner {
         callers_runtime()?;
         op.check()?;
         self.counters.calls.add();
-        let answer =
-            self.repeat(call, op, collect).instrument(op.span(call.database, call.effect)).await;
+        let attempts = std::pin::pin!(self.repeat(call, op, collect));
+        let answer = attempts.instrument(op.span(call.database, call.effect)).await;
         let answer = answer.map_err(|error| match error {
             DriverError::NoLeader { .. }
             | DriverError::TimedOut(_)
@@ -311,8 +311,8 @@ impl Inner {
             None => {
                 let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
                 let (options, counters) = (&self.options, &self.counters);
-                let dialled = Connection::dial(options, address, follower, counters, dialled).await;
-                dialled.map_err(AttemptError::Again)?
+                let dialling = Connection::dial(options, address, follower, counters, dialled);
+                Box::pin(dialling).await.map_err(AttemptError::Again)?
             }
         };
         let mut lent = slot.lend(connection);

@@ -21,6 +21,7 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime;
+use tokio::time::error::Elapsed;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use super::address::Stream;
@@ -99,6 +100,15 @@ const STATEMENTS_MAX: usize = 64;
 /// After a long pause, even a new id could seem too old. The client then first sends a Leader
 /// request, only to get a recent answer.
 const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Like `timeout_at`, but makes no timer for a write that completes at once, as most do.
+async fn write_by<T>(deadline: Instant, write: impl Future<Output = T>) -> Result<T, Elapsed> {
+    let mut write = pin!(write);
+    match futures_util::future::poll_immediate(&mut write).await {
+        Some(written) => Ok(written),
+        None => Box::pin(timeout_at(deadline, write)).await,
+    }
+}
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
 fn decode(frame: &Frame) -> Result<(Response, End), WireError> {
@@ -286,14 +296,14 @@ impl Connection {
             encoded.map_err(|error| Fault::NotSent(error.to_string()))?;
         }
         // A server executes only whole frames, so nothing runs before the last byte is written.
-        match timeout_at(deadline, self.stream.write_all(&self.out)).await {
+        match write_by(deadline, self.stream.write_all(&self.out)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(Fault::NotSent(error.to_string())),
             Err(_) => return Err(Fault::NotSent("the server takes no bytes".to_owned())),
         }
         self.out.clear();
         // A wrapping stream such as TLS may still hold bytes.
-        match timeout_at(deadline, self.stream.flush()).await {
+        match write_by(deadline, self.stream.flush()).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
             Err(_) => return Err(Fault::Lost("the server takes no bytes".to_owned())),
