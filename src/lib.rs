@@ -2,8 +2,8 @@
 //! run on real SQLite at the leader, on a virtual file system. Raft replicates the bytes of the
 //! pages that they change: *the Raft log is the write-ahead log*.
 //!
-//! This crate is the node. It uses the crates `quire-base`, `quire-disk`, `quire-store` (log and
-//! pages), [`client`] and [`schema`]. None of them depends on this crate.
+//! This crate is the node. It uses the crates `quire-base`, `quire-config`, `quire-disk`, `quire-store`
+//! (log and pages), [`client`] and [`schema`]. None of them depends on this crate.
 //!
 //! `driver` and `cluster` are the names of [`client`] and [`schema`] in version 0.1.
 //!
@@ -11,7 +11,6 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `config` | settings; public as [`node::config`] |
 //! | [`metrics`] | counters, gauges and histograms for Prometheus |
 //! | [`tls`] | certificates and TLS, for clients and peers |
 //! | [`sqlite`] | SQLite over the page store |
@@ -28,7 +27,6 @@
 pub mod access;
 pub mod backup;
 pub mod cli;
-mod config;
 pub mod member;
 pub mod metrics;
 pub mod node;

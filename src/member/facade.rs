@@ -20,7 +20,6 @@ use super::membership::{JoinAnswer, Membership, Past};
 use super::{
     Concerns, DiskSpace, Failure, ImportTarget, Leader, Leadership, MemberOptions, Reads, Shared,
 };
-use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::messages::{PeerRefusal, Question};
@@ -30,6 +29,7 @@ use crate::raft::{ChangeFailure, Core};
 use crate::sqlite::{Cancel, TempSpace};
 use quire_base::memory::Account;
 use quire_base::{DatabaseId, DatabaseName, Env, Freshness, Memory, NodeId, Role, Worker};
+use quire_config::Config;
 use quire_store::log::Log;
 use quire_store::pages::{Catalog, PageNo, Store};
 

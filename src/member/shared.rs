@@ -7,13 +7,13 @@ use bytes::Bytes;
 
 use super::description::{Description, decode_description};
 use super::{Concerns, Failure, MemberOptions};
-use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::raft::Core;
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::raft::trust::Progress;
 use quire_base::{Env, MemberInfo, Memory, NodeId};
+use quire_config::Config;
 use quire_store::log::Log;
 use quire_store::pages::Catalog;
 

@@ -25,13 +25,13 @@ use tokio::task::JoinHandle;
 
 use super::NodeError;
 use super::in_process::KnownServers;
-use crate::config::{Config, WhenBehind};
 use crate::member::{Leadership, Member};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
 use quire_base::{DatabaseName, MemberInfo, NodeId, address};
 use quire_client::{Client, Dial, Options, ReadLevel};
+use quire_config::{Config, WhenBehind};
 use quire_disk::Disk;
 use quire_schema::nodes::{self, NodeRow};
 use quire_schema::{

@@ -9,11 +9,11 @@ use std::sync::{Arc, Weak};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
-use crate::config::Config;
 use crate::member::Member;
 use crate::server::Listener;
 use quire_base::address;
 use quire_client::{Client, Dial, Options, Server, ServerStore, Stream};
+use quire_config::Config;
 
 /// Bytes that a connection buffers in each direction.
 const BUFFER_BYTES: usize = 64 << 10;

@@ -70,10 +70,10 @@ use startup::registration::Registration;
 use startup::unsure::Verification;
 use startup::{founding, log_repair, registration, unsure};
 
-pub use crate::config::{Config, ConfigError};
 pub use error::NodeError;
 pub(crate) use gate::stray_extensions;
 pub use gate::{EXTENSIONS, MODULE, read_extensions};
+pub use quire_config::{Config, ConfigError};
 pub use recovery::{offline, salvage};
 pub use startup::founding::on_this_machine;
 // Public only for tests that edit `node.toml`.
@@ -82,7 +82,7 @@ pub use startup::identity::StoredIdentity;
 
 /// Settings of a node. Values come from a TOML file, then from the environment, then from flags.
 pub mod config {
-    pub use crate::config::*;
+    pub use quire_config::*;
 }
 
 /// Time limit in [`Node::stop`] for making another member a voter in place of this node.

@@ -22,7 +22,7 @@ use quire_base::{address, limits};
 use quire_disk::Disk;
 
 use super::error::{NodeError, failed};
-use crate::config::{Config, PeerTls};
+use quire_config::{Config, PeerTls};
 
 /// Files in the data directory: a secret that the node drew or was sent, and the control socket.
 pub const SECRET_FILE: &str = "secret";

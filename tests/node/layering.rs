@@ -8,10 +8,8 @@ use std::path::{Path, PathBuf};
 use regex::{Captures, Regex};
 
 /// The node's modules. Each uses only modules before it.
-const ORDER: [&str; 11] = [
-    "config", "metrics", "tls", "sqlite", "raft", "member", "backup", "access", "server", "node",
-    "cli",
-];
+const ORDER: [&str; 10] =
+    ["metrics", "tls", "sqlite", "raft", "member", "backup", "access", "server", "node", "cli"];
 
 /// Words that made comments, names and messages hard to understand.
 const FORBIDDEN: [&str; 10] = [

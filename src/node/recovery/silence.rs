@@ -17,9 +17,9 @@ use quire_disk::{self, Disk};
 use quire_store::log::repair;
 use quire_store::pages::Catalog;
 
-use crate::config::Config;
 use crate::node::startup::identity::StoredIdentity;
 use crate::node::{NodeError, REJOIN_ADVICE, cannot_open};
+use quire_config::Config;
 
 /// File with the voters' promises that this node remembers.
 const PATH: &str = "promises";

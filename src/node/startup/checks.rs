@@ -24,9 +24,9 @@ use quire_store::pages::Catalog;
 
 use super::founding;
 use super::identity::StoredIdentity;
-use crate::config::Config;
 use crate::node::error::{NodeError, failed};
 use crate::node::recovery::ended;
+use quire_config::Config;
 
 /// Pause between attempts to bind the address and lock the directory, while another node of this
 /// process is ending.

@@ -37,11 +37,11 @@ use quire_base::codec::{Malformed, Reader};
 use quire_base::{Env, NodeId, limits};
 
 use super::identity::ENTRIES_NEEDED_UNKNOWN;
-use crate::config::Config;
 use crate::node::NodeError;
 use crate::node::calls::Hooks;
 use crate::node::error::failed;
 use quire_client::Dial;
+use quire_config::Config;
 
 /// Time limit of a question to another founder.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(2);

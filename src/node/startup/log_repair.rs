@@ -29,11 +29,11 @@ use quire_store::log::{self, Entry, Log, LogError, LogOptions};
 use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
-use crate::config::Config;
 use crate::node::calls::{self, Joined, decode_entries, encode_entries_wanted};
 use crate::node::recovery::silence;
 use crate::node::{NodeError, REJOIN_ADVICE};
 use quire_client::Dial;
+use quire_config::Config;
 
 /// Largest number of repairs of the log during one start.
 const DAMAGES_MAX: usize = 100;

@@ -27,8 +27,8 @@ use quire_disk::Disk;
 use quire_store::log::Log;
 
 use super::stamp;
-use crate::config::Config;
 use crate::node::calls::Hooks;
+use quire_config::Config;
 
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 

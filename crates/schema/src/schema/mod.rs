@@ -250,27 +250,29 @@ impl Schema {
         Ok(tx)
     }
 
-    pub(super) async fn ensure_in(&self, tx: Box<dyn Tx>) -> Result<u64, Error> {
-        let patch = match &self.patch {
-            Some(file) => file.read()?,
-            None => None,
-        };
-        let mut tx =
-            with_present_names(tx).await.within("failed to check if schema table is there")?;
-        let done = match self.apply(&mut *tx, patch.as_ref()).await {
-            Ok(initial) => end(tx, Ok(Ok(initial))).await?,
-            Err(abort @ Error::GracefulAbort { .. }) => end(tx, Ok(Err(abort))).await?,
-            Err(error) => {
-                tx.set_statement_timeout(BOOKKEEPING_MAX);
-                end(tx, Err(error)).await?
+    pub(super) fn ensure_in(&self, tx: Box<dyn Tx>) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(async move {
+            let patch = match &self.patch {
+                Some(file) => file.read()?,
+                None => None,
+            };
+            let mut tx =
+                with_present_names(tx).await.within("failed to check if schema table is there")?;
+            let done = match self.apply(&mut *tx, patch.as_ref()).await {
+                Ok(initial) => end(tx, Ok(Ok(initial))).await?,
+                Err(abort @ Error::GracefulAbort { .. }) => end(tx, Ok(Err(abort))).await?,
+                Err(error) => {
+                    tx.set_statement_timeout(BOOKKEEPING_MAX);
+                    end(tx, Err(error)).await?
+                }
+            };
+            // The transaction has stored a hash of the patch file. So the file does not run again, even
+            // if a crash prevents this removal.
+            if let Some(patch) = patch {
+                patch.remove();
             }
-        };
-        // The transaction has stored a hash of the patch file. So the file does not run again, even
-        // if a crash prevents this removal.
-        if let Some(patch) = patch {
-            patch.remove();
-        }
-        done
+            done
+        })
     }
 
     async fn apply(&self, tx: &mut dyn Tx, patch: Option<&patch::Patch>) -> Result<u64, Error> {

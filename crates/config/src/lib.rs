@@ -6,7 +6,7 @@
 //! `--set timeouts.busy=2s` as a flag. `config/node.toml` shows every key with its default.
 //!
 //! *Invariant*: an unknown key is an error. Each error is one line that says where the value came
-//! from, why it is wrong, and how to fix it. This module writes nothing, and opens only the
+//! from, why it is wrong, and how to fix it. This crate writes nothing, and opens only the
 //! configuration file.
 
 mod layers;
@@ -285,7 +285,7 @@ pub enum LogFormat {
 /// Error in the configuration, in one line. A line break in a quoted value is shown as `\n`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.replace('\n', "\\n"))]
-pub struct ConfigError(pub(crate) String);
+pub struct ConfigError(#[doc(hidden)] pub String);
 
 impl ConfigError {
     /// Returns [`Fate::Reject`]: the operator has to fix the configuration.
@@ -328,7 +328,7 @@ impl Config {
 impl Timeouts {
     /// Returns the value of `transaction` that is in effect. The default gives way to a longer
     /// `idle_writer`, because a program can set that field alone.
-    pub(crate) fn transaction_max(&self) -> Duration {
+    pub fn transaction_max(&self) -> Duration {
         if self.transaction == limits::TRANSACTION_MAX {
             return self.transaction.max(self.idle_writer);
         }
