@@ -49,7 +49,7 @@ use super::executor::InlinePermit;
 use super::write::SlotGuard;
 use super::{Failure, Member};
 use client_transaction::{ClientTransaction, leaves_none};
-use keys::TransactionKeys;
+use keys::SessionKeys;
 use once::OnceTransaction;
 use pending::PendingVersions;
 use route::Kind;
@@ -131,7 +131,7 @@ pub struct Session {
     own: Option<Own>,
     /// Set while the own connection has state that outlives a transaction.
     keeps: bool,
-    keys: TransactionKeys,
+    keys: SessionKeys,
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
@@ -178,7 +178,7 @@ impl Session {
             counters: Counters::default(),
             own: None,
             keeps: false,
-            keys: TransactionKeys::default(),
+            keys: SessionKeys::default(),
             is_single_request: false,
             busy_timeout,
             client_transaction: ClientTransaction::default(),
@@ -384,7 +384,7 @@ impl Session {
         let work = checked.map(|statement| {
             let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
             work.is_whole = self.is_single_request && outside && work.verb.counts_changes();
-            work.rebuilt.clone_from(&self.keys.rebuilt);
+            work.doubts_keys = self.keys.are_in_doubt;
             work
         });
         let answer = self.answer(work).await;

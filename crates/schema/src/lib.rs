@@ -81,5 +81,4 @@ pub use gate::wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};
 pub use gate::{PATCH_FILE, UNCLUSTERED};
 pub use handle::{Cluster, Exclusive, Status};
 pub use old_names::{OLD_NAMES_QUERY, with_present_names};
-pub use schema::rebuild::rebuilt_tables;
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};

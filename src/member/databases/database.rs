@@ -77,6 +77,8 @@ pub struct Database {
     idle: Arc<Account>,
     /// The version that watchers wait for, its epoch, and the one wait that they share.
     watched: Mutex<Option<((u64, u64), NextVersion)>>,
+    /// Time of the last `PRAGMA foreign_keys = OFF` over HTTP that its session has not ended by ON.
+    pub(crate) keys_off_at: Mutex<Option<std::time::Duration>>,
 }
 
 type NextVersion = Shared<BoxFuture<'static, ()>>;
@@ -162,6 +164,7 @@ impl Database {
             quick: Shapes::new(),
             slow: Shapes::new(),
             watched: Mutex::default(),
+            keys_off_at: Mutex::default(),
         })
     }
 

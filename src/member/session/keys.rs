@@ -6,9 +6,10 @@
 //!
 //! *Invariant*: after a transaction, the setting is the same as before the transaction.
 
+use std::time::Duration;
+
 use rusqlite::ffi;
 
-use crate::sqlite::connection::keys::dropped_table;
 use crate::sqlite::{RowSink, SqlError, pragma};
 use quire_base::sql::Verb;
 
@@ -19,26 +20,34 @@ use super::{Answer, Session};
 
 const TOO_LATE: &str = "PRAGMA foreign_keys has no effect after BEGIN: send it before BEGIN";
 
-/// State of the open transaction, and of the request.
+/// How long a client may still rely on an OFF that has ended with its request.
+const DOUBT_MAX: Duration = Duration::from_secs(600);
+
+/// What a session and its open transaction have said about foreign keys.
 #[derive(Default)]
-pub(super) struct TransactionKeys {
+pub(super) struct SessionKeys {
     /// Set once the transaction has had a statement other than a setting.
     has_worked: bool,
     /// Set while a PRAGMA in the transaction has turned foreign keys off.
     are_suspended: bool,
-    /// Set by [`Session::announce`].
-    pub rebuilt: Vec<String>,
+    /// The last setting that [`Session::note_keys`] has seen.
+    wanted: Option<bool>,
+    pub are_in_doubt: bool,
 }
 
 impl Session {
-    /// Takes the statements of a request before they run. Its rebuilds keep the child rows, unless it
-    /// sets foreign keys first: the client's OFF may have ended with an earlier request.
-    pub(crate) fn announce(&mut self, statements: &[&str]) {
-        let sets_keys =
-            |sql: &&str| pragma::setting(sql).is_some_and(|it| it.name() == pragma::FOREIGN_KEYS);
-        let first_drop = statements.iter().position(|sql| dropped_table(sql).is_some());
-        let is_unsaid = first_drop.is_some_and(|at| !statements[..at].iter().any(sets_keys));
-        self.keys.rebuilt = quire_schema::rebuilt_tables(if is_unsaid { statements } else { &[] });
+    /// Takes each statement that arrives over HTTP, even a refused one. There a session often ends
+    /// before its client expects it. So an OFF puts the keys of the next sessions in doubt.
+    pub(crate) fn note_keys(&mut self, sql: &str) {
+        let (now, off_at) = (|| self.member.env().clock.monotonic(), &self.database.keys_off_at);
+        if let Some(keys) = pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS)
+            && (self.keys.wanted.replace(keys.is_on) == Some(false) || !keys.is_on)
+        {
+            *off_at.lock() = (!keys.is_on).then(now);
+        }
+        self.keys.are_in_doubt = Verb::of(sql) == Verb::Other
+            && self.keys.wanted != Some(true)
+            && off_at.lock().is_some_and(|at| now() < at + DOUBT_MAX);
     }
 
     /// Runs a statement on the own connection, with foreign keys as the client has asked.

@@ -35,8 +35,8 @@ pub(crate) struct Work<S> {
     pub request: Option<Request>,
     /// Set if an error must undo the statement, even with the conflict rule FAIL.
     pub is_whole: bool,
-    /// Tables that the client drops only to rebuild them.
-    pub rebuilt: Vec<String>,
+    /// Set if the client may believe that foreign keys are off.
+    pub doubts_keys: bool,
     pub cancel: Cancel,
     pub sink: S,
 }
@@ -77,7 +77,7 @@ impl<S: RowSink> Work<S> {
         sink: S,
     ) -> Box<Work<S>> {
         let (verb, kind, cancel) = (Verb::of(sql), kind_of(sql), cancel.clone());
-        let (sql, batch, is_whole, rebuilt) = (sql.into(), vec![], false, vec![]);
+        let (sql, batch, is_whole, doubts_keys) = (sql.into(), vec![], false, false);
         Box::new(Work {
             sql,
             verb,
@@ -87,7 +87,7 @@ impl<S: RowSink> Work<S> {
             batch,
             request,
             is_whole,
-            rebuilt,
+            doubts_keys,
             cancel,
             sink,
         })
@@ -161,9 +161,9 @@ impl<S: RowSink> Work<S> {
 
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         self.sink.begin(Delivery::Hold);
-        let rebuilt = self.rebuilt.clone();
+        let doubts = self.doubts_keys;
         let result = match self.dropped_table() {
-            Some(table) => connection.keeping_children(&table, &rebuilt, || self.run(connection)),
+            Some(table) => connection.keeping_children(&table, doubts, || self.run(connection)),
             None => self.run(connection),
         };
         done(connection, result)

@@ -359,8 +359,8 @@ impl ClientSession {
         self.session.set_level(level);
     }
 
-    pub(crate) fn announce<'a>(&mut self, statements: impl Iterator<Item = &'a str>) {
-        self.session.announce(&statements.collect::<Vec<_>>());
+    pub(crate) fn note_keys(&mut self, sql: &str) {
+        self.session.note_keys(sql);
     }
 
     pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {

@@ -79,7 +79,6 @@ impl Run {
         if pipeline.requests.iter().any(|request| request.kind == RequestKind::Close) {
             self.unused = unused(pipeline.statements()).into_iter().map(str::to_owned).collect();
         }
-        self.stream.session.session.announce(pipeline.statements());
         out.put("{\"results\":[");
         for (at, request) in pipeline.requests.iter().enumerate() {
             // The field `type` comes last, because a result can still fail after its first rows.
@@ -115,7 +114,6 @@ impl Run {
         let only_uses_rows =
             |sql: &str| Verb::of(sql) == Verb::Select || Verb::of(sql).counts_changes();
         let mut texts = batch.steps.iter().map(|step| step.stmt.sql.as_deref());
-        self.stream.session.session.announce(texts.clone().flatten());
         let keeps_state = texts.all(|sql| sql.is_some_and(only_uses_rows));
         let stays_blank = self.is_blank() && keeps_state;
         // The baton leaves before the rows, so it must cover any state that the steps may leave.

@@ -101,6 +101,7 @@ impl JsonSession {
     pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> Slice {
         // Statements in a transaction may never wait. Other tasks must get their turn.
         tokio::task::coop::consume_budget().await;
+        self.session.note_keys(sql);
         let record = self.session.record.clone();
         let (sink, once) = (self.sink(form), self.once.take());
         let cancel = &*self.cancel.insert(Cancel::default());

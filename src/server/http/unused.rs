@@ -53,6 +53,7 @@ impl JsonSession {
             }
             ("PRAGMA auto_vacuum".to_owned(), "in one request with VACUUM")
         } else if let Some(setting) = pragma::setting(sql) {
+            self.session.note_keys(sql);
             (format!("PRAGMA {}", setting.name()), together)
         } else if self.changes_other_statements(sql).await? {
             ("a temporary object".to_owned(), together)

@@ -17,6 +17,14 @@ const FIND_COPY: &str = "SELECT 1 FROM main.sqlite_schema \
         name COLLATE NOCASE IN ('__new_' || ?1, substr('_alembic_tmp_' || ?1, 1, 50)) \
         OR ?2 AND name GLOB '_knex_temp_alter[0-9]*')";
 
+/// Finds another table that changes when the rows of the table `?1` are deleted.
+const FIND_CHILD: &str = "SELECT 1 FROM main.sqlite_schema s, pragma_foreign_key_list(s.name) k \
+    WHERE s.type = 'table' AND s.name <> ?1 COLLATE NOCASE AND k.[table] = ?1 COLLATE NOCASE \
+        AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
+
+const IN_DOUBT: &str = "DROP TABLE would change the rows of child tables, because an earlier \
+    PRAGMA foreign_keys = OFF does not hold here: begin this request with that PRAGMA, OFF or ON";
+
 /// Returns the table of a DROP TABLE statement.
 pub(crate) fn dropped_table(sql: &str) -> Option<String> {
     let mut tokens = tokens(sql).filter(|token| *token != ";");
@@ -36,18 +44,27 @@ impl Connection {
         Ok(before)
     }
 
-    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if the table is one of
-    /// `rebuilt`, or a migration tool has copied it and will put the copy in its place.
+    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if a migration tool has
+    /// copied the table, and will put the copy in its place. Otherwise, with `doubts_keys`, refuses
+    /// a drop that fires ON DELETE actions.
     pub(crate) fn keeping_children<T>(
         &self,
         table: &str,
-        rebuilt: &[String],
+        doubts_keys: bool,
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         self.check_valid()?;
         let find = || self.raw.prepare(FIND_COPY)?.exists((table, !self.is_autocommit()));
-        let has_copy = self.unjudged(find).map_err(|error| with_cause(&self.link, error.into()))?;
-        if !has_copy && !rebuilt.iter().any(|name| name.eq_ignore_ascii_case(table)) {
+        let failed = |error: rusqlite::Error| with_cause(&self.link, error.into());
+        if !self.unjudged(find).map_err(failed)? {
+            if doubts_keys
+                && self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)?
+                && self
+                    .unjudged(|| self.raw.prepare(FIND_CHILD)?.exists([table]))
+                    .map_err(failed)?
+            {
+                return Err(SqlError::new(rusqlite::ffi::SQLITE_ERROR, IN_DOUBT));
+            }
             return drop();
         }
         let before = self.set_foreign_keys(false)?;

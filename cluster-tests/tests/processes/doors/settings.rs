@@ -91,38 +91,37 @@ async fn deferred_keys_last_until_a_transaction_with_an_id() -> Result<()> {
     Ok(())
 }
 
-/// Python's `libsql` hides the refusal of a lone `PRAGMA foreign_keys=OFF`, and sends the rebuild.
+/// An OFF ends with its request, and the client goes on to rebuild a table. Python's `libsql` even
+/// hides the refusal of a lone OFF.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rebuild_in_one_request_needs_no_pragma() -> Result<()> {
-    let (_cluster, mut http) = database("unsaid", FAMILY).await?;
-    let refilled = format!(
-        "CREATE TABLE saved AS SELECT * FROM child; {REBUILD}; \
-         INSERT INTO child SELECT * FROM saved; DROP TABLE saved"
-    );
-    for (sql, children) in [
-        (REBUILD.to_owned(), 2),
-        (
-            format!("{REBUILD}; {}; PRAGMA foreign_keys=ON", REBUILD.replace("parent", "[Parent]")),
-            2,
-        ),
-        (refilled, 2),
-        (format!("{REBUILD}; DELETE FROM parent WHERE id = 1"), 1),
-        (format!("{REBUILD}; DROP TABLE parent"), 0),
-        (format!("PRAGMA foreign_keys=ON; {REBUILD}"), 0),
+async fn a_drop_that_relies_on_an_earlier_request_is_refused() -> Result<()> {
+    let (_cluster, mut http) = database("relies", FAMILY).await?;
+    let script = |sql: &str| [json!({ "type": "sequence", "sql": sql })];
+    for off in [
+        "PRAGMA foreign_keys=OFF",
+        "PRAGMA foreign_keys=OFF; PRAGMA foreign_keys",
+        "BEGIN; SELECT 1; PRAGMA foreign_keys=0; SELECT 1; COMMIT",
     ] {
-        let steps: Vec<_> = sql.split("; ").map(|sql| json!({ "stmt": { "sql": sql } })).collect();
-        let pipeline = |request| json!({ "requests": [request, { "type": "close" }] });
-        for (route, body) in [
-            ("query", json!({ "sql": sql })),
-            ("v2/pipeline", pipeline(json!({ "type": "sequence", "sql": sql }))),
-            ("v2/pipeline", pipeline(json!({ "type": "batch", "batch": { "steps": steps } }))),
-            ("v3/cursor", json!({ "batch": { "steps": steps } })),
-        ] {
-            let reply = http.send(&format!("POST /db/unsaid/{route}"), &body.to_string()).await?;
-            ensure!(!reply.text().contains("message"), "{body}: {}", reply.text());
-            assert_eq!(http.rows("unsaid", CHILDREN).await?, json!([[children]]), "{body}");
-            let again = format!("DROP TABLE child; DROP TABLE IF EXISTS parent; {FAMILY}");
-            http.rows("unsaid", &again).await?;
+        closed(&mut http, "relies", &script(off)).await?;
+        // Another program's setting changes nothing.
+        http.rows("relies", "PRAGMA foreign_keys=ON").await?;
+        for sql in [REBUILD, "drop table if exists main.[Parent]"] {
+            let reply = http.send("POST /db/relies/query", sql).await?;
+            ensure!(reply.text().contains("does not hold here"), "{off}: {}", reply.text());
+            let answer = closed(&mut http, "relies", &script(sql)).await?;
+            ensure!(answer.to_string().contains("does not hold here"), "{off}: {answer}");
+        }
+        http.rows("relies", "DROP TABLE next").await?;
+        http.rows("relies", &format!("PRAGMA foreign_keys=OFF; {REBUILD}")).await?;
+        assert_eq!(http.rows("relies", CHILDREN).await?, json!([[2]]));
+
+        // A client that says ON gets the actions. So does each client after a closing ON.
+        for before in ["PRAGMA foreign_keys=ON;", ""] {
+            http.rows("relies", &format!("{before} DROP TABLE parent")).await?;
+            assert_eq!(http.rows("relies", CHILDREN).await?, json!([[0]]));
+            let again =
+                format!("PRAGMA foreign_keys=0; DROP TABLE child; {FAMILY}; PRAGMA foreign_keys=1");
+            http.rows("relies", &again).await?;
         }
     }
     Ok(())
@@ -133,8 +132,7 @@ async fn a_rebuild_in_one_request_needs_no_pragma() -> Result<()> {
 async fn the_copy_of_a_migration_tool_protects_the_children() -> Result<()> {
     let (_cluster, mut http) = database("copied", FAMILY).await?;
     for copy in ["_alembic_tmp_parent", "__new_parent", "_knex_temp_alter123"] {
-        let sql = format!("PRAGMA foreign_keys=ON; {}", REBUILD.replace("next", copy));
-        http.rows("copied", &sql).await?;
+        http.rows("copied", &REBUILD.replace("next", copy)).await?;
         assert_eq!(http.rows("copied", CHILDREN).await?, json!([[2]]), "{copy}");
     }
     for sql in REBUILD.replace("next", "__new_parent").split("; ") {

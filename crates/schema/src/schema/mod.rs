@@ -26,7 +26,7 @@ mod exercise;
 mod files;
 mod old_tables;
 mod patch;
-pub(crate) mod rebuild;
+mod rebuild;
 mod script;
 mod update;
 

@@ -11,29 +11,16 @@ use std::ops::RangeBounds;
 use crate::statement::{self, Use};
 use quire_client::sql;
 
-/// Most uses of tables that [`rebuilt_tables`] compares, each with the others.
-const USES_MAX: usize = 1000;
-
-/// Returns the tables that these statements rebuild, unless they also save and restore other rows.
-#[doc(hidden)]
-pub fn rebuilt_tables(statements: &[&str]) -> Vec<String> {
-    let all = Rebuilds::of(statements.iter().copied());
-    let numbers = all.0.iter().map(|it| it.0).filter(|_| all.0.len() <= USES_MAX);
-    let dropped = numbers.filter_map(|at| Some((at, all.dropped_by(at)?)));
-    let lasting = dropped.filter(|&(at, table)| !all.has(at + 1.., Use::Drop, table));
-    lasting.filter(|it| !all.refills(it.0, |_| true)).map(|it| it.1.to_owned()).collect()
-}
-
 /// Uses of tables in a file, each with the number of its statement.
 pub(super) struct Rebuilds<'a>(Vec<(usize, Use, &'a str)>);
 
 impl<'a> Rebuilds<'a> {
-    pub(super) fn of(statements: impl Iterator<Item = &'a str>) -> Rebuilds<'a> {
+    pub(super) fn of(text: &'a str) -> Rebuilds<'a> {
         let mut uses = Vec::new();
-        for (number, text) in (1..).zip(statements) {
+        for (number, piece) in (1..).zip(sql::pieces(text)) {
             // The statements in a trigger do not run with the file.
-            if !sql::words(text).take(3).any(|word| statement::is_listed(word, "TRIGGER")) {
-                let tables = statement::tables(text);
+            if !sql::words(piece.text).take(3).any(|word| statement::is_listed(word, "TRIGGER")) {
+                let tables = statement::tables(piece.text);
                 uses.extend(tables.into_iter().map(|(how, table)| (number, how, table)));
             }
         }
@@ -69,16 +56,18 @@ impl<'a> Rebuilds<'a> {
         is_rebuilt.then_some(table)
     }
 
-    /// True when the file copies the rows of a child before a statement, and inserts them again
-    /// afterwards. Such a file expects that the statement empties the child.
-    pub(super) fn refills(&self, number: usize, is_child: impl Fn(&str) -> bool) -> bool {
-        let mut reads = self.0.iter().filter(|it| it.0 < number && it.1 == Use::Read);
-        reads.any(|&(at, _, table)| {
-            is_child(table)
-                // The copy goes into a table that the file reads afterwards.
+    /// True when the file copies the rows of `child` before a statement, and inserts them again
+    /// afterwards. Such a file expects that the statement empties `child`.
+    pub(super) fn refills(&self, number: usize, child: &str) -> bool {
+        // The copy goes into a table that the file reads afterwards.
+        let is_copy = |&(at, how, name): &(usize, Use, &str)| {
+            how == Use::Read
+                && at < number
+                && name.eq_ignore_ascii_case(child)
                 && self.subject(at).is_some_and(|(_, copy)| self.has(number.., Use::Read, copy))
-                && self.has(number.., Use::Insert, table)
-                && !self.has(.., Use::Drop, table)
-        })
+        };
+        self.0.iter().any(is_copy)
+            && self.has(number.., Use::Insert, child)
+            && !self.has(.., Use::Drop, child)
     }
 }

@@ -119,7 +119,7 @@ impl<'a> Script<'a> {
                           that needs it";
             self.doubt(unused).within(self.file)?;
         }
-        let rebuilds = Rebuilds::of(sql::pieces(text).map(|piece| piece.text));
+        let rebuilds = Rebuilds::of(text);
         for (number, piece) in (1..).zip(sql::pieces(text)) {
             let done = self.run_piece(piece.text, number, &rebuilds).await;
             done.map_err(|cause| Error::Statement {
@@ -146,8 +146,8 @@ impl<'a> Script<'a> {
         }
         if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::children(self.tx, Some(table)).await?;
-            let is_child = |name: &str| children.iter().any(|it| it.eq_ignore_ascii_case(name));
-            if !children.is_empty() && !rebuilds.refills(number, is_child) {
+            let is_refilled = children.iter().any(|child| rebuilds.refills(number, child));
+            if !children.is_empty() && !is_refilled {
                 tracing::info!(file = self.file, table, "a table is rebuilt: its child rows stay");
                 self.keys.set(self.tx, false).await?;
                 self.run_statement(text, params![]).await?;

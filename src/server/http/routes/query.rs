@@ -274,7 +274,6 @@ impl Query {
         out: &mut Output,
     ) -> Result<(), Problem> {
         let only_reads = self.only_reads(session).await;
-        session.session.announce(self.texts());
         self.give_key(call, session)?;
         match session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
