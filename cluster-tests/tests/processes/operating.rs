@@ -22,14 +22,15 @@ enum Health {
 
 /// Waits until `quire health` prints `words`, and checks that the probe and the metric agree.
 async fn wait_for_health(cluster: &Cluster, kind: &str, health: Health, words: &str) -> Result<()> {
-    let strict = wait_for(words, async || {
+    wait_for(words, async || {
         let output = cluster.quire(&["health", "--strict"])?;
         let said = String::from_utf8([&output.stdout[..], &output.stderr].concat())?;
         let is_there = said.contains(words) && output.status.success() == (health == Health::Good);
-        Ok(is_there.then_some(output))
+        Ok(is_there.then_some(()))
     })
     .await?;
-    let plain = cluster.quire(&["health"])?;
+    // The command makes two requests, so the output that ended the wait may mix two states.
+    let (plain, strict) = (cluster.quire(&["health"])?, cluster.quire(&["health", "--strict"])?);
     assert_eq!(plain.status.code(), Some(i32::from(health == Health::Fails)), "{plain:?}");
     assert_eq!(plain.stdout, strict.stdout);
     let mut http = Http::plain(cluster.address(1));

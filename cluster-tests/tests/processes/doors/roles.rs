@@ -351,6 +351,7 @@ async fn each_role_against_each_route_of_the_openapi_document() -> Result<()> {
                 // No test user has a role on the database `main`.
                 "read" if !path.starts_with("/db") => ClusterAdmin,
                 "read" => Read,
+                "write" => Write,
                 "schema" => Schema,
                 "admin" => Admin,
                 _ => ClusterAdmin,
