@@ -379,7 +379,7 @@ impl Core {
         let Some(entries) = entries else { return };
         let core = self.clone();
         // This task allows campaigns again once the entries are applied. It also ends when the core
-        // stops, or the ban is replaced: otherwise each entry would wake it for ever.
+        // stops, or the ban is replaced: otherwise each entry would keep waking it.
         self.runtime.spawn(async move {
             let mut metrics = core.metrics.clone();
             while core.applied_index() < Some(entries.saturating_sub(1)) {
