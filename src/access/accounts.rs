@@ -142,7 +142,7 @@ impl Access {
         for (id, token) in &rules.tables().tokens {
             tokens.entry(&token.user).or_default().push(HashedToken {
                 id: id.clone(),
-                hash: crate::tls::hexadecimal(&token.hash),
+                hash: quire_base::codec::hexadecimal(&token.hash),
                 database: token.database.clone(),
                 role: token.role.map(|role| role.name().to_owned()),
                 expires: token.expires,

@@ -23,7 +23,7 @@ pub(super) const FRAME_BYTES: usize = 4 << 20;
 pub(super) const COMPRESSED_BYTES_MAX: u32 = 5 << 20;
 
 /// First bytes of a backup file, and of its closing frame: Zstandard's mark of a skippable frame.
-pub const MAGIC: [u8; 4] = 0x184D_2A51_u32.to_le_bytes();
+pub const MAGIC: [u8; 4] = quire_base::sqlite_file::BACKUP_MAGIC;
 
 const END: &[u8; 8] = b"QUIREEND";
 const FORMAT: u32 = 1;

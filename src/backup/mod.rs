@@ -6,7 +6,6 @@
 //! | `place` | a file or directory on this machine, or in an S3 bucket |
 //! | `file` | writes a backup file, and reads it with all checks |
 //! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
-//! | `sqlite_file` | the header of an SQLite file that is imported |
 //! | `archive` | a directory of backups: names and listing |
 //! | `owner` | decides which cluster a backup belongs to |
 //! | `retention` | removes old backups |
@@ -29,10 +28,8 @@ pub(crate) mod owner;
 mod place;
 pub(crate) mod retention;
 pub(crate) mod schedule;
-pub(crate) mod sqlite_file;
 pub(crate) mod stream;
 
 pub use file::{BackupReader, write};
 pub use format::{Header, MAGIC};
 pub use place::Place;
-pub(crate) use place::directory_of;

@@ -23,6 +23,7 @@ use object_store::{
 use tempfile::NamedTempFile;
 
 use quire_base::{Executor, limits};
+use quire_disk::directory_of;
 
 /// Size of the parts of an upload. S3 takes 10,000 parts, so a backup may have 80 GiB.
 const UPLOAD_PART_BYTES: usize = 8 << 20;
@@ -364,10 +365,6 @@ fn explain(error: &anyhow::Error) -> String {
         }
         _ => cause,
     }
-}
-
-pub(crate) fn directory_of(file: &Path) -> &Path {
-    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn sync_directory(directory: &Path) -> io::Result<()> {

@@ -1,38 +1,33 @@
-//! The subcommands of `quire`: command line, output and exit codes.
+//! The command line, and the commands that need the node's code. `quire-cli` has the others.
 //!
 //! Exit code 0 means success, and 1 means that the operation failed. Exit code 2 means that the
 //! user must first fix the command line, the configuration or the machine. Examples are an address
 //! in use and a data directory of another cluster. An error is one line on stderr. Logs go to
 //! stderr, and results to stdout.
 //!
-//! *Invariant*: only this module reads the command line and decides exit codes. Code outside `cli`
+//! *Invariant*: only these two read the command line and decide exit codes. All other code
 //! prints nothing, with one exception: if an application embeds a node and has set up no logging,
 //! the node prints the reason of a fatal error.
 
-mod access;
-mod api;
-mod args;
-pub mod ask;
-mod bench;
-mod cluster;
-mod credentials;
-mod data;
-mod logging;
-mod process;
-mod run;
-pub(crate) mod shell;
-pub(crate) mod table;
+mod backup;
+mod cert;
+mod recover;
+mod restore;
+mod salvage;
+mod serve;
+mod users;
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use access::{cert, users};
-use cluster::{digest, health, members, recover, sessions, top};
-use data::{backup, database, dump, import, projections, restore, salvage, schema};
-use process::{CommandError, block_on, block_on_detached};
-use run::{config, serve, up};
+use crate::node::NodeError;
+use crate::sqlite::functions;
+pub use quire_cli::ask;
+use quire_cli::cluster::members::ClusterCommand;
+use quire_cli::process::{CommandError, block_on};
+use quire_cli::{Command, args, credentials, logging};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
 #[derive(Debug, Parser)]
@@ -50,30 +45,12 @@ struct Cli {
 enum Action {
     /// Run one node
     Serve(Box<serve::ServeArgs>),
-    /// Run a whole cluster on this machine, with one process for each node
-    Up(up::UpArgs),
-    /// Run SQL: a shell, one statement, or a script
-    Sql(shell::SqlArgs),
-    /// List, create, rename and drop databases
-    Database(database::DatabaseArgs),
-    /// List, retry, reset and rebuild the projections of an application
-    Projections(projections::ProjectionsArgs),
-    /// Make a database from an SQLite file or a dump
-    Import(import::ImportArgs),
+    #[command(flatten)]
+    Client(Command),
     /// Make, list, verify and schedule backups
     Backup(backup::BackupArgs),
     /// Make databases from backups
     Restore(restore::RestoreArgs),
-    /// List, add, remove and change the members of a cluster
-    #[command(subcommand)]
-    Cluster(members::ClusterCommand),
-    /// Create, check and print the schema updates of an application, and show their status
-    #[command(subcommand)]
-    Schema(schema::SchemaCommand),
-    /// List the clients' sessions, or end one
-    Sessions(sessions::SessionsArgs),
-    /// Show members, rates, lags and slow statements, live; q ends it
-    Top(top::TopArgs),
     /// Add, list and remove users and their tokens
     User(users::AdminArgs<users::UserCommand>),
     /// Turn access control on or off
@@ -83,19 +60,17 @@ enum Action {
     Cert(cert::CertCommand),
     /// Turn the recording of a database's changes on or off
     Changes(users::AdminArgs<users::ChangesCommand>),
-    /// Compare the members' copies of a database
-    Digest(digest::DigestArgs),
-    /// Copy a database out as a SQLite file
-    Dump(dump::DumpArgs),
     /// Copy the undamaged data out of a stopped node's data directory
     Salvage(salvage::SalvageArgs),
-    /// Measure a cluster against a local SQLite file
-    Bench(bench::BenchArgs),
-    /// Check that nodes answer and know a leader
-    Health(health::HealthArgs),
-    /// Check a configuration file, or show the configuration in effect
-    #[command(subcommand)]
-    Config(config::ConfigCommand),
+}
+
+impl From<NodeError> for CommandError {
+    fn from(error: NodeError) -> CommandError {
+        match error.is_configuration() {
+            true => CommandError::Usage(error.to_string()),
+            false => CommandError::Operation(error.into()),
+        }
+    }
 }
 
 pub fn main() -> ExitCode {
@@ -109,38 +84,24 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
     match cli.command {
         // A node's environment may name credentials for the commands that run next to it later.
-        Action::Serve(_) | Action::Cert(_) | Action::Config(_) => {}
-        Action::Up(_) => logging::start_client(log)?,
+        Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Config(_)) => {}
+        Action::Client(Command::Up(_)) => logging::start_client(log)?,
         _ => {
             cli.credentials.load()?;
             logging::start_client(log)?;
         }
     }
     match cli.command {
-        // The exit code of `sql` depends on the statements.
-        Action::Sql(args) => return Ok(block_on_detached(shell::run(args))??),
         Action::Serve(args) => serve::run(&args, log)?,
-        Action::Up(args) => up::run(&args, log)?,
-        Action::Database(args) => block_on(database::run(&args))??,
-        Action::Projections(args) => block_on(projections::run(&args))??,
-        Action::Import(args) => block_on_detached(import::run(&args))??,
         Action::Backup(args) => block_on(backup::run(&args))??,
         Action::Restore(args) => block_on(restore::run(&args))??,
-        Action::Cluster(members::ClusterCommand::Recover(args)) => recover::run(&args)?,
-        Action::Cluster(command) => block_on(members::run(&command))??,
-        Action::Schema(command) => block_on(schema::run(&command))??,
-        Action::Sessions(args) => block_on(sessions::run(&args))??,
-        Action::Top(args) => block_on_detached(top::run(&args))??,
+        Action::Client(Command::Cluster(ClusterCommand::Recover(args))) => recover::run(&args)?,
+        Action::Client(command) => return quire_cli::run(command, log, functions::register),
         Action::User(args) => block_on(args.run(users::user))??,
         Action::Access(args) => block_on(args.run(users::access))??,
         Action::Cert(command) => cert::run(&command)?,
         Action::Changes(args) => block_on(args.run(users::changes))??,
-        Action::Digest(args) => block_on(digest::run(&args))??,
-        Action::Dump(args) => block_on(dump::run(&args))??,
         Action::Salvage(args) => salvage::run(&args)?,
-        Action::Bench(args) => bench::run(&args, log)?,
-        Action::Health(args) => block_on(health::run(&args))??,
-        Action::Config(command) => config::run(&command, log)?,
     }
     Ok(ExitCode::SUCCESS)
 }

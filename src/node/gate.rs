@@ -35,16 +35,10 @@ use quire_config::{Config, WhenBehind};
 use quire_disk::Disk;
 use quire_schema::nodes::{self, NodeRow};
 use quire_schema::{
-    self, Cluster, Error, Extensions, FileSystem, Gate, Module, Notify, Registration, Replicated,
-    Signal, WaitOptions,
+    self, Cluster, EXTENSIONS, Error, Extensions, FileSystem, Gate, MODULE, Module, Notify,
+    Registration, Replicated, Signal, WaitOptions, read_extensions, stray_extensions,
 };
 use quire_store::pages::Store;
-
-/// Name of the module (a named list of schema updates) that is read from `schema.dir`.
-pub const MODULE: &str = "app";
-
-/// File in `schema.dir` with the names of the API extensions, one on each line.
-pub const EXTENSIONS: &str = "extensions";
 
 /// Interval of the heartbeats that the leader writes to the table of nodes.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
@@ -84,42 +78,6 @@ impl Program {
         quire_schema::Schema::of([module.clone()]).map_err(|error| wrong(&error))?;
         Ok(Some(Program { module, extensions }))
     }
-}
-
-/// Reads the names of the API extensions. A missing file counts as an empty list.
-///
-/// # Errors
-///
-/// The file cannot be read, a line is not a valid name, or a name is there twice.
-pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
-    let mut extensions = Extensions::new();
-    let text = match std::fs::read_to_string(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(Error::File(format!("{}: {error}", path.display()))),
-    };
-    // Some editors begin a file with a byte order mark.
-    let names = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    extensions.register(names.filter(|line| !line.is_empty() && !line.starts_with('#')))?;
-    Ok(extensions)
-}
-
-/// Returns the files in `dir` that are named almost like [`EXTENSIONS`], and that no node reads.
-pub(crate) fn stray_extensions(dir: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    let is_read = dir.join(EXTENSIONS).exists();
-    let is_stray = |name: &String| {
-        let lower = name.trim().to_ascii_lowercase();
-        let (stem, end) = lower.split_once('.').unwrap_or((&lower, ""));
-        // Next to the real file, other endings are an editor's copies or notes.
-        name != EXTENSIONS
-            && [EXTENSIONS, "extension"].contains(&stem)
-            && (!is_read || end == "txt")
-    };
-    let mut strays: Vec<String> = names.filter(is_stray).collect();
-    strays.sort();
-    strays
 }
 
 pub(crate) struct NodeGate {

@@ -71,11 +71,10 @@ use startup::unsure::Verification;
 use startup::{founding, log_repair, registration, unsure};
 
 pub use error::NodeError;
-pub(crate) use gate::stray_extensions;
-pub use gate::{EXTENSIONS, MODULE, read_extensions};
+pub use quire_config::local::on_this_machine;
 pub use quire_config::{Config, ConfigError};
+pub use quire_schema::{EXTENSIONS, MODULE, read_extensions};
 pub use recovery::{offline, salvage};
-pub use startup::founding::on_this_machine;
 // Public only for tests that edit `node.toml`.
 #[doc(hidden)]
 pub use startup::identity::StoredIdentity;

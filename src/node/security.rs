@@ -4,14 +4,12 @@
 //! or with `insecure`. Only the node's own user and root can use the control socket.
 
 use std::io;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::fs::{Mode, OFlags};
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::UnixListener;
 
 use crate::access::{Access, PEERS_UNCHECKED};
 use crate::member::{Concern, Member};
@@ -19,14 +17,15 @@ use crate::raft::connection::NodeDial;
 use crate::tls::join::{self, JoinReply, JoinRequest};
 use crate::tls::{Files, Secret, Tls, random_text};
 use quire_base::{address, limits};
+use quire_config::local::short_path;
+pub use quire_config::local::{CONTROL_SOCKET, connect_control};
 use quire_disk::Disk;
 
 use super::error::{NodeError, failed};
 use quire_config::{Config, PeerTls};
 
-/// Files in the data directory: a secret that the node drew or was sent, and the control socket.
+/// File in the data directory with a secret that the node drew or was sent.
 pub const SECRET_FILE: &str = "secret";
-pub const CONTROL_SOCKET: &str = "control.sock";
 
 /// Interval at which the node looks for changed certificate files.
 const RELOAD_EVERY: Duration = Duration::from_secs(5);
@@ -186,19 +185,6 @@ pub(super) fn warn_if_open(config: &Config, access: &Access) {
     }
 }
 
-/// Returns a short path to a socket, and the directory that must stay open while it is used. The
-/// path of a socket has at most 107 bytes, and the path of a data directory may have more.
-fn short_path(socket: &Path) -> io::Result<(PathBuf, rustix::fd::OwnedFd)> {
-    let dir = socket.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let dir =
-        rustix::fs::open(dir, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
-    if socket.as_os_str().len() < 100 {
-        return Ok((socket.to_owned(), dir));
-    }
-    let short = Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string());
-    Ok((short.join(socket.file_name().unwrap_or_default()), dir))
-}
-
 /// Removes the control socket's file when it is dropped.
 pub(super) struct ControlFile(PathBuf);
 
@@ -221,9 +207,4 @@ pub(super) fn bind_control(dir: &Path) -> Option<(UnixListener, ControlFile)> {
     let listener =
         bound.inspect_err(|error| tracing::warn!(%error, "this node has no control socket"));
     Some((listener.ok()?, ControlFile(path)))
-}
-
-pub async fn connect_control(socket: &Path) -> io::Result<UnixStream> {
-    let (short, _dir) = short_path(socket)?;
-    UnixStream::connect(short).await
 }

@@ -21,6 +21,8 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
 use quire_base::Permission;
+use quire_base::sql::RESERVED_PREFIX;
+pub use quire_base::sql::is_reserved;
 use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
 
@@ -75,15 +77,6 @@ fn judge(action: &AuthAction<'_>, shared: bool) -> Verdict {
         AuthAction::Function { function_name } => judge_function(function_name),
         _ => Verdict::Allow,
     }
-}
-
-/// Prefix of the names of the node's own tables: see [`defines_reserved`].
-pub(crate) const RESERVED_PREFIX: &str = "_quire_";
-
-/// True when the table belongs to the node itself.
-pub fn is_reserved(name: &str) -> bool {
-    let head = name.as_bytes().get(..RESERVED_PREFIX.len());
-    head.is_some_and(|head| head.eq_ignore_ascii_case(RESERVED_PREFIX.as_bytes()))
 }
 
 /// True when `sql` begins with CREATE or ALTER and may name a reserved table. Such a statement

@@ -38,7 +38,6 @@ use quire_client::{Dial, Stream};
 
 pub use configs::Files;
 use configs::{ALPN_JOIN, ALPN_PEER, Configs, Contents, HTTP_ALPNS};
-pub(crate) use secret::hexadecimal;
 pub use secret::{Issued, Secret, random_text};
 
 /// Age at which a node issues a new certificate to itself.

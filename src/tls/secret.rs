@@ -5,9 +5,9 @@
 //!
 //! *Invariant*: equal lines give equal CA certificates, on every machine and in every version.
 
-use std::fmt::Write as _;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use quire_base::codec::hexadecimal;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
@@ -51,13 +51,6 @@ pub fn random_text(bytes: usize) -> String {
     let mut random = vec![0; bytes];
     rand::Rng::fill_bytes(&mut rand::rng(), &mut random);
     hexadecimal(&random)
-}
-
-pub(crate) fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 /// Returns the first half of a certificate's SHA-256, as hexadecimal digits.

@@ -234,7 +234,7 @@ fn no_circle_of_imports_has_more_than_four_files() {
     let mut reaches: BTreeMap<&str, BTreeSet<&str>> =
         modules.iter().map(|module| (*module, all.used_by(module))).collect();
     assert!(reaches["src/member/leader/lead"].contains("src/member/leader"));
-    assert!(reaches["src/cli"].contains("src/cli/logging"), "a path without a `use` was missed");
+    assert!(reaches["src/cli"].contains("src/cli/serve"), "a path without a `use` was missed");
     assert!(reaches["src/server/dqlite/gateway"].contains("src/server/dqlite/request"));
     for via in &modules {
         let further = reaches[via].clone();

@@ -28,6 +28,7 @@ mod permission;
 pub mod planted;
 pub mod quorum;
 pub mod sql;
+pub mod sqlite_file;
 #[cfg(feature = "node")]
 pub mod threads;
 #[cfg(feature = "node")]

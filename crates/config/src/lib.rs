@@ -6,10 +6,10 @@
 //! `--set timeouts.busy=2s` as a flag. `config/node.toml` shows every key with its default.
 //!
 //! *Invariant*: an unknown key is an error. Each error is one line that says where the value came
-//! from, why it is wrong, and how to fix it. This crate writes nothing, and opens only the
-//! configuration file.
+//! from, why it is wrong, and how to fix it. This crate writes nothing.
 
 mod layers;
+pub mod local;
 #[cfg(test)]
 mod tests;
 mod text;

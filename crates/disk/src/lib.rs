@@ -16,6 +16,7 @@ mod real;
 mod room;
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -152,4 +153,8 @@ pub fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> io::Result<()> {
         return Ok(());
     }
     disk.sync_dir(path.rsplit_once('/').map_or("", |(dir, _)| dir))
+}
+
+pub fn directory_of(file: &Path) -> &Path {
+    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -81,4 +81,5 @@ pub use gate::wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};
 pub use gate::{PATCH_FILE, UNCLUSTERED};
 pub use handle::{Cluster, Exclusive, Status};
 pub use old_names::{OLD_NAMES_QUERY, with_present_names};
+pub use schema::files::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};

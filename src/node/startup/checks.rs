@@ -18,6 +18,7 @@ use crate::server::Listener;
 use quire_base::address::{for_members, has_host_name, is_local};
 use quire_base::{Env, limits, threads};
 use quire_client::Dial;
+use quire_config::local::{last_address, on_this_machine};
 use quire_disk::{Disk, RealDisk};
 use quire_store::log::{Log, LogId};
 use quire_store::pages::Catalog;
@@ -68,7 +69,7 @@ async fn bind(config: &Config) -> Result<Listener, NodeError> {
         NodeError::Configuration(format!("{key} {at}: {error}: choose another with --{key}"))
     };
     // After a power cut, a name or an interface that worked before may come later than the node.
-    let has_worked = || StoredIdentity::last_address(&config.data_dir).is_some_and(|it| it == at);
+    let has_worked = || last_address(&config.data_dir).is_some_and(|it| it == at);
     let candidates = match has_host_name(at) {
         false => vec![at.to_owned()],
         true => match tokio::net::lookup_host(at).await {
@@ -123,7 +124,7 @@ async fn are_on_this_machine(addresses: Vec<String>) -> bool {
     if addresses.is_empty() {
         return true;
     }
-    let look = move || founding::on_this_machine(&addresses).len() == addresses.len();
+    let look = move || on_this_machine(&addresses).len() == addresses.len();
     let looked = tokio::time::timeout(limits::JOIN_CHECK_MAX, tokio::task::spawn_blocking(look));
     matches!(looked.await, Ok(Ok(true)))
 }
@@ -146,7 +147,7 @@ fn has_purpose(config: &Config) -> bool {
 pub(crate) async fn at_own_address(config: Config) -> Result<Config, NodeError> {
     // Looking up names may block.
     let found = tokio::task::spawn_blocking(move || {
-        let before = StoredIdentity::last_address(&config.data_dir);
+        let before = last_address(&config.data_dir);
         founding::own_address(&config, before).map(|address| Config { address, ..config })
     });
     found.await.unwrap_or_else(|error| Err(NodeError::Failed(error.to_string())))

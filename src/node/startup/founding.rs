@@ -20,7 +20,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ use crate::raft::peers::PeerHooks as _;
 use quire_base::address::has_host_name;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{Env, NodeId, limits};
+use quire_config::local::look_up_here;
 
 use super::identity::ENTRIES_NEEDED_UNKNOWN;
 use crate::node::NodeError;
@@ -282,17 +283,6 @@ pub(crate) async fn check_not_called(
 pub(crate) fn number_of(config: &Config) -> Option<NodeId> {
     let numbered = numbered(&config.cluster);
     numbered.into_iter().find(|(_, address)| *address == config.address).map(|(id, _)| id)
-}
-
-/// Returns the addresses that belong to this machine. May block, because it looks up names.
-pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
-    let is_here = |address: &&String| look_up_here(address).is_ok_and(|here| !here.is_empty());
-    addresses.iter().filter(is_here).cloned().collect()
-}
-
-/// Resolves `address`, and returns the results that belong to this machine. May block.
-fn look_up_here(address: &str) -> io::Result<Vec<SocketAddr>> {
-    Ok(address.to_socket_addrs()?.filter(|at| TcpListener::bind((at.ip(), 0)).is_ok()).collect())
 }
 
 /// True if a failed lookup says nothing about the name, as when the name server is down.

@@ -10,16 +10,14 @@
 //! *Invariant*: a data directory serves only one node of one cluster.
 
 use std::io;
-use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use quire_base::NodeId;
+use quire_config::local::IDENTITY_FILE as PATH;
 use quire_disk::{self, Disk};
 
 use crate::node::NodeError;
-
-const PATH: &str = "node.toml";
 
 /// Format number in `node.toml`, unless the node's state needs [`FORMAT_MORE`].
 const FORMAT: u32 = 1;
@@ -106,12 +104,6 @@ impl StoredIdentity {
             )));
         }
         toml::from_str(text).map(Some).map_err(|error| wrong(error.message()))
-    }
-
-    /// Reads the address at which the directory's node last started, if possible.
-    pub(crate) fn last_address(dir: &Path) -> Option<String> {
-        let text = std::fs::read_to_string(dir.join(PATH)).ok()?;
-        toml::from_str(&text).ok().map(|stored: StoredIdentity| stored.address)
     }
 
     /// Cluster's id; 0 for none.

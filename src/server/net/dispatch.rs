@@ -30,13 +30,10 @@ use crate::server::http::Http;
 use crate::tls::{Visitor, join};
 use quire_base::{address, limits};
 use quire_client::wire::Handshake;
+use quire_config::local::TUNNEL;
 
 use super::accepted::{Accepted, Counted, Origin};
 use super::sockets::{CLOSED_FOR_ANOTHER, SocketState, WatchedStream, unbox};
-
-/// First bytes of a tunnel. One byte with a length follows, and then the address of a member. The
-/// node answers with one byte when it is connected.
-pub const TUNNEL: Word = *b"QUIREVIA";
 
 const PROTOCOLS: &str = "This is Quire. This port speaks HTTP and the dqlite protocol, with TLS if \
                          the node has a certificate.\r\n";

@@ -307,6 +307,14 @@ pub fn pragma_argument(statement: &str) -> Option<(&str, &str)> {
     ["=", "("].contains(&sign).then(|| (unquoted(name), unquoted(argument)))
 }
 
+/// True for `PRAGMA foreign_keys = OFF`. As in SQLite, an unknown word means off.
+pub fn turns_foreign_keys_off(statement: &str) -> bool {
+    pragma_argument(statement).is_some_and(|(name, value)| {
+        let is_number = value.trim_start_matches(['0', 'x']).starts_with(char::is_numeric);
+        is_any(name, &["foreign_keys"]) && !is_number && !is_any(value, &["on", "yes", "true"])
+    })
+}
+
 /// True when a statement leaves state in its connection: a setting, a temporary object, or an
 /// attached database.
 pub fn leaves_state(statement: &str) -> bool {
@@ -445,6 +453,15 @@ pub fn without_literals(text: &str) -> Vec<u8> {
         kept.push(b' ');
     }
     kept
+}
+
+/// Prefix of the names of the node's own tables.
+pub const RESERVED_PREFIX: &str = "_quire_";
+
+/// True when the table belongs to the node itself.
+pub fn is_reserved(name: &str) -> bool {
+    let head = name.as_bytes().get(..RESERVED_PREFIX.len());
+    head.is_some_and(|head| head.eq_ignore_ascii_case(RESERVED_PREFIX.as_bytes()))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use super::update::Module;
+use crate::Extensions;
 use crate::error::Error;
 use crate::statement::is_listed;
 
@@ -100,6 +101,48 @@ impl Module {
         }
         Module::files(name, files)
     }
+}
+
+/// Name of the module (a named list of schema updates) that is read from `schema.dir`.
+pub const MODULE: &str = "app";
+
+/// File in `schema.dir` with the names of the API extensions, one on each line.
+pub const EXTENSIONS: &str = "extensions";
+
+/// Reads the names of the API extensions. A missing file counts as an empty list.
+///
+/// # Errors
+///
+/// The file cannot be read, a line is not a valid name, or a name is there twice.
+pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
+    let mut extensions = Extensions::new();
+    let text = match std::fs::read_to_string(path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+        Err(error) => return Err(Error::File(format!("{}: {error}", path.display()))),
+    };
+    // Some editors begin a file with a byte order mark.
+    let names = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    extensions.register(names.filter(|line| !line.is_empty() && !line.starts_with('#')))?;
+    Ok(extensions)
+}
+
+/// Returns the files in `dir` that are named almost like [`EXTENSIONS`], and that no node reads.
+pub fn stray_extensions(dir: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let is_read = dir.join(EXTENSIONS).exists();
+    let is_stray = |name: &String| {
+        let lower = name.trim().to_ascii_lowercase();
+        let (stem, end) = lower.split_once('.').unwrap_or((&lower, ""));
+        // Next to the real file, other endings are an editor's copies or notes.
+        name != EXTENSIONS
+            && [EXTENSIONS, "extension"].contains(&stem)
+            && (!is_read || end == "txt")
+    };
+    let mut strays: Vec<String> = names.filter(is_stray).collect();
+    strays.sort();
+    strays
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ mod book;
 mod dump;
 #[cfg(feature = "local")]
 mod exercise;
-mod files;
+pub(crate) mod files;
 mod old_tables;
 mod patch;
 mod rebuild;

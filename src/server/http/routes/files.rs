@@ -17,7 +17,6 @@ use futures::{Stream, TryStreamExt as _};
 
 use crate::access::Need;
 use crate::backup::job::{header_of, pieces};
-use crate::backup::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use crate::backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use crate::backup::{self, Header};
 use crate::member::Failure;
@@ -26,6 +25,7 @@ use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::memory::Held;
+use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
@@ -143,7 +143,8 @@ fn read_header(call: &HttpRequest, start: &[u8]) -> anyhow::Result<(u32, u32)> {
         start.starts_with(SQLITE_MAGIC),
         "the body is no SQLite database (a dump needs `quire import`)"
     );
-    let header = FileHeader::read(start).map_err(|why| anyhow!("the file {why}"))?;
+    let header =
+        FileHeader::read(start, rusqlite::version()).map_err(|why| anyhow!("the file {why}"))?;
     ensure!(
         quire_store::pages::is_page_size(header.page_size as usize),
         "the file has a wrong page size"

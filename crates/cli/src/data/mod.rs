@@ -1,0 +1,7 @@
+//! Commands that manage databases, and copy them into and out of a cluster.
+
+pub mod database;
+pub(super) mod dump;
+pub mod import;
+pub(super) mod projections;
+pub(super) mod schema;

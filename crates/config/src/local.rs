@@ -1,0 +1,52 @@
+//! How a command finds the node of its machine: by its addresses, or by its data directory.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::os::fd::AsRawFd as _;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+use tokio::net::UnixStream;
+
+/// Files in the data directory.
+pub const IDENTITY_FILE: &str = "node.toml";
+pub const CONTROL_SOCKET: &str = "control.sock";
+
+/// First bytes of a tunnel. One byte with a length follows, and then the address of a member. The
+/// node answers with one byte when it is connected.
+pub const TUNNEL: [u8; 8] = *b"QUIREVIA";
+
+/// Reads the address at which the directory's node last started, if possible.
+pub fn last_address(dir: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(dir.join(IDENTITY_FILE)).ok()?;
+    Some(text.parse::<toml::Table>().ok()?.get("address")?.as_str()?.to_owned())
+}
+
+/// Returns the addresses that belong to this machine. May block, because it looks up names.
+pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
+    let is_here = |address: &&String| look_up_here(address).is_ok_and(|here| !here.is_empty());
+    addresses.iter().filter(is_here).cloned().collect()
+}
+
+/// Resolves `address`, and returns the results that belong to this machine. May block.
+pub fn look_up_here(address: &str) -> io::Result<Vec<SocketAddr>> {
+    Ok(address.to_socket_addrs()?.filter(|at| TcpListener::bind((at.ip(), 0)).is_ok()).collect())
+}
+
+/// Returns a short path to a socket, and the directory that must stay open while it is used. The
+/// path of a socket has at most 107 bytes, and the path of a data directory may have more.
+pub fn short_path(socket: &Path) -> io::Result<(PathBuf, rustix::fd::OwnedFd)> {
+    let dir = socket.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir =
+        rustix::fs::open(dir, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?;
+    if socket.as_os_str().len() < 100 {
+        return Ok((socket.to_owned(), dir));
+    }
+    let short = Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string());
+    Ok((short.join(socket.file_name().unwrap_or_default()), dir))
+}
+
+pub async fn connect_control(socket: &Path) -> io::Result<UnixStream> {
+    let (short, _dir) = short_path(socket)?;
+    UnixStream::connect(short).await
+}

@@ -1,4 +1,0 @@
-//! Commands for users, tokens and certificates.
-
-pub(super) mod cert;
-pub(super) mod users;

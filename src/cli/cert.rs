@@ -1,0 +1,88 @@
+//! `quire cert`: makes a cluster's secret, and derives certificates from it. It needs no node.
+//!
+//! *Invariant*: an existing file is never overwritten. Only its owner can read a new file.
+
+use std::io::Write as _;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::{Args, Subcommand};
+
+use crate::node::security::SECRET_FILE;
+use crate::tls::Secret;
+
+use super::users::user_name;
+use quire_cli::args::parse_timeout;
+use quire_cli::process::say;
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum CertCommand {
+    /// Write a new secret for a cluster to a file
+    Secret {
+        /// The new file
+        file: PathBuf,
+    },
+    /// Print the CA certificates that clients must trust
+    Ca(SecretArgs),
+    /// Write NAME.pem and NAME.key: a client certificate with which a program is a user
+    Issue {
+        #[command(flatten)]
+        secret: SecretArgs,
+        /// Name of the user
+        #[arg(long, value_name = "NAME", value_parser = user_name)]
+        user: String,
+        /// Time until the certificate expires
+        #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "365d")]
+        valid_for: Duration,
+        /// Directory for the two files
+        #[arg(long, value_name = "DIR", default_value = ".")]
+        out: PathBuf,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct SecretArgs {
+    /// File with the cluster's secret [default: the file `secret` in the data directory]
+    #[arg(long, value_name = "FILE", env = "QUIRE_SECRET_FILE")]
+    secret_file: Option<PathBuf>,
+    /// Data directory of a member
+    #[arg(long, value_name = "DIR", env = "QUIRE_DATA_DIR", default_value = "data")]
+    dir: PathBuf,
+}
+
+impl SecretArgs {
+    fn read(&self) -> Result<Secret> {
+        let path = self.secret_file.clone().unwrap_or_else(|| self.dir.join(SECRET_FILE));
+        let text = std::fs::read_to_string(&path);
+        let text = text.with_context(|| {
+            format!("cannot read the secret {} (see --secret-file)", path.display())
+        })?;
+        Secret::parse(&text).map_err(|why| anyhow!("{}: {why}", path.display()))
+    }
+}
+
+pub(crate) fn run(command: &CertCommand) -> Result<()> {
+    match command {
+        CertCommand::Secret { file } => write_new(file, &Secret::draw()),
+        CertCommand::Ca(secret) => secret.read().map(|it| say(it.authorities_pem().trim_end())),
+        CertCommand::Issue { secret, user, valid_for, out } => {
+            let issued = secret.read()?.issue_user(user, *valid_for).map_err(|why| anyhow!(why))?;
+            let [certificate, key] =
+                ["pem", "key"].map(|suffix| out.join(format!("{user}.{suffix}")));
+            ensure!(!certificate.exists(), "{} exists already", certificate.display());
+            write_new(&key, &issued.key)?;
+            write_new(&certificate, &issued.certificate)
+        }
+    }
+}
+
+fn write_new(path: &Path, text: &str) -> Result<()> {
+    let file = std::fs::File::options().write(true).create_new(true).mode(0o600).open(path);
+    let written =
+        file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+    written.with_context(|| format!("cannot write {}", path.display()))?;
+    say(format_args!("wrote {}", path.display()));
+    Ok(())
+}
