@@ -83,8 +83,8 @@ fn detect(start: &[u8]) -> io::Result<Option<&'static Encoding>> {
         [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => {
             return Err(invalid("it is UTF-32: save it as UTF-8".to_owned()));
         }
-        [1.., 0, 1.., 0, ..] => Some(UTF_16LE),
-        [0, 1.., 0, 1.., ..] => Some(UTF_16BE),
+        [1..=255, 0, 1..=255, 0, ..] => Some(UTF_16LE),
+        [0, 1..=255, 0, 1..=255, ..] => Some(UTF_16BE),
         _ => Encoding::for_bom(start).map(|(encoding, _)| encoding),
     })
 }
