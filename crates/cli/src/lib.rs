@@ -8,6 +8,7 @@ mod bench;
 pub mod cluster;
 pub mod credentials;
 pub mod data;
+mod literal;
 pub mod logging;
 pub mod process;
 pub mod run;

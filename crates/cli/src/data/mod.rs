@@ -5,3 +5,4 @@ pub(super) mod dump;
 pub mod import;
 pub(super) mod projections;
 pub(super) mod schema;
+pub(crate) mod sql_dump;
