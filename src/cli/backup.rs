@@ -294,7 +294,7 @@ async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
     ensure!(!rows.is_empty(), "there are no backups in {archive}: {LAYOUT}");
     let mut columns = vec!["database", "taken", "version", "bytes", "file"];
     columns.extend(with_clusters.then_some("cluster"));
-    Output::new(std::io::stdout(), mode).table(&columns, &rows)?;
+    Output::stdout(mode).table(&columns, &rows)?;
     unread.map_or(Ok(()), Err)
 }
 
@@ -323,7 +323,7 @@ async fn schedule(
             let schedules = client.schedules().await.map_err(explain)?;
             let rows: Vec<_> = schedules.iter().map(schedule_row).collect();
             let columns = ["database", "destination", "every", "keep", "last", "by", "error"];
-            Output::new(std::io::stdout(), *mode).table(&columns, &rows)?;
+            Output::stdout(*mode).table(&columns, &rows)?;
             if let Some(failed) = schedules.iter().find(|it| !it.error.as_bytes().is_empty()) {
                 let Schedule { database, destination, .. } = &failed.schedule;
                 let is_made = failed.error.to_string().contains(NOT_REMOVED);

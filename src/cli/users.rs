@@ -216,7 +216,7 @@ fn list(listed: &Json, mode: Mode) -> Result<()> {
         ]
     };
     let rows: Vec<_> = listed["users"].as_array().into_iter().flatten().map(row).collect();
-    Output::new(std::io::stdout(), mode).table(&["user", "roles", "password", "tokens"], &rows)
+    Output::stdout(mode).table(&["user", "roles", "password", "tokens"], &rows)
 }
 
 pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {

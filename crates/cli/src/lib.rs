@@ -12,7 +12,7 @@ mod literal;
 pub mod logging;
 pub mod process;
 pub mod run;
-mod shell;
+pub mod shell;
 pub mod table;
 
 use std::process::ExitCode;

@@ -9,21 +9,28 @@
 //! A text that is not UTF-8 keeps its bytes: a table escapes them, CSV writes them, and jsonl has
 //! `{"base64":"..."}`.
 //!
+//! The other modes have the layouts of sqlite3.
+//!
 //! The column widths of a table depend on all its rows, so the rows are kept in memory until the
-//! table is drawn. To limit that memory, a table has at most [`TABLE_ROWS_MAX`] rows. The other
-//! modes write each row as it arrives.
+//! table is drawn. To limit that memory, a table has at most [`TABLE_ROWS_MAX`] rows. Modes
+//! without aligned columns write each row as it arrives.
 //!
 //! *Invariant*: only [`Output`] writes results. It keeps at most one table's rows in memory.
 
-use std::collections::BTreeSet;
-use std::io::{self, Write};
+mod cell;
+mod grid;
+pub(crate) mod terminal;
+
+use std::io::{self, IsTerminal as _, Write};
 
 use anyhow::Result;
-use base64::prelude::*;
 use comfy_table::{ContentArrangement, Row, Table};
 
-use quire_base::codec::hexadecimal;
 use quire_client::wire::Value;
+
+use crate::literal;
+use cell::{csv_field, json_object, make_unique, table_cell};
+use terminal::printable;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
@@ -34,6 +41,26 @@ pub enum Mode {
     Jsonl,
     /// Comma-separated values with a header line.
     Csv,
+    /// One JSON array of objects.
+    Json,
+    /// Values with | between them.
+    List,
+    /// Values with tabs between them.
+    Tabs,
+    /// Aligned columns.
+    Column,
+    /// Aligned columns in a frame.
+    Box,
+    /// A Markdown table.
+    Markdown,
+    /// One value per line.
+    Line,
+    /// Values as SQL.
+    Quote,
+    /// INSERT statements.
+    Insert,
+    /// Rows of an HTML table.
+    Html,
 }
 
 /// Largest number of rows in a table. More rows begin another table.
@@ -42,34 +69,69 @@ pub const TABLE_ROWS_MAX: usize = 10_000;
 /// Size limit of a table's text, in bytes. Once it is reached, the next row begins a new table.
 pub const TABLE_BYTES_MAX: usize = 16 << 20;
 
-pub struct Output<W> {
-    out: W,
+/// The user's choices. With `None`, the mode decides.
+#[derive(Default)]
+pub(crate) struct Style {
+    pub headers: Option<bool>,
+    pub separator: Option<String>,
+    pub row_end: Option<String>,
+    pub null: Option<String>,
+    /// Table of the mode `insert`.
+    pub table: Option<String>,
+    /// Puts `'` before each text for which [`is_formula`] is true, in `csv`, `tabs` and `list`.
+    pub guards_formulas: bool,
+}
+
+/// True if a spreadsheet may run `text` as a formula. Leading `'` are skipped, so that a reader can
+/// tell the guard from a `'` of the text.
+pub(crate) fn is_formula(text: &[u8]) -> bool {
+    text.iter().find(|byte| **byte != b'\'').is_some_and(|first| b"=+-@\t\r".contains(first))
+}
+
+pub struct Output<'w> {
+    out: Box<dyn Write + 'w>,
     pub mode: Mode,
+    pub(crate) style: Style,
     /// Columns of the terminal, if tables must fit into it. Long cells are then wrapped.
     pub width: Option<u16>,
 }
 
-pub struct ResultWriter<'a, W> {
-    output: &'a mut Output<W>,
+pub struct ResultWriter<'a, 'w> {
+    output: &'a mut Output<'w>,
     columns: Vec<String>,
+    /// Table and columns of the mode `insert`, as SQL.
+    target: String,
     pending: Vec<Vec<String>>,
     pending_bytes: usize,
-    begun: bool,
+    has_rows: bool,
 }
 
-impl<W: Write> Output<W> {
+impl<'w> Output<'w> {
     /// Creates an output to `out`, which should be buffered.
-    pub fn new(out: W, mode: Mode) -> Output<W> {
-        Output { out, mode, width: None }
+    pub fn new(out: impl Write + 'w, mode: Mode) -> Output<'w> {
+        Output { out: Box::new(out), mode, style: Style::default(), width: None }
     }
 
-    pub fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, W> {
-        let mut columns = columns.to_vec();
-        if self.mode == Mode::Jsonl {
-            make_unique(&mut columns);
+    /// Creates an output to standard output, which may be a terminal.
+    pub fn stdout(mode: Mode) -> Output<'w> {
+        Output::new(terminal::protect(Box::new(io::stdout()), io::stdout().is_terminal()), mode)
+    }
+
+    pub fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, 'w> {
+        let (mut columns, mut target) = (columns.to_vec(), String::new());
+        match self.mode {
+            Mode::Json | Mode::Jsonl => make_unique(&mut columns),
+            Mode::Insert => {
+                target = literal::name(self.style.table.as_deref().unwrap_or("table"));
+                if self.has_header() {
+                    let names: Vec<String> = columns.iter().map(|it| literal::name(it)).collect();
+                    target += &format!("({})", names.join(","));
+                }
+            }
+            _ => {}
         }
-        let (pending, pending_bytes, begun) = (Vec::new(), 0, false);
-        ResultWriter { output: self, columns, pending, pending_bytes, begun }
+        let (pending, pending_bytes, has_rows) = (Vec::new(), 0, false);
+        ResultWriter { output: self, columns, target, pending, pending_bytes, has_rows }
     }
 
     /// Writes a result that is complete already. A closed pipe (`| head`) is not an error.
@@ -90,181 +152,185 @@ impl<W: Write> Output<W> {
     pub fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }
+
+    /// Returns the separator of columns, if the user has chosen one.
+    pub fn separator(&self) -> Option<&str> {
+        self.style.separator.as_deref().or((self.mode == Mode::Tabs).then_some("\t"))
+    }
+
+    pub(crate) fn writer(&mut self) -> &mut dyn Write {
+        &mut self.out
+    }
+
+    /// Writes to `out` from now on. Returns the previous writer.
+    pub(crate) fn replace(&mut self, out: Box<dyn Write + 'w>) -> Box<dyn Write + 'w> {
+        std::mem::replace(&mut self.out, out)
+    }
+
+    fn has_header(&self) -> bool {
+        let usual = matches!(self.mode, Mode::Table | Mode::Csv | Mode::Column | Mode::Box);
+        self.mode == Mode::Markdown || self.style.headers.unwrap_or(usual)
+    }
+
+    fn null(&self) -> &str {
+        self.style.null.as_deref().unwrap_or(if self.mode == Mode::Table { "NULL" } else { "" })
+    }
+
+    /// Returns a value as the modes for people show it.
+    fn cell(&self, value: &Value) -> String {
+        let shown = match value {
+            Value::Null => printable(self.null().as_bytes()),
+            value => table_cell(value),
+        };
+        match self.mode {
+            Mode::Markdown => shown.replace('|', "\\|").replace('\n', "<br>"),
+            Mode::Html => cell::html(&shown),
+            _ => shown,
+        }
+    }
+
+    fn write_separated(&mut self, row: &[Value]) -> io::Result<()> {
+        let separator = self.separator().unwrap_or(if self.mode == Mode::List { "|" } else { "," });
+        let field = |value: &Value| match self.mode {
+            Mode::Csv => csv_field(value, separator, self.null()),
+            _ => cell::plain(value, self.null()),
+        };
+        let fields = row.iter().map(|value| match value {
+            _ if self.mode == Mode::Quote => literal::value(value, true).into_bytes(),
+            Value::Text(text) | Value::Iso8601(text)
+                if self.style.guards_formulas && is_formula(text.as_bytes()) =>
+            {
+                field(&Value::Text([b"'", text.as_bytes()].concat().into()))
+            }
+            _ => field(value),
+        });
+        let line = fields.collect::<Vec<_>>().join(separator.as_bytes());
+        let usual_end = if self.mode == Mode::Csv { "\r\n" } else { "\n" };
+        self.out.write_all(&line)?;
+        self.out.write_all(self.style.row_end.as_deref().unwrap_or(usual_end).as_bytes())
+    }
+
+    fn write_html(&mut self, tag: &str, row: &[Value]) -> io::Result<()> {
+        let cells: String =
+            row.iter().map(|it| format!("<{tag}>{}</{tag}>\n", self.cell(it))).collect();
+        writeln!(self.out, "<TR>{cells}</TR>")
+    }
+
+    fn write_lines(&mut self, columns: &[String], row: &[Value]) -> io::Result<()> {
+        let width = columns.iter().map(|name| name.chars().count()).fold(5, usize::max);
+        columns.iter().zip(row).try_for_each(|(name, value)| {
+            let indent = " ".repeat(width - name.chars().count());
+            self.line(&format!("{indent}{name} = {}", self.cell(value)))
+        })
+    }
 }
 
-impl<W: Write> ResultWriter<'_, W> {
+impl ResultWriter<'_, '_> {
     pub fn row(&mut self, row: &[Value]) -> io::Result<()> {
-        match self.output.mode {
-            Mode::Table => {
-                let cells: Vec<String> = row.iter().map(table_cell).collect();
-                self.pending_bytes += cells.iter().map(String::len).sum::<usize>();
-                self.pending.push(cells);
-                if self.pending.len() >= TABLE_ROWS_MAX || self.pending_bytes >= TABLE_BYTES_MAX {
-                    self.draw()?;
-                }
-                Ok(())
+        let is_first = !std::mem::replace(&mut self.has_rows, true);
+        if is_first {
+            self.write_header()?;
+        }
+        let output = &mut *self.output;
+        match output.mode {
+            Mode::Table | Mode::Column | Mode::Box | Mode::Markdown => self.hold(row),
+            Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => output.write_separated(row),
+            Mode::Jsonl => output.line(&json_object(&self.columns, row)),
+            Mode::Json => {
+                let before = if is_first { "[" } else { ",\n" };
+                write!(output.out, "{before}{}", json_object(&self.columns, row))
             }
-            Mode::Jsonl => writeln!(self.output.out, "{}", json_object(&self.columns, row)),
-            Mode::Csv => {
-                self.csv_header()?;
-                csv_line(&mut self.output.out, row.iter().map(csv_field))
-            }
+            Mode::Line if is_first => output.write_lines(&self.columns, row),
+            Mode::Line => output.line("").and_then(|()| output.write_lines(&self.columns, row)),
+            Mode::Insert => write!(output.out, "{}", literal::insert(&self.target, row, false)),
+            Mode::Html => output.write_html("TD", row),
         }
     }
 
     pub fn finish(mut self) -> io::Result<()> {
         match self.output.mode {
-            Mode::Table if !self.pending.is_empty() || !self.begun => self.draw(),
-            Mode::Csv => self.csv_header(),
-            Mode::Table | Mode::Jsonl => Ok(()),
+            _ if self.columns.is_empty() => Ok(()),
+            _ if !self.pending.is_empty() => self.draw(),
+            Mode::Table if !self.has_rows && self.output.has_header() => self.draw(),
+            Mode::Csv if !self.has_rows => self.write_header(),
+            Mode::Json if self.has_rows => self.output.line("]"),
+            _ => Ok(()),
         }
     }
 
-    fn csv_header(&mut self) -> io::Result<()> {
-        if std::mem::replace(&mut self.begun, true) || self.columns.is_empty() {
-            return Ok(());
+    fn names(&self) -> Vec<Value> {
+        self.columns.iter().map(|name| name.as_str().into()).collect()
+    }
+
+    fn write_header(&mut self) -> io::Result<()> {
+        let names = self.names();
+        match self.output.mode {
+            _ if !self.output.has_header() => Ok(()),
+            Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => {
+                self.output.write_separated(&names)
+            }
+            Mode::Html => self.output.write_html("TH", &names),
+            _ => Ok(()),
         }
-        csv_line(&mut self.output.out, self.columns.iter().map(|name| csv_text(name.as_bytes())))
+    }
+
+    fn hold(&mut self, row: &[Value]) -> io::Result<()> {
+        let cells: Vec<String> = row.iter().map(|value| self.output.cell(value)).collect();
+        self.pending_bytes += cells.iter().map(String::len).sum::<usize>();
+        self.pending.push(cells);
+        if self.pending.len() >= TABLE_ROWS_MAX || self.pending_bytes >= TABLE_BYTES_MAX {
+            self.draw()?;
+        }
+        Ok(())
     }
 
     fn draw(&mut self) -> io::Result<()> {
-        self.begun = true;
-        if self.columns.is_empty() {
-            return Ok(());
-        }
-        let mut table = with_header(self.columns.iter().map(|name| printable(name.as_bytes())));
-        if let Some(width) = self.output.width {
-            table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
-        }
-        table.add_rows(self.pending.drain(..));
+        let names: Vec<String> = self.names().iter().map(|name| self.output.cell(name)).collect();
+        let (rows, has_header) = (std::mem::take(&mut self.pending), self.output.has_header());
         self.pending_bytes = 0;
-        writeln!(self.output.out, "{table}")
+        let out = &mut self.output.out;
+        match self.output.mode {
+            Mode::Column => grid::COLUMN.draw(out, &names, has_header, &rows),
+            Mode::Box => grid::BOX.draw(out, &names, has_header, &rows),
+            Mode::Markdown => grid::MARKDOWN.draw(out, &names, has_header, &rows),
+            _ => {
+                let mut table = if has_header { with_header(names) } else { without_header() };
+                if let Some(width) = self.output.width {
+                    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
+                }
+                writeln!(out, "{}", table.add_rows(rows))
+            }
+        }
     }
 }
 
 /// Returns an empty table in the style of all commands.
 pub fn with_header(header: impl Into<Row>) -> Table {
-    let mut table = Table::new();
-    table.load_style(comfy_table::presets::UTF8_FULL_CONDENSED).set_header(header);
+    let mut table = without_header();
+    table.set_header(header);
     table
 }
 
-/// Adds a number to repeated column names, because a JSON object has each key only once. The new
-/// key is never the name of another column.
-fn make_unique(columns: &mut [String]) {
-    let mut taken: BTreeSet<String> = columns.iter().cloned().collect();
-    let mut seen = BTreeSet::new();
-    for name in columns.iter_mut().filter(|name| !seen.insert(String::clone(name))) {
-        let mut numbered = (2_u32..).map(|number| format!("{name}_{number}"));
-        *name = numbered.find(|key| taken.insert(key.clone())).unwrap_or_default();
-    }
-}
-
-/// Escapes control characters except `\n`, so that stored bytes cannot control the terminal. Also
-/// escapes bytes that are not UTF-8.
-fn printable(text: &[u8]) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for chunk in text.utf8_chunks() {
-        for c in chunk.valid().chars() {
-            if c.is_control() && c != '\n' {
-                shown.extend(c.escape_default());
-            } else {
-                shown.push(c);
-            }
-        }
-        shown.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    shown
-}
-
-/// Formats a float so that it never looks like an integer: `2.0`, `1e16`, `Inf`.
-fn float(value: f64) -> String {
-    match value {
-        f64::INFINITY => "Inf".to_owned(),
-        f64::NEG_INFINITY => "-Inf".to_owned(),
-        value => format!("{value:?}"),
-    }
-}
-
-fn table_cell(value: &Value) -> String {
-    match value {
-        Value::Null | Value::Refused(_) => "NULL".to_owned(),
-        Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
-        Value::Float(value) => float(*value),
-        Value::Text(text) | Value::Iso8601(text) => printable(text.as_bytes()),
-        Value::Blob(blob) => format!("x'{}'", hexadecimal(blob)),
-        Value::Boolean(value) => u8::from(*value).to_string(),
-    }
-}
-
-fn json_object(columns: &[String], row: &[Value]) -> String {
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let fields: Vec<String> = columns
-        .iter()
-        .zip(row)
-        .map(|(name, value)| format!("{}:{}", quoted(name), json_value(value)))
-        .collect();
-    format!("{{{}}}", fields.join(","))
-}
-
-fn json_value(value: &Value) -> String {
-    match value {
-        Value::Null | Value::Refused(_) => "null".to_owned(),
-        Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
-        // JSON has no infinity. Like SQLite, writes a number that is too large for a float.
-        Value::Float(f64::INFINITY) => "9.0e999".to_owned(),
-        Value::Float(f64::NEG_INFINITY) => "-9.0e999".to_owned(),
-        Value::Float(value) if value.is_nan() => "null".to_owned(),
-        Value::Float(value) => format!("{value:?}"),
-        Value::Text(text) | Value::Iso8601(text) => match text.as_str() {
-            Some(text) => serde_json::json!(text).to_string(),
-            None => {
-                serde_json::json!({"base64": BASE64_STANDARD.encode(text.as_bytes())}).to_string()
-            }
-        },
-        Value::Blob(blob) => format!("\"{}\"", hexadecimal(blob)),
-        Value::Boolean(value) => value.to_string(),
-    }
-}
-
-fn csv_line(out: &mut impl Write, fields: impl Iterator<Item = Vec<u8>>) -> io::Result<()> {
-    out.write_all(&fields.collect::<Vec<_>>().join(&b','))?;
-    out.write_all(b"\r\n")
-}
-
-fn csv_field(value: &Value) -> Vec<u8> {
-    match value {
-        Value::Null => Vec::new(),
-        Value::Text(text) | Value::Iso8601(text) => csv_text(text.as_bytes()),
-        // An empty field means NULL.
-        Value::Blob(blob) => csv_text(hexadecimal(blob).as_bytes()),
-        value => table_cell(value).into_bytes(),
-    }
-}
-
-/// Quotes a text if RFC 4180 requires it, or if it begins or ends with white space. Also quotes the
-/// empty text, because an empty field means NULL.
-fn csv_text(text: &[u8]) -> Vec<u8> {
-    let shown = String::from_utf8_lossy(text);
-    if text.is_empty() || shown.contains(['"', ',', '\r', '\n']) || shown.trim() != shown {
-        let parts: Vec<&[u8]> = text.split(|byte| *byte == b'"').collect();
-        [&b"\""[..], &parts.join(&b"\"\""[..]), b"\""].concat()
-    } else {
-        text.to_vec()
-    }
+fn without_header() -> Table {
+    let mut table = Table::new();
+    table.load_style(comfy_table::presets::UTF8_FULL_CONDENSED);
+    table
 }
 
 #[cfg(test)]
 mod tests {
+    use super::cell::json_value;
     use super::*;
 
     fn show(mode: Mode, columns: &[&str], rows: &[Vec<Value>]) -> String {
-        let mut output = Output::new(Vec::new(), mode);
+        let mut out = Vec::new();
+        let mut output = Output::new(&mut out, mode);
         let columns: Vec<String> = columns.iter().map(|&name| name.to_owned()).collect();
         let mut result = output.begin(&columns);
         rows.iter().for_each(|row| result.row(row).unwrap());
         result.finish().unwrap();
-        String::from_utf8(output.out).unwrap()
+        drop(output);
+        String::from_utf8(out).unwrap()
     }
 
     fn values() -> Vec<Vec<Value>> {
@@ -326,9 +392,9 @@ mod tests {
     fn no_mode_loses_bytes() {
         let latin = Value::Text(b"\"\xE4".to_vec().into());
         assert_eq!(table_cell(&latin), "\"\\xe4");
-        assert_eq!(csv_field(&latin), b"\"\"\"\xE4\"");
+        assert_eq!(csv_field(&latin, ",", ""), b"\"\"\"\xE4\"");
         assert_eq!(json_value(&latin), r#"{"base64":"IuQ="}"#);
-        assert_eq!(csv_field(&Value::Blob(Vec::new().into())), b"\"\"");
+        assert_eq!(csv_field(&Value::Blob(Vec::new().into()), ",", ""), b"\"\"");
     }
 
     #[test]

@@ -130,6 +130,7 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         let columns = ["database", "projection", "lag", "failed"];
         (!projections.is_empty()).then(|| output.table(&columns, &projections)).transpose()?;
         draw_slow(&mut output, &now)?;
+        drop(output);
         say(format_args!(
             "{}{}",
             if is_live { CLEAR } else { "" },
@@ -206,7 +207,7 @@ impl Look {
 }
 
 fn draw_members(
-    output: &mut Output<&mut Vec<u8>>,
+    output: &mut Output<'_>,
     members: &[Json],
     before: &BTreeMap<u64, Look>,
     now: &BTreeMap<u64, Look>,
@@ -251,7 +252,7 @@ fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
     columns.iter().filter_map(|at| row.get(*at).cloned()).collect()
 }
 
-fn draw_slow(output: &mut Output<&mut Vec<u8>>, now: &BTreeMap<u64, Look>) -> Result<()> {
+fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Look>) -> Result<()> {
     let mut all: Vec<&Json> =
         now.values().filter_map(|it| it.slow["statements"].as_array()).flatten().collect();
     all.sort_by_key(|it| std::cmp::Reverse(it["at"].as_u64()));
@@ -309,6 +310,7 @@ mod tests {
         output.width = width;
         draw_members(&mut output, &[member(1), member(2)], &BTreeMap::new(), &now).unwrap();
         draw_slow(&mut output, &now).unwrap();
+        drop(output);
         String::from_utf8(picture).unwrap()
     }
 

@@ -2,7 +2,6 @@
 //!
 //! *Invariant*: a change succeeds only after the leader has committed it.
 
-use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
@@ -81,14 +80,14 @@ pub enum DatabaseCommand {
 }
 
 pub(crate) async fn run(args: &DatabaseArgs) -> Result<()> {
-    let mut output = Output::new(std::io::stdout(), args.mode);
+    let mut output = Output::stdout(args.mode);
     execute(&args.cluster.client()?, &args.command, &mut output).await
 }
 
 pub async fn execute(
     client: &Client,
     command: &DatabaseCommand,
-    output: &mut Output<impl Write>,
+    output: &mut Output<'_>,
 ) -> Result<()> {
     let mut notes = Vec::new();
     let (done, said) = match command {
@@ -164,7 +163,7 @@ pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
     granted
 }
 
-async fn list(client: &Client, output: &mut Output<impl Write>) -> Result<()> {
+async fn list(client: &Client, output: &mut Output<'_>) -> Result<()> {
     let mut names = client.databases().await?;
     names.sort();
     let mut rows = Vec::new();

@@ -4,7 +4,6 @@
 //! *Invariant*: the command runs no handler. It records a request, and the application's projectors
 //! do the work. So ending the command does not end a rebuild.
 
-use std::io::Stdout;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -82,7 +81,7 @@ pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
 async fn execute(args: &ProjectionsArgs) -> Result<()> {
     let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
     let open = |database: &str| Cluster::new(client.database(database));
-    let mut output = Output::new(std::io::stdout(), args.mode);
+    let mut output = Output::stdout(args.mode);
     match &args.command {
         ProjectionsCommand::List { database } => {
             list(&mut output, &admin::list(&open(database)).await?)
@@ -121,7 +120,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     }
 }
 
-fn list(output: &mut Output<Stdout>, all: &[Status]) -> Result<()> {
+fn list(output: &mut Output<'_>, all: &[Status]) -> Result<()> {
     let mut rows = Vec::new();
     for Status { name, stream, aggregate_type, head, active, building } in all {
         for (copy, state) in [(Some(*active), "in use"), (*building, "building")] {
@@ -136,7 +135,7 @@ fn list(output: &mut Output<Stdout>, all: &[Status]) -> Result<()> {
     output.table(&columns.split(' ').collect::<Vec<_>>(), &rows)
 }
 
-async fn status(output: &mut Output<Stdout>, db: &dyn Database, name: &str) -> Result<()> {
+async fn status(output: &mut Output<'_>, db: &dyn Database, name: &str) -> Result<()> {
     list(output, &[admin::status(db, name).await?])?;
     let row = |it: admin::Failure| {
         vec![it.generation.into(), it.aggregate_id.into(), it.position.into(), it.error.into()]

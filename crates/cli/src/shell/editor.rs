@@ -15,25 +15,17 @@ use reedline::{
 
 use quire_client::sql;
 
+use super::command;
+use crate::literal::KEYWORDS;
+
 /// Table, view and column names, shared with the shell.
 pub(crate) type Names = Arc<Mutex<Vec<String>>>;
 
 const HISTORY_LINES_MAX: usize = 10_000;
 const SUGGESTIONS_MAX: usize = 200;
 
-const KEYWORDS: &str = "ABORT ADD ALL ALTER ANALYZE AND AS ASC AUTOINCREMENT BEGIN BETWEEN BY \
-    CASCADE CASE CAST CHECK COLLATE COLUMN COMMIT CONFLICT CONSTRAINT CREATE CROSS CURRENT_DATE \
-    CURRENT_TIME CURRENT_TIMESTAMP DEFAULT DEFERRABLE DEFERRED DELETE DESC DISTINCT DROP ELSE END \
-    ESCAPE EXCEPT EXISTS EXPLAIN FALSE FILTER FOREIGN FROM FULL GENERATED GLOB GROUP HAVING IF \
-    IGNORE IMMEDIATE IN INDEX INNER INSERT INTEGER INTERSECT INTO IS ISNULL JOIN KEY LEFT LIKE \
-    LIMIT MATCH MATERIALIZED NATURAL NOT NOTHING NOTNULL NULL NULLS OFFSET ON OR ORDER OUTER OVER \
-    PARTITION PLAN PRAGMA PRIMARY QUERY RECURSIVE REFERENCES REINDEX RELEASE RENAME REPLACE \
-    RESTRICT RETURNING RIGHT ROLLBACK ROWID SAVEPOINT SELECT SET STRICT TABLE TEMPORARY TEXT THEN \
-    TO TRANSACTION TRIGGER TRUE UNION UNIQUE UPDATE USING VACUUM VALUES VIEW VIRTUAL WHEN WHERE \
-    WINDOW WITH WITHOUT";
-
-const DOT_COMMANDS: &str =
-    ".database .databases .exit .help .import .mode .quit .read .schema .tables .timer";
+/// Words of SQL that are no keywords.
+const OTHER_WORDS: &str = "FALSE INTEGER ROWID STRICT TEXT TRUE";
 
 /// Returns true if `input` needs no further line: it is empty, is a shell command such as
 /// `.tables`, or consists of complete SQL statements.
@@ -56,7 +48,9 @@ struct Words {
 
 /// Returns the position of the last word or path in `line`, and its completions.
 fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
-    let path = [".read ", ".import "].iter().find_map(|word| line.trim_start().strip_prefix(word));
+    let path = [".read ", ".import ", ".once ", ".output "]
+        .iter()
+        .find_map(|word| line.trim_start().strip_prefix(word));
     if let Some(path) = path.map(str::trim_start) {
         return (line.len() - path.len(), paths(path));
     }
@@ -73,13 +67,15 @@ fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
     let continues =
         |word: &str| word.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix));
     let mut found: Vec<String> = if dot {
-        DOT_COMMANDS.split(' ').filter(|word| continues(word)).map(str::to_owned).collect()
+        command::names().filter(|word| continues(word)).map(str::to_owned).collect()
     } else {
         let lower = prefix.chars().all(|c| !c.is_uppercase());
         let shown = |word: &str| if lower { word.to_lowercase() } else { word.to_owned() };
-        let keywords = KEYWORDS.split_whitespace().filter(|word| continues(word)).map(shown);
+        let keywords = KEYWORDS.split(' ').chain(OTHER_WORDS.split(' '));
+        let keywords = keywords.filter(|word| continues(word)).map(shown);
         names.iter().filter(|name| continues(name)).cloned().chain(keywords).collect()
     };
+    found.retain(|word| !word.contains(char::is_control));
     found.truncate(SUGGESTIONS_MAX);
     (start, found)
 }
@@ -93,6 +89,7 @@ fn paths(typed: &str) -> Vec<String> {
         Some(format!("{dir}{name}{}", if entry.path().is_dir() { "/" } else { "" }))
     };
     let mut found: Vec<String> = entries.flatten().filter_map(path).take(SUGGESTIONS_MAX).collect();
+    found.retain(|path| !path.contains(char::is_control));
     found.sort();
     found
 }
@@ -175,6 +172,7 @@ mod tests {
             complete("SELECT * FROM ord"),
             (14, vec!["orders".into(), "order_items".into(), "order".into()])
         );
+        assert_eq!(candidates("zz", &["zz\x1b[2J".to_owned()]), (0, vec![]));
         assert_eq!(complete("SEL"), (0, vec!["SELECT".into()]));
         assert_eq!(complete("sel"), (0, vec!["select".into()]));
         assert_eq!(complete("x(Är"), (2, vec!["Ärger".into()]));

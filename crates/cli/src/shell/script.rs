@@ -13,14 +13,21 @@
 //! *Invariant*: a batch has only statements that may run in a transaction. It never has a statement
 //! such as BEGIN or COMMIT.
 
+use std::path::Path;
+
+use anyhow::Context as _;
+
 use quire_base::sql::is_reserved;
 use quire_client::sql::{self, Piece, Verb};
+use quire_text::{Line, is_invisible};
+
+use super::command::Command;
 
 /// Limit of the text of a batch, in bytes.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step<'a> {
+pub enum Step<'a> {
     /// Line that begins with a dot.
     Dot { text: &'a str, line: usize },
     /// One statement, which may return rows.
@@ -30,7 +37,7 @@ pub(crate) enum Step<'a> {
 }
 
 impl Step<'_> {
-    pub(crate) fn line(&self) -> usize {
+    pub fn line(&self) -> usize {
         match self {
             Step::Dot { line, .. } | Step::Statement(Piece { line, .. }) => *line,
             Step::Batch(batch) => batch.first().map_or(1, |piece| piece.line),
@@ -40,18 +47,52 @@ impl Step<'_> {
     /// False when the text proves that the step changes no data by itself.
     pub(crate) fn may_write(&self) -> bool {
         match self {
-            Step::Dot { text, .. } => text.starts_with(".import"),
+            Step::Dot { .. } => self.command().is_some_and(|it| it.name == ".import"),
             Step::Statement(piece) => {
                 !sql::is_read_only(piece.text) && sql::control(piece.text).is_none()
             }
             Step::Batch(_) => true,
         }
     }
+
+    /// True if the step may change a database or a file.
+    pub(crate) fn has_effect(&self) -> bool {
+        let Some(Command { name, arguments }) = self.command() else { return self.may_write() };
+        match name {
+            ".databases" | ".open" => arguments.len() > 1,
+            _ => [".import", ".once", ".output", ".read"].contains(&name),
+        }
+    }
+
+    /// False for a command that only changes a setting.
+    pub(crate) fn may_print(&self) -> bool {
+        let Some(Command { name, arguments }) = self.command() else { return true };
+        match name {
+            ".databases" | ".dump" | ".help" | ".indexes" | ".print" | ".read" | ".schema"
+            | ".tables" => true,
+            ".parameter" => arguments == ["list"],
+            _ => name == ".mode" && arguments.is_empty(),
+        }
+    }
+
+    fn command(&self) -> Option<Command> {
+        let Step::Dot { text, .. } = self else { return None };
+        Command::parse(text).ok()
+    }
+}
+
+pub(crate) fn read(file: &Path) -> anyhow::Result<String> {
+    quire_text::read(file).with_context(|| format!("cannot read {}", file.display()))
+}
+
+/// True for blanks, also those that SQLite would read as a part of a name.
+fn is_space(c: char) -> bool {
+    c.is_whitespace() || is_invisible(c)
 }
 
 /// Fails if a comment hides a part of the script. Dot commands are not SQL, so `/*` in the name of
 /// a file begins no comment.
-pub(crate) fn check(text: &str) -> Result<(), String> {
+pub fn check(text: &str) -> Result<(), String> {
     let (mut script, mut without_dots, mut copied) = (Script::new(text), String::new(), 0);
     while let Some(piece) = script.read_piece() {
         if piece.text.starts_with('.') {
@@ -65,30 +106,33 @@ pub(crate) fn check(text: &str) -> Result<(), String> {
     }
 }
 
-/// True when a statement of the script creates something that stays in the database.
-pub(crate) fn creates(text: &str) -> bool {
-    let mut script = Script::new(text);
-    std::iter::from_fn(|| script.piece())
-        .any(|piece| Verb::of(piece.text) == Verb::Create && !sql::leaves_state(piece.text))
-}
-
-pub(crate) struct Script<'a> {
+#[derive(Clone)]
+pub struct Script<'a> {
     text: &'a str,
     at: usize,
     /// Line number of the byte at `at`.
-    line: usize,
+    line: Line,
     /// Statement or dot line that was read but could not join the last batch.
     held: Option<Piece<'a>>,
     left_out: usize,
 }
 
 impl<'a> Script<'a> {
-    pub(crate) fn new(text: &'a str) -> Script<'a> {
-        Script { text, at: 0, line: 1, held: None, left_out: 0 }
+    pub fn new(text: &'a str) -> Script<'a> {
+        Script { text, at: 0, line: Line::default(), held: None, left_out: 0 }
     }
 
     pub(crate) fn left_out(&self) -> usize {
         self.left_out
+    }
+
+    /// True when a statement before the next `.open` creates something that stays in the database.
+    pub(crate) fn creates(&self) -> bool {
+        let mut rest = self.clone();
+        let opens = |text| Command::parse(text).is_ok_and(|command| command.name == ".open");
+        std::iter::from_fn(|| rest.piece())
+            .take_while(|piece| !(piece.text.starts_with('.') && opens(piece.text)))
+            .any(|piece| Verb::of(piece.text) == Verb::Create && !sql::leaves_state(piece.text))
     }
 
     /// Returns the next statement or dot line.
@@ -106,19 +150,21 @@ impl<'a> Script<'a> {
     }
 
     fn read_piece(&mut self) -> Option<Piece<'a>> {
-        let rest = self.text.get(self.at..)?;
-        let mut piece = sql::pieces(rest).next()?;
-        if piece.text.starts_with('.') {
-            let line = rest.get(piece.start..).unwrap_or_default();
-            piece.text = line.split(['\r', '\n']).next().unwrap_or_default();
+        let mut rest = sql::skip_blank(self.text.get(self.at..)?);
+        while let Some(after) = rest.strip_prefix(is_space) {
+            rest = sql::skip_blank(after);
         }
-        let end = piece.start + piece.text.len();
-        let lines = rest.get(..end).map_or(0, |passed| passed.matches('\n').count());
-        piece.line += self.line - 1;
-        piece.start += self.at;
-        self.at += end;
-        self.line += lines;
-        Some(piece)
+        // The splitter would read a dot command up to the next semicolon, which may be far away.
+        let (text, complete) = match rest.starts_with('.') {
+            true => (rest.split(['\r', '\n']).next()?.trim_end_matches(is_space), true),
+            false => sql::pieces(rest).next().map(|piece| (piece.text, piece.complete))?,
+        };
+        let start = self.text.len() - rest.len();
+        self.line.pass(&self.text.as_bytes()[self.at..start]);
+        let line = self.line.number() as usize;
+        self.line.pass(text.as_bytes());
+        self.at = start + text.len();
+        Some(Piece { text, line, start, complete })
     }
 }
 
@@ -128,7 +174,7 @@ impl<'a> Iterator for Script<'a> {
     fn next(&mut self) -> Option<Step<'a>> {
         let first = self.piece()?;
         if first.text.starts_with('.') {
-            return Some(Step::Dot { text: first.text.trim_end(), line: first.line });
+            return Some(Step::Dot { text: first.text, line: first.line });
         }
         if !goes_together(first.text) {
             return Some(Step::Statement(first));

@@ -6,12 +6,16 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::BytesMut;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Connection, types};
 
-use super::*;
+use super::{ScriptEnd, Shell, SqlArgs};
+use crate::args::ServerArgs;
+use crate::table::Mode;
+use quire_client::ReadLevel;
 use quire_client::wire::{
     End, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
 };
@@ -156,6 +160,7 @@ impl Server {
         let args = SqlArgs {
             server: ServerArgs { server: vec![self.address.clone()] },
             mode,
+            guard_formulas: false,
             read: ReadLevel::Linearizable,
             timeout: Duration::from_secs(10),
             file: None,
@@ -164,8 +169,8 @@ impl Server {
             database: "db".to_owned(),
             sql: None,
         };
-        let mut out = Vec::new();
-        let mut shell = connect(&args, &mut out).unwrap();
+        let out = self.dir.path().join("out");
+        let mut shell = Shell::new(args, Box::new(std::fs::File::create(&out).unwrap())).unwrap();
         let error = match shell.whole_script(text).await {
             Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) => None,
             Err(ScriptEnd::Refused(message)) => Some((0, message)),
@@ -174,7 +179,7 @@ impl Server {
         };
         shell.output.flush().unwrap();
         drop(shell);
-        (String::from_utf8(out).unwrap(), error)
+        (std::fs::read_to_string(out).unwrap(), error)
     }
 
     async fn csv(&self, query: &str) -> String {
@@ -267,20 +272,6 @@ async fn dot_commands() {
     assert!(error.unwrap().1.starts_with(".read nests too deep"));
     let (_, error) = server.run(Mode::Csv, ".read /nowhere/at/all").await;
     assert!(error.unwrap().1.starts_with("cannot read /nowhere/at/all"));
-}
-
-#[tokio::test]
-async fn a_command_of_sqlite3_points_to_its_replacement() {
-    let server = server();
-    for (command, pointer) in [
-        (".dump", "quire dump"),
-        (".open music", "quire sql"),
-        (".indexes t", ".schema"),
-        (".headers on", ".mode"),
-    ] {
-        let (_, error) = server.run(Mode::Csv, command).await;
-        assert!(error.unwrap().1.contains(pointer), "{command}");
-    }
 }
 
 #[test]
