@@ -22,6 +22,7 @@ fn main() {
         ("go-dqlite", has_go && exists("/usr/share/gocode/src/github.com/canonical/go-dqlite")),
         ("javascript", runs("node", "--version") && exists("clients/javascript/generated")),
         ("python", is_set("QUIRE_TEST_PYTHON") || exists("../target/tools/python/bin/alembic")),
+        ("script", runs("script", "--version")),
         ("sqlite3", runs("sqlite3", "--version")),
     ];
     let is_ci = is_set("CI");

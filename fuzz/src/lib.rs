@@ -15,6 +15,7 @@ pub mod peers;
 pub mod record;
 pub mod recovery;
 pub mod schema;
+pub mod shell;
 pub mod snapshot;
 pub mod sql;
 pub mod wire;

@@ -93,6 +93,11 @@ fn schema() {
 }
 
 #[test]
+fn shell() {
+    run(fuzz::shell::one, 10_000, 200, 4 << 20);
+}
+
+#[test]
 fn sql() {
     run(fuzz::sql::one, 1500, 250, 256 << 20);
 }

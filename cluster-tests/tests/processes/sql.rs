@@ -2,5 +2,7 @@
 
 mod differential;
 mod doors;
+mod dot_commands;
+mod dumps;
 mod scripts;
 mod shell;

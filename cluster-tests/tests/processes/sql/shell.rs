@@ -8,13 +8,13 @@ use cluster_tests::{Cluster, program};
 
 use crate::import::{CLUSTER, integer, refused, run};
 
-fn write(cluster: &Cluster, name: &str, text: &str) -> Result<String> {
+pub fn write(cluster: &Cluster, name: &str, text: &str) -> Result<String> {
     let path = cluster.scratch(name);
     fs::write(&path, text)?;
     Ok(path)
 }
 
-fn shell(cluster: &Cluster, database: &str) -> Result<Command> {
+pub fn shell(cluster: &Cluster, database: &str) -> Result<Command> {
     let mut command = Command::new(program()?);
     command.args(["sql", "--server", &cluster.servers(), database]);
     Ok(command)
