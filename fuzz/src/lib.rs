@@ -10,6 +10,7 @@
 
 pub mod config;
 pub mod delta;
+pub mod files;
 pub mod input;
 pub mod peers;
 pub mod record;

@@ -52,6 +52,11 @@ fn peers() {
 }
 
 #[test]
+fn files() {
+    run(fuzz::files::one, 20_000, 200, 16 << 20);
+}
+
+#[test]
 fn recovery() {
     run(fuzz::recovery::one, 3000, 300, 64 << 20);
 }

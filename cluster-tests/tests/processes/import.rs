@@ -1,6 +1,10 @@
 //! `quire import` and the shell's `.import`. Good files arrive unchanged. A bad file is refused in
 //! one line, and changes nothing. The drill `import` has a large file, and kills.
 
+mod dumps;
+mod exports;
+mod tables;
+
 use std::fs;
 use std::os::unix::fs::FileExt as _;
 use std::process::{Command, Output};
@@ -322,7 +326,7 @@ async fn a_csv_file_is_imported_whole_or_not_at_all() -> Result<()> {
     fs::write(&short, "a,b\n".repeat(20_000) + "alone\n")?;
     for table in ["item", "new"] {
         let output = cluster.quire(&["sql", "csv", &format!(".import {short} {table}")])?;
-        refused(&output, "row 20001 has 1 column")?;
+        refused(&output, "line 20001 has 1 column")?;
     }
     assert_eq!(state(&cluster, "csv").await?, before);
     Ok(())

@@ -8,6 +8,7 @@ mod bench;
 pub mod cluster;
 pub mod credentials;
 pub mod data;
+pub mod files;
 mod literal;
 pub mod logging;
 pub mod process;
@@ -20,7 +21,7 @@ use std::process::ExitCode;
 use args::LogArgs;
 use cluster::{digest, health, members, sessions, top};
 use data::import::Functions;
-use data::{database, dump, import, projections, schema};
+use data::{database, dump, export, import, projections, schema};
 use process::{CommandError, block_on, block_on_detached};
 use run::{config, up};
 
@@ -34,8 +35,10 @@ pub enum Command {
     Database(database::DatabaseArgs),
     /// List, retry, reset and rebuild the projections of an application
     Projections(projections::ProjectionsArgs),
-    /// Make a database from an SQLite file or a dump
-    Import(import::ImportArgs),
+    /// Make a database from an SQLite file or a dump, or fill a table from CSV or JSON
+    Import(Box<import::ImportArgs>),
+    /// Write a database as SQL, or a table as CSV or JSON lines
+    Export(export::ExportArgs),
     /// List, add, remove and change the members of a cluster
     #[command(subcommand)]
     Cluster(members::ClusterCommand),
@@ -71,6 +74,7 @@ pub fn run(
         Command::Database(args) => block_on(database::run(&args))??,
         Command::Projections(args) => block_on(projections::run(&args))??,
         Command::Import(args) => block_on_detached(import::run(&args, functions))??,
+        Command::Export(args) => block_on(export::run(&args))??,
         Command::Cluster(command) => block_on(members::run(&command))??,
         Command::Schema(command) => block_on(schema::run(&command))??,
         Command::Sessions(args) => block_on(sessions::run(&args))??,

@@ -29,7 +29,8 @@ use comfy_table::{ContentArrangement, Row, Table};
 use quire_client::wire::Value;
 
 use crate::literal;
-use cell::{csv_field, json_object, make_unique, table_cell};
+pub(crate) use cell::make_unique;
+use cell::{csv_field, json_object, table_cell};
 use terminal::printable;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]

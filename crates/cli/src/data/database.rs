@@ -179,6 +179,11 @@ async fn list(client: &Client, output: &mut Output<'_>) -> Result<()> {
     output.table(&["database", "version", "pages"], &rows)
 }
 
+pub(crate) fn is_missing_database(error: &DriverError) -> bool {
+    let DriverError::Sqlite { code: code::CANTOPEN, message } = error else { return false };
+    message.starts_with(code::MISSING_DATABASE)
+}
+
 /// Turns the error of a request about whole databases into a sentence for the operator.
 pub fn explain(error: DriverError) -> anyhow::Error {
     match error {

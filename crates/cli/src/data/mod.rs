@@ -2,6 +2,7 @@
 
 pub mod database;
 pub(super) mod dump;
+pub(super) mod export;
 pub mod import;
 pub(super) mod projections;
 pub(super) mod schema;

@@ -15,7 +15,9 @@ const HELP: &str = r"
     --preserve-rowids       each rowid, not only those after a gap
 .headers on|off             show the names of the columns
 .help [COMMAND]             show this list, or a part of it
-.import FILE TABLE          insert the rows of a CSV file (--skip ROWS before FILE)
+.import FILE TABLE          insert the rows of a CSV file
+    --empty-as-null         read NULL and blobs as the mode csv writes them
+    --skip ROWS, --header   and all options for CSV of `quire import --help`
 .indexes [LIKE]             list the indexes of tables
 .mode [MODE] [OPTION]       show or set the format of results
     table, box, column, markdown, line, html

@@ -1,143 +1,59 @@
-//! `.import FILE TABLE`: inserts the rows of a CSV file.
-//!
-//! As in sqlite3, every value is inserted as text, and a missing table is created from the first
-//! row. If the table exists, a first row with its column names gives the order of the columns.
-//!
-//! *Invariant*: all rows are inserted, or none. One statement's rows are in memory at a time.
+//! `.import FILE TABLE`: inserts the rows of a CSV file, with the rules and options of sqlite3.
 
-use std::fs::File;
-use std::io::Read;
+use std::path::PathBuf;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow};
+use clap::Parser;
 
-use quire_base::sql::lexer::quoted;
-use quire_client::{Session, Value, params};
+use quire_client::Session;
 
-use super::script::BATCH_BYTES;
+use crate::data::import::rows::{Load, Table};
+use crate::files::input::Format;
+use crate::files::plan::{Options, parse_separator};
 
-/// Most parameters of a statement in SQLite.
-const PARAMETERS_MAX: usize = 32_766;
-
-/// Line that is read after the file. The parser accepts a quote that is never closed, and reads all
-/// that follows as one value. So this line is missing exactly if a quote stays open.
-const LAST_LINE: &str = "\u{0}end of the file";
-
-const USAGE: &str = "write .import [--skip ROWS] FILE TABLE";
-
-/// Runs `.import` with these arguments. Returns the number of inserted rows.
-pub(super) async fn import(session: &mut Session, arguments: &[&str]) -> Result<u64> {
-    let arguments: Vec<&str> = arguments.iter().copied().filter(|word| *word != "--csv").collect();
-    let (skip, file, table) = match arguments[..] {
-        [file, table] => (0, file, table),
-        ["--skip", rows, file, table] => (rows.parse().context(USAGE)?, file, table),
-        _ => bail!(USAGE),
-    };
-    let opened = File::open(file).with_context(|| format!("cannot read {file}"))?;
-    let mut rows = Rows::new(opened, skip);
-    let (begin, end, undo) = match session.in_transaction() {
-        true => {
-            ("SAVEPOINT quire_csv", "RELEASE quire_csv", "ROLLBACK TO quire_csv; RELEASE quire_csv")
-        }
-        false => ("BEGIN IMMEDIATE", "COMMIT", "ROLLBACK"),
-    };
-    session.execute(begin, params![]).await?;
-    match insert_all(session, &mut rows, table).await {
-        Ok(count) => {
-            let ended = session.execute(end, params![]).await;
-            ended.map(|_| count).with_context(|| format!("{file}: at the commit"))
-        }
-        Err(error) => {
-            // This fails only if the whole transaction is lost, which also undoes the rows.
-            let _ = session.execute(undo, params![]).await;
-            bail!("{file}: {error:#}; nothing was imported")
-        }
-    }
+#[derive(Parser)]
+#[command(no_binary_name = true, disable_help_flag = true, args_override_self = true)]
+struct Line {
+    #[arg(long)]
+    csv: bool,
+    #[arg(short)]
+    verbose: bool,
+    #[arg(long, value_parser = ["main", "temp"])]
+    schema: Option<String>,
+    /// Reads NULL and blobs as the mode csv writes them.
+    #[arg(long)]
+    empty_as_null: bool,
+    file: PathBuf,
+    table: String,
+    #[command(flatten)]
+    options: Options,
 }
 
-async fn insert_all(session: &mut Session, rows: &mut Rows, table: &str) -> Result<u64> {
-    let known = "SELECT name FROM pragma_table_info(?)";
-    let mut columns: Vec<String> = session.query_as(known, params![table]).await?;
-    let mut next = rows.next()?;
-    if columns.is_empty() {
-        (_, columns) = next.context("the file is empty, and there is no such table")?;
-        let all: Vec<String> =
-            columns.iter().map(|name| format!("{} TEXT", quoted(name))).collect();
-        let create = format!("CREATE TABLE {}({})", quoted(table), all.join(", "));
-        session.execute(&create, params![]).await?;
-        next = rows.next()?;
-    } else if let Some((_, header)) = next.take_if(|(_, first)| is_header(first, &columns)) {
-        columns = header;
-        next = rows.next()?;
-    }
-    let names: Vec<String> = columns.iter().map(|name| quoted(name)).collect();
-    let insert = format!("INSERT INTO {}({}) VALUES ", quoted(table), names.join(","));
-    let (row, mut count) = (format!("({})", vec!["?"; columns.len()].join(",")), 0);
-    while let Some((first, _)) = next {
-        let (mut values, mut bytes, mut last) = (Vec::new(), 0, first);
-        while bytes < BATCH_BYTES
-            && values.len() + columns.len() <= PARAMETERS_MAX
-            && let Some((number, fields)) = next.take()
-        {
-            let (has, needs) = (fields.len(), columns.len());
-            let plural = if has == 1 { "" } else { "s" };
-            ensure!(
-                has == needs,
-                "row {number} has {has} column{plural}, but the table {table} has {needs}"
-            );
-            bytes += fields.iter().map(|field| field.len() + 8).sum::<usize>();
-            values.extend(fields.into_iter().map(Value::from));
-            (last, next) = (number, rows.next()?);
-        }
-        let added = values.len() / columns.len();
-        let sql = format!("{insert}{}", vec![&*row; added].join(","));
-        let inserted = session.execute(&sql, values).await;
-        inserted.with_context(|| format!("in the rows {first} to {last}"))?;
-        count += added as u64;
-    }
-    Ok(count)
-}
+const USAGE: &str = "write .import [--empty-as-null] [OPTIONS] FILE TABLE, with the options for CSV \
+                     of `quire import --help`";
 
-fn is_header(row: &[String], columns: &[String]) -> bool {
-    let is_in_row = |name: &String| row.iter().any(|field| field.eq_ignore_ascii_case(name));
-    row.len() == columns.len() && columns.iter().all(is_in_row)
-}
-
-struct Rows {
-    records: csv::ByteRecordsIntoIter<Box<dyn Read + Send>>,
-    /// Number of first rows to skip.
-    skip: u64,
-    read: u64,
-}
-
-impl Rows {
-    fn new(file: File, skip: u64) -> Rows {
-        let text: Box<dyn Read + Send> =
-            Box::new(file.chain(&b"\n"[..]).chain(LAST_LINE.as_bytes()));
-        let reader = csv::ReaderBuilder::new().has_headers(false).flexible(true).from_reader(text);
-        Rows { records: reader.into_byte_records(), skip, read: 0 }
+/// Returns the number of inserted rows. `separator` is the one that the user has set in the shell.
+pub(super) async fn import(
+    session: &mut Session,
+    arguments: &[&str],
+    separator: Option<&str>,
+) -> Result<u64> {
+    // sqlite3 also takes its options with one dash.
+    let dash = |word: &str| if ["-csv", "-skip", "-schema"].contains(&word) { "-" } else { "" };
+    let line = Line::try_parse_from(arguments.iter().map(|word| [dash(word), word].concat()));
+    let Line { csv, schema, empty_as_null, file, table, mut options, .. } =
+        line.map_err(|error| {
+            let message = error.to_string();
+            let first = message.lines().next().unwrap_or_default();
+            anyhow!("{}; {USAGE}", first.trim_start_matches("error: ").trim_end_matches(':'))
+        })?;
+    if !csv && options.separator.is_none() {
+        options.separator =
+            separator.map(parse_separator).transpose().map_err(|why| anyhow!(why))?;
     }
-
-    /// Returns the next row with its number. A row may span several lines.
-    fn next(&mut self) -> Result<Option<(u64, Vec<String>)>> {
-        while let Some(record) = self.records.next().transpose()? {
-            self.read += 1;
-            let number = self.read;
-            match record.iter().next_back() {
-                Some(field) if field == LAST_LINE.as_bytes() => return Ok(None),
-                Some(field) if field.ends_with(LAST_LINE.as_bytes()) => {
-                    bail!("a quote in row {number} is never closed")
-                }
-                _ if number <= self.skip => {}
-                _ => {
-                    let text = |field: &[u8]| String::from_utf8(field.to_vec());
-                    let fields = record.iter().map(text).collect::<Result<_, _>>();
-                    return Ok(Some((
-                        number,
-                        fields.map_err(|_| anyhow!("row {number} is not UTF-8"))?,
-                    )));
-                }
-            }
-        }
-        Ok(None)
-    }
+    options.as_sqlite3 = true;
+    options.keeps_text = !empty_as_null && !options.null.contains(&String::new());
+    let table = schema.map(|schema| schema + ".").unwrap_or_default() + &table;
+    let table = Table::look_up(session, &table).await?;
+    Load::check(&file, Some(Format::Csv), table, options).await?.insert(session).await
 }

@@ -39,7 +39,8 @@ impl Shell {
             (".headers", _) => style.headers = Some(switch(command.only()?)?),
             (".help", _) => self.output.line(&command::help(first)?)?,
             (".import", arguments) => {
-                let rows = csv::import(&mut self.session, arguments).await?;
+                let rows =
+                    csv::import(&mut self.session, arguments, self.output.separator()).await?;
                 eprintln!("imported rows: {rows}");
             }
             (".indexes", [] | [_]) => self.list(INDEXES, first, str::to_owned).await?,

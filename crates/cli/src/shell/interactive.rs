@@ -12,7 +12,8 @@ use quire_client::{Value, params};
 use super::args::SqlArgs;
 use super::editor::{self, Names, ShellPrompt};
 use super::pager::{self, Pager};
-use super::runner::{ScriptEnd, Shell, advice, is_missing_database, report};
+use super::runner::{ScriptEnd, Shell, advice, report};
+use crate::data::database::is_missing_database;
 use crate::table::terminal;
 
 const COMPLETIONS: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') \

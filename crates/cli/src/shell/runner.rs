@@ -5,7 +5,6 @@ use std::path::Path;
 use std::time::Instant;
 
 use quire_client::sql::{self, Piece};
-use quire_client::wire::code;
 use quire_client::{Client, DriverError, Session, params};
 
 use super::args::SqlArgs;
@@ -14,6 +13,7 @@ use super::pager;
 use super::parameters::Parameters;
 use super::redirect::Redirect;
 use super::script::{self, Script, Step};
+use crate::data::database::is_missing_database;
 use crate::process::progress_bar;
 use crate::table::{Output, terminal};
 
@@ -79,11 +79,6 @@ pub(super) fn advice(error: &DriverError) -> &'static str {
         }
         _ => "",
     }
-}
-
-pub(super) fn is_missing_database(error: &DriverError) -> bool {
-    let DriverError::Sqlite { code: code::CANTOPEN, message } = error else { return false };
-    message.starts_with(code::MISSING_DATABASE)
 }
 
 pub(super) async fn create_if_missing(

@@ -11,7 +11,7 @@ use super::terminal::printable;
 
 /// Adds a number to repeated column names, because a JSON object has each key only once. The new
 /// key is never the name of another column.
-pub(super) fn make_unique(columns: &mut [String]) {
+pub(crate) fn make_unique(columns: &mut [String]) {
     let mut taken: BTreeSet<String> = columns.iter().cloned().collect();
     let mut seen = BTreeSet::new();
     for name in columns.iter_mut().filter(|name| !seen.insert(String::clone(name))) {

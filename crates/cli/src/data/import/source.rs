@@ -6,7 +6,7 @@
 //! *Invariant*: all pages are of one version of the file. The file is never changed.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read as _};
+use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
@@ -16,9 +16,9 @@ use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 use quire_base::limits::IMPORT_PIECE_BYTES;
-use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES, SQLITE_MAGIC};
+use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
 
-use super::{Functions, dump};
+use super::Functions;
 
 pub(super) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
@@ -32,46 +32,19 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// Opens an SQLite file or a dump. Uses the path `copy` if a temporary file is needed.
-    pub(super) fn open(path: &Path, copy: &Path, functions: Functions) -> Result<Source> {
-        let name = path.display();
-        if path == Path::new("-") {
-            dump::load(io::stdin().lock(), copy, functions).context("standard input")?;
-            return Source::open(copy, &copy.with_extension("2"), functions);
-        }
+    /// Opens an SQLite file, which messages call `name`. Uses the path `copy` if it must be copied.
+    pub(super) fn open(
+        path: &Path,
+        name: &str,
+        copy: &Path,
+        functions: Functions,
+    ) -> Result<Source> {
         let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
         let mut header = Vec::new();
         let read = (&file).take(HEADER_BYTES as u64).read_to_end(&mut header);
         read.with_context(|| format!("cannot read {name}"))?;
-        if header.starts_with(SQLITE_MAGIC) {
-            return Source::of_database(path, file, &header, copy, functions);
-        }
-        ensure!(!header.is_empty(), "{name} is empty");
-        ensure!(
-            !header.starts_with(&sqlite_file::BACKUP_MAGIC),
-            "{name} is a backup: use `quire restore`"
-        );
-        ensure!(
-            dump::is_dump(&header) || path.extension().is_some_and(|it| it == "sql"),
-            "{name} is neither an SQLite database nor a dump of one (is it encrypted or \
-             compressed?)"
-        );
-        dump::load(BufReader::new(header.chain(file)), copy, functions)
-            .with_context(|| name.to_string())?;
-        Source::open(copy, &copy.with_extension("2"), functions)
-    }
-
-    fn of_database(
-        path: &Path,
-        file: File,
-        header: &[u8],
-        copy: &Path,
-        functions: Functions,
-    ) -> Result<Source> {
-        let name = path.display();
-        let header =
-            FileHeader::read(header, rusqlite::version()).map_err(|why| anyhow!("{name} {why}"))?;
-        ensure!(file.metadata()?.is_file(), "{name} is a pipe: name the SQLite file itself");
+        let header = FileHeader::read(&header, rusqlite::version())
+            .map_err(|why| anyhow!("{name} {why}"))?;
         let failed = |error: rusqlite::Error| match error.sqlite_error_code() {
             Some(ErrorCode::ReadOnly) if Path::new(&format!("{name}-journal")).exists() => {
                 anyhow!("{name} has an unfinished transaction: open it once with sqlite3")
@@ -85,7 +58,7 @@ impl Source {
         functions(&lock).map_err(failed)?;
         if header.has_reserved_bytes {
             lock.execute("VACUUM INTO ?", [format!("{}?reserve=0", uri(copy))]).map_err(failed)?;
-            return Source::open(copy, &copy.with_extension("2"), functions);
+            return Source::open(copy, name, &copy.with_added_extension("2"), functions);
         }
         lock.execute_batch("BEGIN; SELECT count(*) FROM sqlite_schema").map_err(failed)?;
         let mut wal = path.into_os_string();
@@ -96,7 +69,7 @@ impl Source {
             let step = Backup::new(&lock, &mut to).and_then(|all| all.step(-1)).map_err(failed)?;
             ensure!(step == StepResult::Done, "another program has locked {name}: try again");
             drop(to);
-            return Source::open(copy, &copy.with_extension("2"), functions);
+            return Source::open(copy, name, &copy.with_added_extension("2"), functions);
         }
         let ask = |pragma| lock.pragma_query_value(None, pragma, |row| row.get(0)).map_err(failed);
         let (page_size, pages): (u32, u32) = (ask("page_size")?, ask("page_count")?);

@@ -1,0 +1,101 @@
+//! What `quire export` writes comes back equal through `quire import`.
+
+use anyhow::Result;
+use cluster_tests::tier;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::strategy::ValueTree as _;
+use proptest::test_runner::TestRunner;
+use quire_client::Value;
+
+use super::{CLUSTER, refused, run};
+
+const TYPES: [&str; 8] = ["INTEGER", "REAL", "TEXT", "BLOB", "", "NUMERIC", "BOOLEAN", "DATETIME"];
+const NAMES: [&str; 9] = ["name", "a b", "ab", "=x", "1", "", " é;\t", "a,\"\"\n", "sep"];
+
+/// Texts that a reader could take for something else, between bars.
+const TEXTS: &str = "| |\\N|NULL|x'00'|00ff|007|1,5|1.200|1e5|Inf|=1|'=1|-|name|ab|\u{feff}|\
+                     {\"base64\":\"\"}|CAST(x'' AS TEXT)|2026-01-31T10:00:00Z";
+
+fn value() -> impl Strategy<Value = Value> {
+    let bytes = || prop::collection::vec(any::<u8>(), 0..6);
+    prop_oneof![
+        Just(Value::Null),
+        prop_oneof![any::<i64>(), -3..30_i64, select(vec![i64::MIN, i64::MAX])]
+            .prop_map(Value::from),
+        prop::num::f64::ANY.prop_filter("NaN", |it| !it.is_nan()).prop_map(Value::Float),
+        select(TEXTS.split('|').collect::<Vec<_>>()).prop_map(Value::from),
+        "[a1 ,;|\"'\\\\=.é😀\r\n\t\0]{0,6}".prop_map(Value::from),
+        bytes().prop_map(|it| Value::Text(it.into())),
+        bytes().prop_map(|it| Value::Blob(it.into())),
+    ]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_table_comes_back_equal() -> Result<()> {
+    let (cluster, mut runner) = (CLUSTER.get().await?, TestRunner::default());
+    let names = prop::sample::subsequence(NAMES.to_vec(), 1..=4).prop_shuffle();
+    let row =
+        prop_oneof![1 => Just([const { Value::Null }; 4]), 6 => prop::array::uniform4(value())];
+    let types = prop::array::uniform4(select(TYPES.to_vec()));
+    let tables = (names, types, prop::collection::vec(row, 0..40));
+    let [from, to] = ["exported", "returned"];
+    let source = cluster.client()?.database(from);
+    for _ in 0..tier::size(10, 100, 1000) {
+        let (names, types, rows) = tables.new_tree(&mut runner).unwrap().current();
+        let list =
+            |of: &dyn Fn(usize) -> String| (0..names.len()).map(of).collect::<Vec<_>>().join(",");
+        let columns = list(&|at| format!("\"{}\" {}", names[at], types[at]));
+        let create = format!("DROP TABLE IF EXISTS t; CREATE TABLE t({columns})");
+        run(&cluster, &["sql", from, &create])?;
+        let insert = format!("INSERT INTO t VALUES({})", list(&|_| "?".to_owned()));
+        for row in &rows {
+            source.execute(&insert, &row[..names.len()]).await?;
+        }
+        let select = format!("SELECT {} FROM t", list(&|at| format!("+\"{}\"", names[at])));
+        let stored = source.query(&select, ()).await?.rows;
+        for (file, export, import) in [
+            ("t.sql", &[][..], &["--replace"][..]),
+            ("t.jsonl", &["--table=t"], &["--table=t"]),
+            ("t.csv", &["--table=t", "--exact"], &["--table=t"]),
+            ("t.csv", &["--table=t"], &["--table=t", "--guarded"]),
+        ] {
+            let path = cluster.scratch(file);
+            run(&cluster, &[&["export", "--replace", from, &path], export].concat())?;
+            run(&cluster, &[&["import", to, &path], import].concat())?;
+            let target = cluster.client()?.database(to);
+            assert_eq!(
+                target.query(&select, ()).await?.rows,
+                stored,
+                "{file} {import:?} {columns}"
+            );
+            target.execute("DELETE FROM t", ()).await?;
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_is_no_formula_unless_the_export_is_exact() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let create = "CREATE TABLE t(\"=a\" TEXT, n INT);
+        INSERT INTO t VALUES('=1+1',-1),('+1',NULL),('-a',2),('@b,c',3),(NULL,NULL)";
+    run(&cluster, &["sql", "formulas", create])?;
+    let guarded = "\"'=a\",n\r\n'=1+1,-1\r\n'+1,\r\n'-a,2\r\n\"'@b,c\",3\r\n\\N,\r\n";
+    assert_eq!(run(&cluster, &["export", "formulas", "--table=t"])?, guarded);
+    let exact = run(&cluster, &["export", "formulas", "--table=t", "--exact"])?;
+    assert_eq!(exact, guarded.replace('\'', ""));
+    let query = ["export", "formulas", "--format=jsonl", "--query=SELECT n, n FROM t LIMIT 1"];
+    assert_eq!(run(&cluster, &query)?, "{\"n\":-1,\"n_2\":-1}\n");
+
+    let path = cluster.scratch("formulas.csv");
+    for (option, words) in [
+        ("--table=none", "has no table none"),
+        ("--query=DELETE FROM t RETURNING n", "only reads"),
+        ("--query=SELECT json('{')", "malformed JSON"),
+    ] {
+        refused(&cluster.quire(&["export", "formulas", &path, option])?, words)?;
+        assert!(!std::fs::exists(&path)?);
+    }
+    Ok(())
+}

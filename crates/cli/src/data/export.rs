@@ -1,0 +1,173 @@
+//! `quire export`: writes a database as SQL, or rows as CSV or JSON lines.
+//!
+//! *Invariant*: all rows are of one version of the database. A file appears whole or not at all.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::Args;
+
+use quire_base::sql::{self, lexer::quoted};
+use quire_client::{Options, Session, params};
+use quire_disk::directory_of;
+
+use super::database::ClusterArgs;
+use super::import::rows::Table;
+use super::import::unless_interrupted;
+use super::sql_dump::{self, Selection};
+use crate::files::column::Column;
+use crate::files::input::Format;
+use crate::files::{field, json};
+
+#[derive(Clone, Debug, Args)]
+pub struct ExportArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Write only this table or view
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+    /// Write the rows of this SELECT
+    #[arg(long, value_name = "SQL", conflicts_with = "table")]
+    query: Option<String>,
+    /// Format [default: by the name of the file, else sql for a database and csv for rows]
+    #[arg(long)]
+    format: Option<Format>,
+    /// CSV: put no ' before a text that a spreadsheet would take for a formula
+    #[arg(long)]
+    exact: bool,
+    /// Replace the file if it exists
+    #[arg(long)]
+    replace: bool,
+    /// Name of the database
+    database: String,
+    /// File to write, compressed if it ends in .gz or .zst [default: standard output]
+    file: Option<PathBuf>,
+}
+
+pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
+    let file = args.file.as_deref().filter(|file| *file != "-");
+    let format = match (args.format.or(file.and_then(Format::of_name)), file) {
+        (Some(format), _) => format,
+        (None, Some(file)) => {
+            bail!("{} does not end in .sql, .csv or .jsonl: use --format", file.display())
+        }
+        (None, None) if args.table.is_none() && args.query.is_none() => Format::Sql,
+        (None, None) => Format::Csv,
+    };
+    let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
+    let session = &mut client.database(&args.database).session();
+    match file {
+        Some(path) => unless_interrupted(to_file(args, format, session, path)).await,
+        None => match write(args, format, session, &mut io::stdout()).await {
+            // `quire export .. | head` is no error.
+            Err(error)
+                if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) =>
+            {
+                Ok(())
+            }
+            written => written,
+        },
+    }
+}
+
+async fn to_file(
+    args: &ExportArgs,
+    format: Format,
+    session: &mut Session,
+    path: &Path,
+) -> Result<()> {
+    let (name, directory) = (path.display(), directory_of(path));
+    if let Ok(metadata) = path.symlink_metadata() {
+        ensure!(metadata.is_file(), "{name} is no ordinary file: write to standard output");
+        ensure!(args.replace, "{name} exists: name another file, or use --replace");
+    }
+    let failed = || format!("cannot write {name}");
+    let partial = tempfile::NamedTempFile::new_in(directory).with_context(failed)?;
+    let mut file = partial.as_file();
+    let is = |end: &str| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(end));
+    if is("gz") {
+        let mut encoder = flate2::write::GzEncoder::new(file, flate2::Compression::default());
+        write(args, format, session, &mut encoder).await?;
+        encoder.finish().with_context(failed)?;
+    } else if is("zst") {
+        let mut encoder = zstd::Encoder::new(file, 0)?;
+        encoder.include_checksum(true)?;
+        write(args, format, session, &mut encoder).await?;
+        encoder.finish().with_context(failed)?;
+    } else {
+        write(args, format, session, &mut file).await?;
+    }
+    file.sync_all().with_context(failed)?;
+    let placed = if args.replace { partial.persist(path) } else { partial.persist_noclobber(path) };
+    placed
+        .map_err(io::Error::from)
+        .and_then(|_| File::open(directory)?.sync_all())
+        .with_context(failed)
+}
+
+async fn write(
+    args: &ExportArgs,
+    format: Format,
+    session: &mut Session,
+    out: &mut dyn Write,
+) -> Result<()> {
+    let mut out = BufWriter::with_capacity(64 << 10, out);
+    let mut table = None;
+    if let Some(name) = &args.table {
+        let found = table.insert(Table::look_up(session, name).await?);
+        ensure!(!found.columns.is_empty(), "{} has no table {name}", args.database);
+    }
+    let query = match (format, &table, &args.query) {
+        (Format::Sql, _, None) => {
+            let exactly = |it: &Table| it.name.chars().flat_map(|c| ['\\', c]).collect();
+            let selection =
+                Selection { patterns: table.iter().map(exactly).collect(), ..Selection::default() };
+            sql_dump::write(session, &selection, &mut out).await?;
+            return Ok(out.flush()?);
+        }
+        (Format::Sql, ..) => bail!("--query needs the format csv or jsonl"),
+        (_, None, None) => bail!("CSV and JSON lines hold one table: use --table or --query"),
+        (_, None, Some(query)) => {
+            let reads = sql::pieces(query).map(|piece| sql::is_read_only(piece.text));
+            ensure!(reads.eq([true]), "--query takes one statement that only reads");
+            query.clone()
+        }
+        (_, Some(table), _) => {
+            // With the sign, the protocol does not convert a value by its declared type.
+            let list: Vec<String> =
+                table.columns.iter().map(|it| format!("+{}", quoted(&it.name))).collect();
+            format!("SELECT {} FROM {}", list.join(","), table.quoted)
+        }
+    };
+    let mut rows = session.query_stream(&query, params![]).await?;
+    let columns = table.map(|table| table.columns).unwrap_or_else(|| {
+        let mut names = rows.columns().to_vec();
+        crate::table::make_unique(&mut names);
+        names.iter().map(|name| Column::new(name, "")).collect()
+    });
+    let (mut text, mut guarded) = (String::new(), 0);
+    if format == Format::Csv {
+        field::write_header(&mut text, &columns, !args.exact);
+        out.write_all(text.as_bytes())?;
+    }
+    while let Some(batch) = rows.next_batch().await? {
+        text.clear();
+        for row in batch.iter() {
+            match format {
+                Format::Csv => guarded += field::write_row(&mut text, &columns, row, !args.exact),
+                _ => json::write_row(&mut text, &columns, row),
+            }
+        }
+        out.write_all(text.as_bytes())?;
+    }
+    out.flush()?;
+    if guarded > 0 {
+        eprintln!(
+            "note: texts that a spreadsheet would take for formulas got a ' ({guarded}); --exact \
+             leaves it out, and `quire import --guarded` removes it"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,227 @@
+//! Finds the separator, the title and the header of a CSV file in its first rows.
+
+use std::io::{BufRead, Read as _};
+
+use anyhow::{Result, bail};
+
+use super::column::{self, Column, Kind};
+use super::plan::Options;
+use super::records::{Record, Records};
+use super::remarks::excerpt;
+use super::spelling::{self, Decimal};
+
+pub(super) const SEPARATORS: [u8; 4] = *b",\t;|";
+
+const SAMPLE_BYTES: u64 = 1 << 20;
+const SAMPLE_ROWS: usize = 100;
+const TITLE_ROWS_MAX: usize = 30;
+
+pub(super) struct Layout {
+    pub separator: u8,
+    /// Line of the header, or else of the first row.
+    pub first_line: u64,
+    pub has_header: bool,
+    pub title: Option<String>,
+}
+
+pub(super) fn separator_name(separator: u8) -> String {
+    if separator == b'\t' { "tab".to_owned() } else { format!("{:?}", char::from(separator)) }
+}
+
+/// `table` is empty for a new table.
+pub(super) fn detect(
+    input: &mut dyn BufRead,
+    table: &[Column],
+    options: &Options,
+) -> Result<Layout> {
+    // Excel takes the separator from such a first line.
+    let hint = match input.fill_buf()? {
+        [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', separator, b'\r' | b'\n', ..] => {
+            Some(*separator)
+        }
+        _ => None,
+    };
+    let given = options.separator.or(hint);
+    let rows = options.skip.unwrap_or(hint.is_some().into());
+    let above = skip(Records::new(input, given.unwrap_or(b','), options), rows, options)?;
+    let mut text = Vec::new();
+    input.take(SAMPLE_BYTES).read_to_end(&mut text)?;
+    let read = |separator| Sample::read(&text, above, separator, table, options);
+    let sample = match given {
+        Some(separator) => read(separator),
+        None => choose(SEPARATORS.map(read).into())?,
+    };
+    let titles = if options.skip.is_some() || options.no_header { 0 } else { sample.titles()? };
+    let has_header = options.header || !options.no_header && sample.is_header(titles, options)?;
+    let first = sample.rows.get(titles).filter(|_| has_header);
+    Ok(Layout {
+        separator: sample.separator,
+        first_line: first.map_or(above + 1, |row| row.line),
+        has_header,
+        title: (titles > 0).then(|| sample.show(0)),
+    })
+}
+
+/// Skips what stands above the table, and returns its number of lines.
+fn skip(mut records: Records<'_>, mut count: u64, options: &Options) -> Result<u64> {
+    let mut record = Record::default();
+    while options.as_sqlite3 && count > 0 && records.read(&mut record)? {
+        count -= u64::from(record.width() > 1 || record.field(0) != ("", false));
+    }
+    records.skip_to(records.line().saturating_add(count))?;
+    Ok(records.line() - 1)
+}
+
+/// Returns the sample with the right separator. The first sample has the comma.
+fn choose(mut samples: Vec<Sample<'_>>) -> Result<Sample<'_>> {
+    let tests: [fn(&Sample<'_>) -> usize; 7] = [
+        |it| (it.separator == b',' || it.splits()).into(),
+        |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.named(row)).max().unwrap_or(0),
+        |it| (it.width == it.table.len()).into(),
+        |it| it.splits().into(),
+        |it| it.rows.iter().filter(|row| row.width() == it.width).count(),
+        |it| (it.separator == b'\t' || it.separator != b',' && it.has_decimal_commas()).into(),
+        |it| it.rows.iter().flat_map(Record::filled).filter(|text| is_data(text)).count(),
+    ];
+    for test in tests {
+        let best = samples.iter().map(test).max();
+        samples.retain(|sample| Some(test(sample)) == best);
+        if samples.len() == 1 {
+            return Ok(samples.remove(0));
+        }
+    }
+    let names: Vec<String> = samples.iter().map(|it| separator_name(it.separator)).collect();
+    bail!("the separator may be {}: name it with --separator", names.join(" or "))
+}
+
+/// True for a number or a date. Few columns have such a name.
+pub(super) fn is_data(text: &str) -> bool {
+    [Decimal::Point, Decimal::Comma].iter().any(|it| spelling::number(text, Some(*it)).is_some())
+        || spelling::is_date(text)
+}
+
+/// The first rows that are not empty, as one separator splits them.
+struct Sample<'a> {
+    table: &'a [Column],
+    separator: u8,
+    rows: Vec<Record>,
+    /// The width that has the most fields.
+    width: usize,
+}
+
+impl<'a> Sample<'a> {
+    fn read(
+        mut text: &[u8],
+        above: u64,
+        separator: u8,
+        table: &'a [Column],
+        options: &Options,
+    ) -> Self {
+        let options = Options { as_sqlite3: true, ..options.clone() };
+        let mut records = Records::new(&mut text, separator, &options);
+        let (mut rows, mut record) = (Vec::new(), Record::default());
+        // If this separator is chosen, the first pass reports the error.
+        while rows.len() < SAMPLE_ROWS && records.read(&mut record).unwrap_or(false) {
+            record.line += above;
+            rows.extend((!record.is_empty()).then(|| record.clone()));
+        }
+        let widths = || rows.iter().map(Record::width);
+        let width = widths().max_by_key(|width| widths().filter(|it| it == width).sum::<usize>());
+        Sample { table, separator, width: width.unwrap_or(1), rows }
+    }
+
+    fn splits(&self) -> bool {
+        self.width > 1 || self.rows.first().is_some_and(|row| row.width() > 1)
+    }
+
+    fn has_decimal_commas(&self) -> bool {
+        self.rows.iter().flat_map(Record::filled).filter(|text| text.contains(',')).all(is_data)
+    }
+
+    /// Counts the fields that name a column of the table.
+    fn named(&self, row: &Record) -> usize {
+        row.texts().filter(|text| column::find(self.table, text).is_some()).count()
+    }
+
+    fn show(&self, at: usize) -> String {
+        excerpt(&self.rows[at].filled().collect::<Vec<_>>().join(", "))
+    }
+
+    /// True when a field has a word in row `at`, and numbers or dates in most rows below.
+    fn heads_data(&self, at: usize, field: usize) -> bool {
+        let mut texts =
+            self.rows[at..].iter().map(|row| row.texts().nth(field).unwrap_or("").trim());
+        let is_word = texts.next().is_some_and(|text| !text.is_empty() && !is_data(text));
+        let votes =
+            texts.filter(|text| !text.is_empty()).map(|it| if is_data(it) { 1 } else { -1 });
+        is_word && votes.sum::<i32>() > 0
+    }
+
+    /// Counts the rows above the header. Such a row fills at most half of the columns.
+    fn titles(&self) -> Result<usize> {
+        let usual = self.rows.iter().filter(|row| row.width() == self.width);
+        let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
+        let is_full = |row: &Record| row.width() == self.width && 2 * row.filled().count() > filled;
+        let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
+        let Some(at) = top.iter().position(is_full) else { return Ok(0) };
+        if self.named(&top[0]) == self.width {
+            return Ok(0);
+        }
+        let doubt = |at: usize| {
+            let (title, line) = (self.show(0), top[at].line);
+            bail!(
+                "line {} ({title}) may be a title above the header in line {line}: then use --skip \
+                 {}, and else --skip 0",
+                top[0].line,
+                line - 1
+            )
+        };
+        let has_words = |at: usize| is_full(&top[at]) && !top[at].filled().any(is_data);
+        let heads_data = |at: usize| (0..self.width).any(|field| self.heads_data(at, field));
+        let follows_gap = |at: usize| at > 0 && top[at].line > top[at - 1].line + 1;
+        let is_named = |at: usize| filled > 1 && self.named(&top[at]) >= filled;
+        let is_header = |at: &usize| is_named(*at) || has_words(*at) && heads_data(*at);
+        // A line such as `Exported,2026-01-31` is as full as a row of a narrow table.
+        if let Some(later) = (at..top.len()).find(is_header).filter(|later| *later > at)
+            && (is_named(later) || self.table.is_empty() && follows_gap(later))
+        {
+            return doubt(later);
+        }
+        // A header with a column too few is no title.
+        let is_short = top[..at].iter().all(|row| row.filled().count() <= (filled / 2).max(2));
+        let is_comment = top[0].field(0).0.starts_with('#');
+        match at {
+            0 => Ok(0),
+            _ if is_named(at) => Ok(at),
+            _ if !has_words(at) || !is_short => Ok(0),
+            _ if !self.table.is_empty() => Ok(if self.named(&top[at]) > 1 { at } else { 0 }),
+            _ if heads_data(at) || follows_gap(at) || is_comment => Ok(at),
+            _ if top[0].width() != self.width && top[0].filled().count() > 1 => Ok(0),
+            _ => doubt(at),
+        }
+    }
+
+    fn is_header(&self, at: usize, options: &Options) -> Result<bool> {
+        let Some(row) = self.rows.get(at) else { return Ok(self.table.is_empty()) };
+        let mut data = row.filled().filter(|text| is_data(text)).peekable();
+        let has_data = data.peek().is_some();
+        let is_year = |text: &str| text.parse().is_ok_and(|year: u16| (1900..2100).contains(&year));
+        let heads_data = |field: usize| self.heads_data(at, field);
+        let is_sure = if self.table.is_empty() {
+            if options.as_sqlite3 || !has_data {
+                return Ok(true);
+            }
+            !data.all(is_year) && !(0..row.width()).any(heads_data)
+        } else if self.named(row) > 0 {
+            return Ok(true);
+        } else {
+            let mut typed = (0..self.table.len()).filter(|at| self.table[*at].kind != Kind::Text);
+            has_data || options.as_sqlite3 && (options.skip.is_some() || !typed.any(heads_data))
+        };
+        if is_sure {
+            return Ok(false);
+        }
+        let (line, shown) = (row.line, self.show(at));
+        bail!("line {line} ({shown}) may be a header or data: use --header or --no-header")
+    }
+}

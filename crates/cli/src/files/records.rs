@@ -1,0 +1,201 @@
+//! The records of a CSV file.
+//!
+//! `csv-core` parses the fields. It accepts any input and skips empty lines, so this file looks at
+//! the bytes that each field took: for its quotes, and for its line.
+//!
+//! *Invariant*: a quoted field ends at its closing quote, or the file is refused.
+
+use std::io::BufRead;
+
+use anyhow::{Result, bail, ensure};
+use csv_core::ReadFieldResult;
+
+use quire_base::limits::VALUE_BYTES_MAX;
+use quire_text::Line;
+
+use super::plan::Options;
+
+/// Room for the largest blob, in hexadecimal digits.
+pub(super) const ROW_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX as usize;
+
+/// More than a spreadsheet has.
+const FIELDS_MAX: usize = 1 << 16;
+
+const QUOTE_CURE: &str = "put the value in quotes and double its own, or use --no-quotes";
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Record {
+    pub line: u64,
+    text: String,
+    /// The end of each field in `text`, and whether it had quotes.
+    ends: Vec<(usize, bool)>,
+    /// True when a field has a line end.
+    pub spans_lines: bool,
+}
+
+impl Record {
+    pub(super) fn empty(line: u64) -> Record {
+        Record { line, ends: vec![(0, false)], ..Record::default() }
+    }
+
+    pub(super) fn width(&self) -> usize {
+        self.ends.len()
+    }
+
+    /// Returns the text of a field, and whether it had quotes.
+    pub(super) fn field(&self, at: usize) -> (&str, bool) {
+        let start = at.checked_sub(1).map_or(0, |before| self.ends[before].0);
+        (&self.text[start..self.ends[at].0], self.ends[at].1)
+    }
+
+    pub(super) fn texts(&self) -> impl Iterator<Item = &str> {
+        (0..self.width()).map(|at| self.field(at).0)
+    }
+
+    /// Returns the fields that are not blank.
+    pub(super) fn filled(&self) -> impl Iterator<Item = &str> {
+        self.texts().map(str::trim).filter(|text| !text.is_empty())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.text.chars().all(|c| c.is_whitespace() || quire_text::is_invisible(c))
+            && self.ends.iter().all(|(_, is_quoted)| !is_quoted)
+    }
+}
+
+pub(super) struct Records<'a> {
+    input: &'a mut dyn BufRead,
+    parser: csv_core::Reader,
+    separator: u8,
+    options: &'a Options,
+    line: Line,
+    /// The bytes of the current field, as they stand in the file.
+    raw: Vec<u8>,
+    parsed: Box<[u8]>,
+}
+
+impl<'a> Records<'a> {
+    pub(super) fn new(input: &'a mut dyn BufRead, separator: u8, options: &'a Options) -> Self {
+        let mut builder = csv_core::ReaderBuilder::new();
+        let parser = builder.delimiter(separator).quoting(!options.no_quotes).build();
+        let (line, raw, parsed) = (Line::default(), Vec::new(), vec![0; 4096].into());
+        Records { input, parser, separator, options, line, raw, parsed }
+    }
+
+    /// Returns the line of the next record.
+    pub(super) fn line(&self) -> u64 {
+        self.line.number()
+    }
+
+    /// Goes to the beginning of a line, whatever quotes stand before it.
+    pub(super) fn skip_to(&mut self, line: u64) -> Result<()> {
+        while let Some(byte) = self.peek()? {
+            let mut after = self.line;
+            after.pass(&[byte]);
+            let ends_crlf = byte == b'\n' && after.number() == self.line();
+            if self.line() >= line && !ends_crlf {
+                break;
+            }
+            self.line = after;
+            self.input.consume(1);
+        }
+        Ok(())
+    }
+
+    fn peek(&mut self) -> Result<Option<u8>> {
+        Ok(self.input.fill_buf()?.first().copied())
+    }
+
+    /// Reads the next record. An empty line is one empty field. Returns false at the end.
+    pub(super) fn read(&mut self, record: &mut Record) -> Result<bool> {
+        self.skip_to(self.line())?;
+        let Some(first) = self.peek()? else { return Ok(false) };
+        let mut text = std::mem::take(&mut record.text).into_bytes();
+        text.clear();
+        record.ends.clear();
+        record.line = self.line();
+        let mut is_last = matches!(first, b'\r' | b'\n');
+        if is_last {
+            self.skip_to(record.line + 1)?;
+            record.ends.push((0, false));
+        }
+        while !is_last {
+            ensure!(record.width() < FIELDS_MAX, "line {} has too many columns", record.line);
+            let is_quoted;
+            (is_quoted, is_last) = self.field(&mut text)?;
+            record.ends.push((text.len(), is_quoted));
+        }
+        record.spans_lines = self.line() > record.line + 1;
+        record.text = String::from_utf8(text)?;
+        Ok(true)
+    }
+
+    /// Appends a field to `text`. Returns if it had quotes, and if it is the last of its record.
+    fn field(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
+        let (line, start) = (self.line(), text.len());
+        let mut first = self.peek()?;
+        while first == Some(b' ') && self.separator != b' ' && text.len() < ROW_BYTES_MAX {
+            text.push(b' ');
+            self.line.pass(b" ");
+            self.input.consume(1);
+            first = self.peek()?;
+        }
+        let is_quoted = first == Some(b'"') && !self.options.no_quotes;
+        if is_quoted {
+            text.truncate(start);
+        } else if text.len() > start {
+            // The parser must know that the field has begun.
+            self.parser.read_field(b" ", &mut self.parsed);
+        }
+        self.raw.clear();
+        let (is_last, has_end) = loop {
+            let input = self.input.fill_buf()?;
+            let (result, taken, written) = self.parser.read_field(input, &mut self.parsed);
+            text.extend_from_slice(&self.parsed[..written]);
+            if is_quoted {
+                self.raw.extend_from_slice(&input[..taken]);
+            }
+            self.line.pass(&input[..taken]);
+            self.input.consume(taken);
+            ensure!(text.len() < ROW_BYTES_MAX, "line {line} is too long: is a quote not closed?");
+            match result {
+                ReadFieldResult::Field { record_end } => break (record_end, taken > 0),
+                ReadFieldResult::End => break (true, false),
+                ReadFieldResult::InputEmpty | ReadFieldResult::OutputFull => {}
+            }
+        };
+        if is_quoted {
+            match after_closing_quote(&self.raw[1..self.raw.len() - usize::from(has_end)]) {
+                Some(rest) if rest.trim_ascii().is_empty() => {
+                    text.truncate(text.len() - rest.len())
+                }
+                Some(_) => bail!(
+                    "the quote in line {line} is stray, because text follows the quote that closes \
+                     it: {QUOTE_CURE}"
+                ),
+                None => bail!("the quote in line {line} is never closed: {QUOTE_CURE}"),
+            }
+        } else if !self.options.no_quotes && !self.options.as_sqlite3 {
+            ensure!(
+                !has_stray_quote(&text[start..]),
+                "line {line} has a stray quote: {QUOTE_CURE}"
+            );
+        }
+        Ok((is_quoted, is_last))
+    }
+}
+
+fn after_closing_quote(mut raw: &[u8]) -> Option<&[u8]> {
+    loop {
+        match &raw[raw.iter().position(|byte| *byte == b'"')? + 1..] {
+            [b'"', rest @ ..] => raw = rest,
+            rest => return Some(rest),
+        }
+    }
+}
+
+/// True for a quote in a field without quotes, unless it has a partner or means inches: `5" nail`.
+fn has_stray_quote(field: &[u8]) -> bool {
+    field.iter().filter(|byte| **byte == b'"').count() % 2 == 1
+        && field.windows(2).any(|pair| pair[1] == b'"' && !pair[0].is_ascii_digit())
+}

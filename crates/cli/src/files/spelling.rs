@@ -1,0 +1,121 @@
+//! Numbers and dates as people write them.
+
+use chrono::{NaiveDate, NaiveDateTime};
+
+/// Most digits that the shortest form of a float has.
+const FLOAT_DIGITS_MAX: usize = 17;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Decimal {
+    /// 1,234.5
+    #[value(alias = ".")]
+    Point,
+    /// 1.234,5
+    #[value(alias = ",")]
+    Comma,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Amount {
+    Integer(i64),
+    Float(f64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Number {
+    pub amount: Amount,
+    /// True for `007`, and for more digits than SQLite stores.
+    pub loses_digits: bool,
+    /// True when the text may be a code, which must stay text: also `+49` and `12E3`.
+    pub may_be_code: bool,
+}
+
+/// Reads a number. Thousands may be grouped only if the decimal mark is known.
+pub(super) fn number(text: &str, decimal: Option<Decimal>) -> Option<Number> {
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
+    if !digits.starts_with(|c: char| c.is_ascii_digit() || c == '.' || c == ',') {
+        return None;
+    }
+    let has_zeros = matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..]);
+    let (amount, is_long, is_odd) = if let Ok(integer) = text.parse() {
+        (Amount::Integer(integer), false, text.starts_with('+'))
+    } else if let Some(decimal) = decimal {
+        return number(&ungrouped(text, decimal)?, None);
+    } else {
+        let amount = Amount::Float(text.parse().ok()?);
+        let significant = digits.trim_start_matches(['0', '.']).bytes();
+        let significant = significant.filter(|byte| *byte != b'.').take_while(u8::is_ascii_digit);
+        let is_long = !digits.contains(['e', 'E']) && significant.count() > FLOAT_DIGITS_MAX;
+        (amount, is_long, !digits.contains(['.', 'e', '+', '-']))
+    };
+    let loses_digits = has_zeros || is_long;
+    Some(Number { amount, loses_digits, may_be_code: loses_digits || is_odd })
+}
+
+/// Rewrites a number with a decimal point and without groups.
+fn ungrouped(text: &str, decimal: Decimal) -> Option<String> {
+    let (mark, other) = if decimal == Decimal::Comma { (',', '.') } else { ('.', ',') };
+    let (whole, fraction) = text.split_at(text.find(mark).unwrap_or(text.len()));
+    let mut groups = whole.split([other, ' ', '\u{a0}', '\u{202f}', '\'', '’']);
+    let mut plain = groups.next()?.to_owned();
+    let first = plain.trim_start_matches(['-', '+']);
+    let may_group = (1..=3).contains(&first.len()) && !first.starts_with('0');
+    for group in groups {
+        let is_group = may_group && group.len() == 3 && group.bytes().all(|it| it.is_ascii_digit());
+        plain.push_str(is_group.then_some(group)?);
+    }
+    Some(plain + &fraction.replacen(mark, ".", 1))
+}
+
+/// True for what people read as a number, but SQLite may not: `$5`, `(3)`, `12 kg`.
+pub(super) fn is_like_number(text: &str) -> bool {
+    let bare = text.trim_end_matches(char::is_alphabetic);
+    let bare = Some(bare).filter(|bare| text.len() <= 32 && text.len() - bare.len() <= 4);
+    bare.is_some_and(|bare| {
+        let inner = bare.trim_matches(|c: char| !c.is_alphanumeric());
+        !inner.is_empty() && !inner.contains(|c: char| c.is_alphabetic() || "-/:".contains(c))
+    }) && !is_date(text)
+}
+
+pub(super) fn is_date(text: &str) -> bool {
+    is_iso_date(text) || is_other_date(text)
+}
+
+fn is_iso_date(text: &str) -> bool {
+    matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, b'0'..=b'9', ..])
+}
+
+/// True for a date that SQLite's functions cannot read: `31/01/2024`, `Jan 31, 2024 10:00`.
+pub(super) fn is_other_date(text: &str) -> bool {
+    const MONTHS: [&str; 12] =
+        ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
+    let is_month = |part: &str| {
+        part.get(..3).is_some_and(|start| MONTHS.iter().any(|it| it.eq_ignore_ascii_case(start)))
+    };
+    if !(6..=32).contains(&text.len()) || is_iso_date(text) {
+        return false;
+    }
+    let parts = text.split(['/', '.', '-', ' ', ',']).filter(|part| !part.is_empty());
+    let mut shapes = parts.map_while(|part| match (part.len(), part.parse::<u16>()) {
+        (1 | 2, Ok(_)) => Some('n'),
+        (4, Ok(1800..2200)) => Some('y'),
+        _ => is_month(part).then_some('m'),
+    });
+    let mut shape = || Some([shapes.next()?, shapes.next()?, shapes.next()?]);
+    match shape() {
+        Some(['n', 'n', 'n']) => text.contains('/') || text.len() == 8,
+        Some(['y', 'n' | 'm', 'n'] | ['n' | 'm', 'n', 'y'] | ['n', 'm', 'n' | 'y']) => true,
+        _ => false,
+    }
+}
+
+/// Rewrites a date of the form `format` for SQLite's functions.
+pub(super) fn iso_date(text: &str, format: &str) -> Option<String> {
+    let zoned = chrono::DateTime::parse_from_str(text, format).map(|time| time.to_rfc3339());
+    let time = || NaiveDateTime::parse_from_str(text, format).map(|time| time.to_string());
+    let date = || NaiveDate::parse_from_str(text, format).map(|date| date.to_string());
+    let has_time = ["%H", "%I"].iter().any(|hour| format.contains(hour));
+    let found = zoned.or_else(|_| time()).ok().or_else(|| date().ok().filter(|_| !has_time));
+    // `%Y` also reads the year 24.
+    found.filter(|date| !date.starts_with("00"))
+}

@@ -1,0 +1,105 @@
+//! Splits a stream of SQL into statements.
+//!
+//! *Invariant*: whatever the layout, the time is linear in the size, and little more than the
+//! largest statement is in memory. An unfinished statement is scanned again only after it has grown
+//! by a quarter.
+
+use std::io::BufRead;
+
+use anyhow::{Result, anyhow, ensure};
+
+use quire_base::sql::{self, Piece, Verb, lexer};
+
+/// SQLite's limit.
+const STATEMENT_BYTES_MAX: usize = 1_000_000_000;
+
+pub enum Part<'a> {
+    Statement(Piece<'a>),
+    /// The beginning of a statement. The whole statement follows later.
+    Unfinished(Piece<'a>),
+}
+
+/// Calls `visit` with each statement. `input` must return whole characters.
+pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<()>) -> Result<()> {
+    let (mut text, mut lines, mut is_end) = (String::new(), 0, false);
+    while !is_end {
+        let wanted = text.len() + text.len() / 4;
+        while !is_end && text.len() <= wanted {
+            let chunk = str::from_utf8(input.fill_buf()?)?;
+            text.push_str(chunk);
+            let bytes = chunk.len();
+            input.consume(bytes);
+            is_end = bytes == 0;
+        }
+        let mut rest = &text[..];
+        while let Some(mut piece) = sql::pieces(rest).next() {
+            piece.line += lines;
+            // `.recover` begins its output with a setting of sqlite3's shell.
+            let setting = piece.text.starts_with(".dbconfig").then(|| piece.text.find('\n'));
+            let setting = setting.flatten();
+            if !(piece.complete || is_end || setting.is_some()) {
+                visit(Part::Unfinished(piece))?;
+                break;
+            }
+            let passed;
+            (passed, rest) = rest.split_at(piece.start + setting.unwrap_or(piece.text.len()));
+            lines = pass(passed, lines)?;
+            if setting.is_none() {
+                visit(Part::Statement(piece))?;
+            }
+        }
+        // Comments between statements are dropped too, but the last one may be unfinished.
+        let blank = &rest[..rest.len() - sql::skip_blank(rest).len()];
+        let last = lexer::with_comments(blank).last().filter(|_| !is_end);
+        let (passed, rest) = rest.split_at(last.map_or(blank.len(), |it| lexer::offset(rest, it)));
+        lines = pass(passed, lines)?;
+        ensure!(rest.len() < STATEMENT_BYTES_MAX, "the statement in line {} has no end", lines + 1);
+        text.drain(..text.len() - rest.len());
+    }
+    Ok(())
+}
+
+/// Fails if SQLite would skip a part of `text`, which follows `lines` line ends. Returns the number
+/// of line ends after it.
+fn pass(text: &str, lines: usize) -> Result<usize> {
+    let ends = |text: &str| lines + text.bytes().filter(|byte| *byte == b'\n').count();
+    if let Some(at) = text.find('\0') {
+        return Err(anyhow!("line {} has a NUL", ends(&text[..at]) + 1));
+    }
+    if (text.contains("--") || text.contains("/*")) && sql::check_script(text).is_err() {
+        sql::check_script(&("\n".repeat(lines) + text)).map_err(|why| anyhow!(why))?;
+    }
+    Ok(ends(text))
+}
+
+/// Splits `INSERT .. VALUES (..), (..)` into its head and lists of rows of about `bytes`. SQLite
+/// needs many times the size of a statement to compile it. Returns `None` for any other statement.
+pub fn split_rows(statement: &str, bytes: usize) -> Option<(&str, Vec<&str>)> {
+    const SAFE: [&str; 7] = ["NULL", "X", "TRUE", "FALSE", "REPLACE", "CHAR", "UNISTR"];
+    if statement.len() <= bytes || Verb::of(statement) != Verb::Insert {
+        return None;
+    }
+    let mut tokens = sql::tokens(statement);
+    let word = tokens.find(|token| lexer::is_any(token, &["VALUES", "SELECT", "WITH"]));
+    let word = word.filter(|word| word.eq_ignore_ascii_case("VALUES"))?;
+    let head = &statement[..lexer::offset(statement, word) + word.len()];
+    let (mut lists, mut start, mut depth) = (Vec::new(), head.len(), 0_usize);
+    for token in tokens {
+        let at = lexer::offset(statement, token);
+        match token {
+            "(" => depth += 1,
+            ")" => depth = depth.checked_sub(1)?,
+            "," if depth == 0 && at - start >= bytes => {
+                lists.push(&statement[start..at]);
+                start = at + 1;
+            }
+            // Another word may depend on the rows before, or apply to all rows.
+            _ if token.starts_with(char::is_alphabetic) && !lexer::is_any(token, &SAFE) => {
+                return None;
+            }
+            _ => {}
+        }
+    }
+    lists.push(&statement[start..]);
+    Some((head, lists))
+}

@@ -1,0 +1,119 @@
+//! Finds the type and the decimal mark of a CSV column.
+//!
+//! *Invariant*: both follow from all values of the file, not from a sample.
+
+use anyhow::{Result, ensure};
+
+use quire_client::Value;
+
+use super::field;
+use super::plan::Options;
+use super::remarks::excerpt;
+use super::spelling::{self, Amount, Decimal, Number};
+
+/// What the first pass has seen in one column.
+#[derive(Clone, Default)]
+pub(super) struct Seen {
+    /// Number of values other than NULL.
+    pub values: u64,
+    blobs: u64,
+    pub like_numbers: u64,
+    /// The values as they read with the user's decimal mark, and with a comma.
+    pub plain: Fit,
+    pub comma: Fit,
+    /// True after a number that only this mark explains.
+    has_comma: bool,
+    has_point: bool,
+    /// The first number that both marks explain, with its line.
+    doubtful: Option<(u64, String)>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Fit {
+    has_float: bool,
+    /// True after an integer that no float holds.
+    has_large: bool,
+    /// Number of values that must stay text.
+    pub others: u64,
+}
+
+impl Fit {
+    fn add(&mut self, number: Option<Number>) {
+        match number.filter(|number| !number.may_be_code).map(|number| number.amount) {
+            Some(Amount::Integer(it)) => {
+                self.has_large |= it.unsigned_abs() > 1 << f64::MANTISSA_DIGITS
+            }
+            Some(Amount::Float(_)) => self.has_float = true,
+            None => self.others += 1,
+        }
+    }
+}
+
+impl Seen {
+    pub(super) fn add(
+        &mut self,
+        (text, is_quoted): (&str, bool),
+        line: u64,
+        finds_mark: bool,
+        options: &Options,
+    ) {
+        let text = text.trim();
+        let literal = field::literal(text).filter(|_| !is_quoted);
+        if text.is_empty()
+            || literal == Some(Value::Null)
+            || options.null.iter().any(|it| it == text)
+        {
+            return;
+        }
+        let date = options.date_format.as_deref().and_then(|form| spelling::iso_date(text, form));
+        let text = date.as_deref().unwrap_or(text);
+        let plain = spelling::number(text, options.decimal);
+        self.values += 1;
+        self.blobs += u64::from(matches!(literal, Some(Value::Blob(_))));
+        self.like_numbers += u64::from(plain.is_some() || spelling::is_like_number(text));
+        self.plain.add(plain);
+        if !finds_mark || !text.contains(|c: char| !c.is_ascii_alphanumeric() && c != '-') {
+            return self.comma.add(plain);
+        }
+        let comma = spelling::number(text, Some(Decimal::Comma));
+        self.comma.add(comma);
+        match (plain.or_else(|| spelling::number(text, Some(Decimal::Point))), comma) {
+            (Some(point), Some(comma)) if plain.is_none() || point.amount != comma.amount => {
+                self.doubtful.get_or_insert_with(|| (line, excerpt(text)));
+            }
+            (Some(_), None) => self.has_point = true,
+            (None, Some(_)) => self.has_comma |= text.contains(','),
+            _ => {}
+        }
+    }
+
+    /// Returns the comma if this column shows that it is the decimal mark, or else if `all` do.
+    pub(super) fn decimal<'a>(
+        &self,
+        all: impl Iterator<Item = &'a Seen>,
+        separator: u8,
+    ) -> Result<Option<Decimal>> {
+        let mut marks = (self.has_comma, self.has_point);
+        if let ((false, false), Some((line, text))) = (marks, &self.doubtful) {
+            marks = all.fold(marks, |marks, it| (marks.0 | it.has_comma, marks.1 | it.has_point));
+            // Semicolons are usual where commas are decimal marks.
+            ensure!(
+                marks.0 != marks.1 || separator != b';',
+                "the decimal mark of {text} in line {line} is unclear: use --decimal comma or \
+                 --decimal point"
+            );
+        }
+        Ok((marks == (true, false)).then_some(Decimal::Comma))
+    }
+
+    pub(super) fn declared(&self, fit: Fit) -> &'static str {
+        match fit {
+            _ if self.values == 0 => "TEXT",
+            _ if self.blobs == self.values => "BLOB",
+            Fit { others: 1.., .. } => "TEXT",
+            Fit { has_float: false, .. } => "INTEGER",
+            Fit { has_large: false, .. } => "REAL",
+            _ => "NUMERIC",
+        }
+    }
+}
