@@ -6,6 +6,7 @@
 use std::sync::OnceLock;
 
 use quire_client::{Value, sql};
+use quire_schema::migrate::{Body, Number};
 use quire_schema::{Database, Local, Module, Schema, Tx, Update, nodes, script};
 
 use super::Input;
@@ -47,6 +48,19 @@ fn check_text(text: &str) {
         let _ = (sql::may_yield_rows(piece.text), sql::fingerprint(piece.text));
     }
     let _ = sql::is_complete(text);
+    check_migration(text);
+}
+
+/// `quire migrate` only blanks parts of a file, and ends lines. Zeros before a number do not count.
+fn check_migration(text: &str) {
+    if let Ok(body) = Body::of(text) {
+        assert!(body.sql.len() <= text.len());
+        for (old, new) in text.bytes().zip(body.sql.bytes()) {
+            assert!(new == old || (old, new) == (b'\r', b'\n') || new == b' ' && old != b'\n');
+        }
+    }
+    let _ = Number::of(text);
+    assert_eq!(Number::of(&format!("1{text}")), Number::of(&format!("001{text}")));
 }
 
 /// Makes the text of an SQL file from fragments that the input chooses.
@@ -65,6 +79,9 @@ fn text(input: &mut Input<'_>) -> String {
             "ROLLBACK TO s;",
             "/* x */",
             "-- y\n",
+            "-- +goose Up\r",
+            "-- migrate:down\r\n",
+            "\n-- Down\n",
             "\u{feff}",
             ";",
             "SELECT 1;",

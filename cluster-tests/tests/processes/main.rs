@@ -25,6 +25,7 @@ mod large;
 mod levels;
 mod log_damage;
 mod membership;
+mod migrate;
 mod nemeses;
 mod once;
 mod operating;

@@ -21,7 +21,7 @@ use std::process::ExitCode;
 use args::LogArgs;
 use cluster::{digest, health, members, sessions, top};
 use data::import::Functions;
-use data::{database, dump, export, import, projections, schema};
+use data::{database, dump, export, import, migrate, projections, schema};
 use process::{CommandError, block_on, block_on_detached};
 use run::{config, up};
 
@@ -45,6 +45,8 @@ pub enum Command {
     /// Create, check and print the schema updates of an application, and show their status
     #[command(subcommand)]
     Schema(schema::SchemaCommand),
+    /// Apply a folder of numbered SQL files to a database, each once
+    Migrate(migrate::MigrateArgs),
     /// List the clients' sessions, or end one
     Sessions(sessions::SessionsArgs),
     /// Show members, rates, lags and slow statements, live; q ends it
@@ -77,6 +79,7 @@ pub fn run(
         Command::Export(args) => block_on(export::run(&args))??,
         Command::Cluster(command) => block_on(members::run(&command))??,
         Command::Schema(command) => block_on(schema::run(&command))??,
+        Command::Migrate(args) => block_on(migrate::run(&args, args.target()?, functions))??,
         Command::Sessions(args) => block_on(sessions::run(&args))??,
         Command::Top(args) => block_on_detached(top::run(&args))??,
         Command::Digest(args) => block_on(digest::run(&args))??,

@@ -57,6 +57,15 @@ impl ForeignKeys {
         self.wants_off
     }
 
+    /// Notes the references that are broken now, for [`ForeignKeys::check`].
+    pub(super) async fn watch(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+        // This changes nothing. But a client never returns a connection to its pool after a
+        // statement that sets `foreign_keys`.
+        tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
+        self.before = Some(check_all(tx).await?);
+        Ok(())
+    }
+
     pub(super) async fn set(&mut self, tx: &mut dyn Tx, on: bool) -> Result<(), DatabaseError> {
         let is_on = are_on(tx).await?;
         let was_on = *self.was_on.get_or_insert(is_on);
@@ -65,10 +74,7 @@ impl ForeignKeys {
             return Ok(());
         }
         if was_on && self.before.is_none() {
-            // This changes nothing. But a client never returns a connection to its pool after a
-            // statement that sets `foreign_keys`.
-            tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
-            self.before = Some(check_all(tx).await?);
+            self.watch(tx).await?;
         }
         match tx.execute(if on { ON } else { OFF }, params![]).await {
             Err(error) if error.kind != DatabaseErrorKind::Refused => return Err(error),

@@ -36,6 +36,7 @@
 //! | `gate` | levels, and how a node joins, publishes, waits and migrates |
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `schema` | the schema engine, which applies the updates |
+//! | `migrate` | `quire migrate`: the engine without a gate |
 //! | `database` | the database, replicated or an SQLite file; its transactions and retries |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `foreign_keys` | foreign keys off and on within a migration |
@@ -55,6 +56,9 @@ mod error;
 mod foreign_keys;
 mod gate;
 mod handle;
+// Public only for the command.
+#[doc(hidden)]
+pub mod migrate;
 pub mod nodes;
 mod old_names;
 mod schema;

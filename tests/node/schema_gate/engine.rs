@@ -369,7 +369,10 @@ async fn patch_file_failures() {
     write(&disk, "patch.sql", "\u{fffd}");
     disk.overwrite("patch.sql", 0, &[0xff]).unwrap();
     let error = fails(&with(None), &database).await;
-    assert!(error.starts_with(&format!("{around}failed to read file: invalid utf-8")), "{error}");
+    assert!(
+        error.starts_with(&format!("{around}failed to read file: line 1 is not UTF-8")),
+        "{error}"
+    );
     assert!(tables(&database).await.is_empty());
     assert!(disk.exists("patch.sql").unwrap());
     // The patch runs, but the removal of its file fails. The next `ensure` only removes the file.

@@ -7,7 +7,8 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, program, wait_for};
 use quire_client::params;
 
-use super::fleet::{Builds, DATABASE, Fleet, OPEN, WORDS};
+use super::fleet::{Builds, DATABASE, Fleet, OPEN, WORDS, waits_for};
+use crate::migrate::twins;
 
 fn schema(arguments: &[&str], dir: &Path) -> Result<Output> {
     let mut command = Command::new(program()?);
@@ -172,6 +173,46 @@ async fn nodes_keep_child_rows_and_warn_of_what_they_skip() -> Result<()> {
     for file in ["0002_delete.sql", "0003_upper.SQL", "extensions.txt"] {
         let warnings = log.lines().filter(|line| line.contains("WARN") && line.contains(file));
         ensure!(warnings.count() > 0, "{file}: {log}");
+    }
+    Ok(())
+}
+
+/// Each node's copy of a build was saved by another editor, and so was its copy of a patch.
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_with_twins_of_a_build_agree() -> Result<()> {
+    let mut fleet = Fleet::old().await?;
+    fleet.database()?.execute("CREATE TABLE patched(n)", ()).await?;
+    let updates = twins("CREATE TABLE t(n);\nINSERT INTO t VALUES ('é');\n");
+    let extensions = twins("# abilities\nbase\nmore\n");
+    let patches = twins("INSERT INTO patched\nVALUES (1);\n");
+    for id in [3, 2, 1] {
+        let build = fleet.builds.make(&format!("twin{id}"), &[], &[])?;
+        std::fs::write(build.join("0001_t.sql"), &updates[id - 1])?;
+        std::fs::write(build.join("extensions"), &extensions[id - 1])?;
+        std::fs::write(fleet.cluster.dir(id).join("patch.global.sql"), &patches[id - 1])?;
+        fleet.upgrade(id, &build)?;
+        fleet.wait_gate(id, &if id == 1 { OPEN.to_owned() } else { waits_for(id - 1) }).await?;
+    }
+    fleet.wait_open(&[1, 2, 3]).await?;
+    let sql = "SELECT t.n FROM t, patched";
+    assert_eq!(fleet.database()?.query_as::<String>(sql, ()).await?, ["é"]);
+
+    let migrate = fleet.cluster.quire(&["migrate", DATABASE, &fleet.new.to_string_lossy()])?;
+    ensure!(bad(migrate)?.contains("a schema gate manages this database"));
+    Ok(())
+}
+
+#[test]
+fn check_names_the_line_that_it_cannot_read() -> Result<()> {
+    for (file, bytes, words) in [
+        ("0001_a.sql", &b"\n-- caf\xe9"[..], "0001_a.sql: line 2 is not UTF-8: save"),
+        ("extensions", b"base\r# caf\xe9", "extensions: line 2 is not UTF-8: save"),
+        ("extensions", b"base\r\n\r\nMore", "extensions: line 3: Extension \"More\" is not"),
+    ] {
+        let dir = tempfile::tempdir()?;
+        std::fs::write(dir.path().join(file), bytes)?;
+        let said = bad(schema(&["check"], dir.path())?)?;
+        ensure!(said.contains(words), "{said}");
     }
     Ok(())
 }

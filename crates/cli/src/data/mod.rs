@@ -4,6 +4,7 @@ pub mod database;
 pub(super) mod dump;
 pub(super) mod export;
 pub mod import;
+pub(super) mod migrate;
 pub(super) mod projections;
 pub(super) mod schema;
 pub(crate) mod sql_dump;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rusqlite::backup::Backup;
-use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS;
+use rusqlite::config::DbConfig::{self, SQLITE_DBCONFIG_ENABLE_FKEY as FOREIGN_KEYS};
 use rusqlite::types::Value as Stored;
 use rusqlite::{Connection, OpenFlags, params_from_iter};
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -50,6 +50,18 @@ impl Local {
     /// SQLite cannot allocate memory.
     pub fn in_memory() -> Result<Local, DatabaseError> {
         Local::with(None, Connection::open_in_memory()?, Duration::ZERO)
+    }
+
+    /// Creates an empty database in memory, to which `add` adds SQL functions.
+    #[doc(hidden)]
+    pub fn in_memory_with(
+        add: fn(&Connection) -> rusqlite::Result<()>,
+    ) -> Result<Local, DatabaseError> {
+        let connection = Connection::open_in_memory()?;
+        add(&connection)?;
+        // ATTACH would create a file on this machine.
+        connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_ATTACH_CREATE, false)?;
+        Local::with(None, connection, Duration::ZERO)
     }
 
     fn with(

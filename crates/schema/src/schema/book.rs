@@ -9,11 +9,12 @@
 
 use std::collections::BTreeMap;
 
+use super::digest;
 use super::update::Module;
 use crate::database::Tx;
 use crate::database::query::{execute, has_table, rows};
 use crate::error::{Context, Error};
-use quire_client::params;
+use quire_client::{params, sql};
 
 const TABLES: [(&str, &str); 4] = [
     (
@@ -85,6 +86,8 @@ pub(super) async fn insert(tx: &mut dyn Tx, version: u64) -> Result<(), Error> {
 type DigestRow = (String, u64, String);
 
 /// Fails when an applied update was edited. Returns the digests that are not stored yet.
+///
+/// Nodes of Quire 0.14 compare the exact digest, so that of the tidy text needs a second row.
 pub(super) async fn check_digests(
     tx: &mut dyn Tx,
     modules: &[Module],
@@ -93,15 +96,26 @@ pub(super) async fn check_digests(
     let stored: Vec<DigestRow> = rows(tx, sql, params![]).await?;
     let mut missing = Vec::new();
     for module in modules {
+        let (name, tidy_name) = (module.name().to_owned(), format!("{}:tidy", module.name()));
         for (version, update) in (1..).zip(module.updates()) {
-            let Some(digest) = update.digest() else { continue };
-            let module = module.name().to_owned();
-            match stored.iter().find(|row| row.1 == version && row.0 == module) {
-                None => missing.push((module, version, digest)),
-                Some((.., applied)) if *applied == digest => {}
+            let Some(text) = update.text() else { continue };
+            let find = |name: &str| {
+                stored.iter().find(|row| row.1 == version && row.0 == name).map(|row| &row.2)
+            };
+            let exact = digest::of(text.trim_end().replace("\r\n", "\n").as_bytes());
+            let tidy = digest::of_tidy(text);
+            let has_tidy = [find(&name), find(&tidy_name)].contains(&Some(&tidy));
+            match find(&name) {
+                None => missing.push((name.clone(), version, exact.clone())),
+                Some(applied) if *applied == exact || has_tidy => {}
                 Some(_) => {
-                    return Err(Error::UpdateEdited { module, update: update.name().to_owned() });
+                    let update = update.name().to_owned();
+                    return Err(Error::UpdateEdited { module: name, update });
                 }
+            }
+            // If a CR hides SQL in a comment, the tidy text has another effect.
+            if !has_tidy && tidy != exact && sql::check_script(text).is_ok() {
+                missing.push((tidy_name.clone(), version, tidy));
             }
         }
     }
@@ -110,7 +124,7 @@ pub(super) async fn check_digests(
 
 pub(super) async fn insert_digests(tx: &mut dyn Tx, digests: Vec<DigestRow>) -> Result<(), Error> {
     for (module, version, digest) in digests {
-        let sql = "INSERT INTO quire_schema_digests VALUES (?, ?, ?)";
+        let sql = "REPLACE INTO quire_schema_digests VALUES (?, ?, ?)";
         execute(tx, sql, params![module, version, digest]).await?;
     }
     Ok(())

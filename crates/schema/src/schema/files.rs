@@ -10,7 +10,7 @@ use std::path::Path;
 
 use super::update::Module;
 use crate::Extensions;
-use crate::error::Error;
+use crate::error::{Context, Error};
 use crate::statement::is_listed;
 
 const FILES_MAX: usize = 9999;
@@ -35,12 +35,12 @@ pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
     })
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> Error {
+pub(crate) fn failed(path: &Path, error: &std::io::Error) -> Error {
     Error::File(format!("{}: {error}", path.display()))
 }
 
 /// Returns the sorted names in a directory, without hidden files and editors' leftovers.
-fn names(dir: &Path) -> Result<Vec<OsString>, Error> {
+pub(crate) fn names(dir: &Path) -> Result<Vec<OsString>, Error> {
     let mut names = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, &error))? {
         let name = entry.map_err(|error| failed(dir, &error))?.file_name();
@@ -52,6 +52,11 @@ fn names(dir: &Path) -> Result<Vec<OsString>, Error> {
     }
     names.sort();
     Ok(names)
+}
+
+/// True for `a.sql`, `a.SQL` and `a.sql.txt`.
+pub(crate) fn has_sql_extension(name: &str) -> bool {
+    name.split('.').skip(1).any(|end| is_listed(end.trim(), "sql"))
 }
 
 /// Returns the names in a directory that [`Module::read`] skips, although they look like updates:
@@ -66,8 +71,8 @@ pub fn stray_files(dir: &Path) -> Result<Vec<String>, Error> {
         let words = text.trim_start_matches(|c: char| c.is_ascii_digit());
         let is_numbered =
             words.len() < text.len() && (words.is_empty() || words.starts_with(['_', '-']));
-        let is_sql = text.split('.').skip(1).any(|end| is_listed(end.trim(), "sql"));
-        (is_numbered || is_sql) && !name.to_str().is_some_and(|name| name.ends_with(".sql"))
+        (is_numbered || has_sql_extension(&text))
+            && !name.to_str().is_some_and(|name| name.ends_with(".sql"))
     };
     let strays = names(dir)?.into_iter().filter(is_stray);
     Ok(strays.map(|name| name.to_string_lossy().into_owned()).collect())
@@ -89,7 +94,7 @@ impl Module {
                 return Err(Error::File(text));
             }
             let path = dir.join(file);
-            let text = std::fs::read_to_string(&path).map_err(|error| failed(&path, &error))?;
+            let text = quire_text::read(&path).map_err(|error| failed(&path, &error))?;
             files.push((file.to_owned(), text));
         }
         for file in stray_files(dir)? {
@@ -116,14 +121,16 @@ pub const EXTENSIONS: &str = "extensions";
 /// The file cannot be read, a line is not a valid name, or a name is there twice.
 pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
     let mut extensions = Extensions::new();
-    let text = match std::fs::read_to_string(path) {
+    let text = match quire_text::read_lines(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(Error::File(format!("{}: {error}", path.display()))),
+        Err(error) => return Err(failed(path, &error)),
     };
-    // Some editors begin a file with a byte order mark.
-    let names = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    extensions.register(names.filter(|line| !line.is_empty() && !line.starts_with('#')))?;
+    for (line, name) in (1..).zip(text.lines().map(str::trim)) {
+        if !name.is_empty() && !name.starts_with('#') {
+            extensions.register([name]).within(format!("{}: line {line}", path.display()))?;
+        }
+    }
     Ok(extensions)
 }
 

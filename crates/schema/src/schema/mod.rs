@@ -11,6 +11,7 @@
 //! | `rebuild` | finds the rebuilds of tables in a file |
 //! | `old_tables` | updates that use the tables of Quire 0.1 |
 //! | `book` | the tables that record updates and patches |
+//! | `digest` | hashes by which a file is recognised |
 //! | `patch` | the patch file, which runs once |
 //! | `dump` | a whole schema as one text |
 //! | `exercise` | one update alone, for tests |
@@ -20,6 +21,7 @@
 //! The engine knows nothing about nodes: the gate adds that logic through callbacks.
 
 mod book;
+pub(crate) mod digest;
 mod dump;
 #[cfg(feature = "local")]
 mod exercise;
@@ -44,7 +46,7 @@ use quire_disk::Disk;
 
 pub use files::stray_files;
 use patch::PatchFile;
-use script::Script;
+pub(crate) use script::Script;
 pub use script::script;
 pub use update::{Module, Update};
 
@@ -57,7 +59,7 @@ const STATEMENT_MAX: Duration = Duration::from_secs(3600);
 
 /// Timeout of a statement before the first [`Change`], and of the rollback after an error. Such
 /// statements are fast, so a long wait means that the answer was lost.
-const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
+pub(super) const BOOKKEEPING_MAX: Duration = Duration::from_secs(10);
 
 /// Function that is called after the patch file and before the updates, with the database's
 /// version. If it returns [`Error::GracefulAbort`], no update runs, but the transaction is
@@ -385,7 +387,7 @@ impl Schema {
 /// Lifts the transaction's time limits and raises the statement timeout, before a change of the
 /// schema. A transaction that changes no schema keeps its limits. So if a node crashes in such a
 /// transaction, the database ends the transaction, and other writers can continue.
-async fn allow_long_change(tx: &mut dyn Tx) -> Result<(), Error> {
+pub(super) async fn allow_long_change(tx: &mut dyn Tx) -> Result<(), Error> {
     tx.exempt().await?;
     tx.set_statement_timeout(STATEMENT_MAX);
     Ok(())

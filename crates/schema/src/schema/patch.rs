@@ -10,10 +10,8 @@
 use std::io;
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::xxh3_128;
-
 use super::script::Script;
-use super::{Change, Hook, book};
+use super::{Change, Hook, book, digest};
 use crate::database::Tx;
 use crate::database::query::{count_own, execute, has_table};
 use crate::error::{Context, Error};
@@ -33,10 +31,8 @@ pub(super) struct Patch {
     file: PatchFile,
     text: String,
     digest: String,
-}
-
-fn digest(bytes: &[u8]) -> String {
-    format!("{:032x}", xxh3_128(bytes))
+    /// Recognises a copy on another node that was saved in another way.
+    tidy_digest: String,
 }
 
 impl PatchFile {
@@ -53,10 +49,11 @@ impl PatchFile {
         }
         let bytes = quire_disk::read_all(&*self.disk, &self.path)
             .map_err(|error| failed("failed to read file", error.to_string()))?;
-        let digest = digest(&bytes);
-        let text = String::from_utf8(bytes)
+        let digest = digest::of(&bytes);
+        let text = quire_text::decode(&bytes)
             .map_err(|error| failed("failed to read file", error.to_string()))?;
-        Ok(Some(Patch { file: self.clone(), text, digest }))
+        let tidy_digest = digest::of_tidy(&text);
+        Ok(Some(Patch { file: self.clone(), text: text.into_owned(), digest, tidy_digest }))
     }
 
     fn around(&self) -> String {
@@ -85,8 +82,9 @@ impl Patch {
         // The file is removed afterwards, so no part of it may be skipped.
         Script::new(tx, &self.file.path, true).run(&self.text).await?;
         book::ensure_tables(tx).await?;
-        let sql = "INSERT INTO quire_schema_patches(digest, run_at) VALUES (?, strftime('%s'))";
-        execute(tx, sql, params![&self.digest]).await?;
+        let sql = "INSERT INTO quire_schema_patches(digest, run_at) \
+                   SELECT column1, strftime('%s') FROM (VALUES (?) UNION VALUES (?))";
+        execute(tx, sql, params![&self.digest, &self.tidy_digest]).await?;
         Ok(())
     }
 
@@ -94,8 +92,8 @@ impl Patch {
         if !has_table(tx, "quire_schema_patches").await? {
             return Ok(false);
         }
-        let sql = "SELECT count(*) FROM quire_schema_patches WHERE digest = ?";
-        Ok(count_own(tx, sql, params![&self.digest]).await? > 0)
+        let sql = "SELECT count(*) FROM quire_schema_patches WHERE digest IN (?, ?)";
+        Ok(count_own(tx, sql, params![&self.digest, &self.tidy_digest]).await? > 0)
     }
 
     /// Removes the file. If the removal fails, the next start removes the file without running it
@@ -104,7 +102,7 @@ impl Patch {
         let PatchFile { disk, path, shown } = &self.file;
         let removed = match quire_disk::read_all(&**disk, path) {
             // The operator has replaced the file since it was read. The new file must stay.
-            Ok(bytes) if digest(&bytes) != self.digest => return,
+            Ok(bytes) if digest::of(&bytes) != self.digest => return,
             Ok(_) => disk.remove(path),
             Err(error) => Err(error),
         };

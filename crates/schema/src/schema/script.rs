@@ -49,24 +49,40 @@ pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error
 }
 
 /// Transaction as one file or one update in Rust sees it.
-pub(super) struct Script<'a> {
+pub(crate) struct Script<'a> {
     tx: &'a mut dyn Tx,
     file: &'a str,
     is_strict: bool,
+    allows_select: bool,
     keys: ForeignKeys,
-    /// Names of the [`LASTING`] PRAGMAs that are on.
+    /// PRAGMAs to switch off at the end, such as the [`LASTING`] ones that are on.
     lasting: Vec<String>,
 }
 
 impl<'a> Script<'a> {
-    pub(super) fn new(tx: &'a mut dyn Tx, file: &'a str, is_strict: bool) -> Script<'a> {
-        Script { tx, file, is_strict, keys: ForeignKeys::default(), lasting: Vec::new() }
+    pub(crate) fn new(tx: &'a mut dyn Tx, file: &'a str, is_strict: bool) -> Script<'a> {
+        let (keys, lasting) = Default::default();
+        Script { tx, file, is_strict, allows_select: false, keys, lasting }
     }
 
     /// Runs a whole file.
     pub(super) async fn run(mut self, text: &str) -> Result<(), Error> {
         let done = self.run_text(text).await;
         self.finish(done).await
+    }
+
+    /// Runs a file of `quire migrate`, and checks deferred foreign keys at its end. SQLite checks
+    /// them only in the commit, which names no file, and which a dry run lacks.
+    pub(crate) async fn run_migration(mut self, text: &str) -> Result<(), Error> {
+        // Other tools write a SELECT as a placeholder.
+        self.allows_select = true;
+        let defers = sql::words(text).any(|word| is_listed(word, "DEFERRED defer_foreign_keys"));
+        let deferred = "SELECT count(*) FROM sqlite_master WHERE sql LIKE '%DEFERRED%'";
+        if defers || self.number(deferred, params![]).await? > 0 {
+            self.keys.watch(self.tx).await?;
+            self.lasting.push("defer_foreign_keys".to_owned());
+        }
+        self.run(text).await
     }
 
     /// Restores the connection's settings, so that the next update does not depend on this one.
@@ -157,6 +173,7 @@ impl<'a> Script<'a> {
         // Alembic records its version with INSERT ... RETURNING.
         if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete)
             && sql::words(text).any(|word| is_listed(word, "RETURNING"))
+            || self.allows_select && Verb::of(text) == Verb::Select
         {
             return self.query(text, params![]).await.map(drop);
         }

@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::files::parse_name;
 use super::script::Script;
@@ -73,13 +72,6 @@ impl Update {
             UpdateBody::Sql(text) => Some(text.trim_start_matches('\u{feff}')),
             UpdateBody::Function(_) => None,
         }
-    }
-
-    /// Returns a hash of the SQL; `None` for a function. CRLF counts as LF, because a Git checkout
-    /// may change line ends. White space at the end of the text is ignored.
-    pub(super) fn digest(&self) -> Option<String> {
-        let text = self.text()?.trim_end().replace("\r\n", "\n");
-        Some(format!("{:032x}", xxh3_128(text.as_bytes())))
     }
 
     pub(super) async fn run(&self, tx: &mut dyn Tx, is_strict: bool) -> Result<(), Error> {
