@@ -19,7 +19,8 @@ use quire_store::pages::PAGE_SIZE;
 use quire_cli::args::parse_timeout;
 use quire_cli::data::database::{ClusterArgs, explain, look_up};
 use quire_cli::data::import::unless_interrupted;
-use quire_cli::process::{CommandError, progress_bar, say};
+use quire_cli::escape;
+use quire_cli::process::{CommandError, note, progress_bar, say};
 use quire_cli::table::{Mode, Output};
 
 /// Advice for an operator who names the directory of one database.
@@ -216,8 +217,9 @@ impl Copier<'_> {
             return Ok(());
         }
         if cluster.is_none() {
-            let warn =
-                |why: &anyhow::Error| eprintln!("warning: the backup names no cluster: {why:#}");
+            let warn = |why: &anyhow::Error| {
+                note(format_args!("warning: the backup names no cluster: {why:#}"))
+            };
             *cluster = cluster_name(client, args.at.as_deref()).await.inspect_err(warn).ok();
         }
         // A database without pages has no page size of its own.
@@ -294,7 +296,7 @@ async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
     ensure!(!rows.is_empty(), "there are no backups in {archive}: {LAYOUT}");
     let mut columns = vec!["database", "taken", "version", "bytes", "file"];
     columns.extend(with_clusters.then_some("cluster"));
-    Output::new(std::io::stdout(), mode).table(&columns, &rows)?;
+    Output::new(escape::stdout(), mode).table(&columns, &rows)?;
     unread.map_or(Ok(()), Err)
 }
 
@@ -323,7 +325,7 @@ async fn schedule(
             let schedules = client.schedules().await.map_err(explain)?;
             let rows: Vec<_> = schedules.iter().map(schedule_row).collect();
             let columns = ["database", "destination", "every", "keep", "last", "by", "error"];
-            Output::new(std::io::stdout(), *mode).table(&columns, &rows)?;
+            Output::new(escape::stdout(), *mode).table(&columns, &rows)?;
             if let Some(failed) = schedules.iter().find(|it| !it.error.as_bytes().is_empty()) {
                 let Schedule { database, destination, .. } = &failed.schedule;
                 let is_made = failed.error.to_string().contains(NOT_REMOVED);

@@ -17,7 +17,6 @@ mod salvage;
 mod serve;
 mod users;
 
-use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
@@ -26,7 +25,7 @@ use crate::node::NodeError;
 use crate::sqlite::functions;
 pub use quire_cli::ask;
 use quire_cli::cluster::members::ClusterCommand;
-use quire_cli::process::{CommandError, block_on};
+use quire_cli::process::{CommandError, block_on, note};
 use quire_cli::{Command, args, credentials, logging};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
@@ -146,9 +145,7 @@ fn in_one_line(message: &str) -> String {
 }
 
 fn print_error(line: &str) {
-    let line = line.trim_end().replace('\n', " ");
-    // If stderr is closed, the exit code still reports the error.
-    let _ = writeln!(std::io::stderr(), "quire: {line}");
+    note(format_args!("quire: {}", line.trim_end().replace('\n', " ")));
 }
 
 #[cfg(test)]

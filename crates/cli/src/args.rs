@@ -16,7 +16,7 @@ use quire_config::{Config, local};
 use quire_config::{LogFormat, Override};
 
 use super::credentials;
-use super::process::CommandError;
+use super::process::{CommandError, note};
 
 /// Default server of the client commands.
 const DEFAULT_SERVER: &str = "127.0.0.1:9001";
@@ -255,7 +255,10 @@ impl ServerArgs {
         let explain = async move {
             tokio::time::sleep(SILENCE_MAX / 2).await;
             if let Err(error @ DriverError::NoLeader { .. }) = probe.ping().await {
-                eprintln!("waiting for up to {}: {error}", humantime::format_duration(limit));
+                note(format_args!(
+                    "waiting for up to {}: {error}",
+                    humantime::format_duration(limit)
+                ));
             }
         };
         if limit > 2 * SILENCE_MAX {

@@ -8,6 +8,7 @@ mod bench;
 pub mod cluster;
 pub mod credentials;
 pub mod data;
+pub mod escape;
 pub mod logging;
 pub mod process;
 pub mod run;

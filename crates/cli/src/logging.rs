@@ -1,14 +1,18 @@
 //! Log output to stderr, as text or JSON.
 //!
-//! *Invariant*: a closed stderr never ends the process.
+//! *Invariant*: a closed stderr never ends the process. Each event is one line, and no field has a
+//! control character.
 
 use std::io::IsTerminal;
 
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
 use quire_config::{Log, LogFormat};
 
 use super::args::LogArgs;
+use super::escape::{Escaped, one_line};
 use super::process::CommandError;
 
 /// Starts logging. The caller does this once, before anything logs.
@@ -27,10 +31,25 @@ pub fn start(log: &Log) -> Result<(), CommandError> {
         .log_internal_errors(false);
     // Only tests start logging twice. The second start is ignored.
     let _ = match log.format {
-        LogFormat::Text => builder.try_init(),
-        LogFormat::Json => builder.json().flatten_event(true).try_init(),
+        LogFormat::Text => builder.fmt_fields(EscapedFields).try_init(),
+        LogFormat::Json => {
+            // JSON itself escapes only the control characters below U+0020.
+            let builder = builder.with_writer(|| Escaped(std::io::stderr()));
+            builder.json().flatten_event(true).try_init()
+        }
     };
     Ok(())
+}
+
+/// Format of the message and the fields of events and spans.
+struct EscapedFields;
+
+impl<'a> FormatFields<'a> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut out: Writer<'a>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        out.write_str(&one_line(&text))
+    }
 }
 
 /// Starts logging for the client commands. The default level is `warn`.

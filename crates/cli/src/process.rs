@@ -7,6 +7,8 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use quire_config::ConfigError;
 
+use crate::escape::{self, one_line};
+
 #[derive(Debug)]
 pub enum CommandError {
     /// The user must first fix the command line, the configuration or the machine: exit code 2.
@@ -29,14 +31,21 @@ impl From<ConfigError> for CommandError {
 
 /// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
 pub fn say(line: impl std::fmt::Display) {
-    let mut out = std::io::stdout().lock();
-    let _ = writeln!(out, "{line}");
+    let mut out = escape::stdout();
+    let _ = out.write_all(format!("{line}\n").as_bytes());
     let _ = out.flush();
+}
+
+/// Prints an error or a warning as one line. A closed stderr is not an error.
+pub fn note(line: impl std::fmt::Display) {
+    let _ = writeln!(std::io::stderr(), "{}", one_line(&line.to_string()));
 }
 
 /// Prints each item as one line of JSON.
 pub fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> anyhow::Result<()> {
-    Ok(lines.into_iter().try_for_each(|line| serde_json::to_string(&line).map(say))?)
+    Ok(lines
+        .into_iter()
+        .try_for_each(|line| serde_json::to_string(&line).map(|json| say(one_line(&json))))?)
 }
 
 /// Returns a progress bar for work on more than 1 MiB. Only a terminal shows the bar, until the bar

@@ -12,6 +12,7 @@ use crate::backup::archive::{self, Found};
 use crate::backup::owner::{UNNAMED, newest_by_cluster};
 use crate::backup::{Header, Place};
 use quire_base::DatabaseName;
+use quire_cli::process::note;
 
 /// Largest difference between the clocks of two machines that counts as normal.
 const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
@@ -91,7 +92,9 @@ pub(super) async fn choose(
             let Some(own) = own.await.filter(|own| newest.contains_key(own)) else {
                 bail!("{found}: choose one with --from-cluster; nothing was changed");
             };
-            eprintln!("warning: {found}; taking those of this cluster, {own} (see --from-cluster)");
+            note(format_args!(
+                "warning: {found}; taking those of this cluster, {own} (see --from-cluster)"
+            ));
             own
         }
     };
@@ -101,7 +104,9 @@ pub(super) async fn choose(
         let is_unnamed = newest.len() <= 1 && asked.is_none() && candidates.has_only_unnamed();
         match candidates.take(if is_unnamed { UNNAMED } else { &cluster })? {
             Some(file) => files.push((name, file)),
-            None => eprintln!("warning: {name} is left out: it has no backup of {cluster}"),
+            None => {
+                note(format_args!("warning: {name} is left out: it has no backup of {cluster}"))
+            }
         }
     }
     Ok(files)

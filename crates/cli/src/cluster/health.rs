@@ -17,6 +17,7 @@ use futures::future::{join, join_all};
 use crate::api::Api;
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask;
+use crate::escape::one_line;
 use crate::process::say;
 
 #[derive(Clone, Debug, Args)]
@@ -92,5 +93,5 @@ async fn warnings(address: &str, within: Duration) -> anyhow::Result<Vec<String>
     let cluster = tokio::time::timeout(within, api.get("/cluster")).await;
     let cluster = cluster.context("it did not answer in time")??;
     let warnings = cluster["warnings"].as_array().into_iter().flatten();
-    Ok(warnings.filter_map(|warning| warning.as_str().map(str::to_owned)).collect())
+    Ok(warnings.filter_map(|warning| warning.as_str().map(one_line)).collect())
 }

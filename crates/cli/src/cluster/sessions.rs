@@ -22,6 +22,7 @@ use quire_client::{DriverError, SessionInfo};
 
 use crate::args::ServerArgs;
 use crate::ask::{self, ListedMember};
+use crate::escape::one_line;
 use crate::process::{say, say_json};
 use crate::table::with_header;
 
@@ -260,7 +261,7 @@ fn table(lines: &[SessionLine]) -> String {
             line.database.clone(),
             line.slot(),
             line.transaction_ms.map_or_else(String::new, |ms| format!("{}{exempt}", period(ms))),
-            format!("{state} {}: {}", period(line.since_ms), shorten(&line.statement)),
+            format!("{state} {}: {}", period(line.since_ms), shorten(&one_line(&line.statement))),
             format!("{} KiB", line.memory_bytes.div_ceil(1024)),
         ]);
     }

@@ -6,7 +6,7 @@
 //! *Invariant*: it only reads. A member that does not answer delays a look by one timeout at most.
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal as _, Read};
+use std::io::{self, IsTerminal as _, Read, Write as _};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
@@ -124,23 +124,28 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         let (now, projections) = tokio::join!(look_at_all(&members), projections(&api, &client));
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
-        let size = termios::tcgetwinsize(io::stdout()).ok();
-        output.width = size.map(|size| size.ws_col).filter(|width| *width > 0);
+        output.width = width();
         draw_members(&mut output, &members, &before, &now)?;
         let columns = ["database", "projection", "lag", "failed"];
         (!projections.is_empty()).then(|| output.table(&columns, &projections)).transpose()?;
         draw_slow(&mut output, &now)?;
-        say(format_args!(
-            "{}{}",
-            if is_live { CLEAR } else { "" },
-            String::from_utf8_lossy(&picture).trim_end()
-        ));
+        if is_live {
+            io::stdout().write_all(CLEAR.as_bytes())?;
+        }
+        say(String::from_utf8_lossy(&picture).trim_end());
         if !is_live {
             return Ok(());
         }
         members = newest(&now).map_or(members, |look| members_of(&look.cluster));
         before = now;
     }
+}
+
+/// Returns the columns of the terminal. `watch` names them in `COLUMNS`, and a serial line has 80.
+fn width() -> Option<u16> {
+    let told = termios::tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col);
+    let named = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
+    [told, named, told.and(Some(80))].into_iter().flatten().find(|width| *width > 0)
 }
 
 fn members_of(cluster: &Json) -> Vec<Json> {

@@ -14,6 +14,8 @@ use quire_client::{Client, DriverError, Options, Value};
 
 use crate::api::{Api, text};
 use crate::args::{ServerArgs, parse_wait};
+use crate::escape;
+use crate::process::note;
 use crate::table::{Mode, Output};
 
 /// Time limit and number of the attempts of [`look_up`].
@@ -81,7 +83,7 @@ pub enum DatabaseCommand {
 }
 
 pub(crate) async fn run(args: &DatabaseArgs) -> Result<()> {
-    let mut output = Output::new(std::io::stdout(), args.mode);
+    let mut output = Output::new(escape::stdout(), args.mode);
     execute(&args.cluster.client()?, &args.command, &mut output).await
 }
 
@@ -121,7 +123,7 @@ pub async fn execute(
     done.map_err(explain)?;
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
-    notes.iter().for_each(|note| eprintln!("warning: {note}"));
+    notes.iter().for_each(|it| note(format_args!("warning: {it}")));
     Ok(())
 }
 

@@ -4,7 +4,6 @@
 //! *Invariant*: the command runs no handler. It records a request, and the application's projectors
 //! do the work. So ending the command does not end a rebuild.
 
-use std::io::Stdout;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -17,6 +16,7 @@ use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Status};
 
 use super::database::ClusterArgs;
+use crate::escape;
 use crate::process::say;
 use crate::table::{Mode, Output};
 
@@ -82,7 +82,7 @@ pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
 async fn execute(args: &ProjectionsArgs) -> Result<()> {
     let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
     let open = |database: &str| Cluster::new(client.database(database));
-    let mut output = Output::new(std::io::stdout(), args.mode);
+    let mut output = Output::new(escape::stdout(), args.mode);
     match &args.command {
         ProjectionsCommand::List { database } => {
             list(&mut output, &admin::list(&open(database)).await?)
@@ -121,7 +121,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     }
 }
 
-fn list(output: &mut Output<Stdout>, all: &[Status]) -> Result<()> {
+fn list(output: &mut Output<Box<dyn std::io::Write>>, all: &[Status]) -> Result<()> {
     let mut rows = Vec::new();
     for Status { name, stream, aggregate_type, head, active, building } in all {
         for (copy, state) in [(Some(*active), "in use"), (*building, "building")] {
@@ -136,7 +136,11 @@ fn list(output: &mut Output<Stdout>, all: &[Status]) -> Result<()> {
     output.table(&columns.split(' ').collect::<Vec<_>>(), &rows)
 }
 
-async fn status(output: &mut Output<Stdout>, db: &dyn Database, name: &str) -> Result<()> {
+async fn status(
+    output: &mut Output<Box<dyn std::io::Write>>,
+    db: &dyn Database,
+    name: &str,
+) -> Result<()> {
     list(output, &[admin::status(db, name).await?])?;
     let row = |it: admin::Failure| {
         vec![it.generation.into(), it.aggregate_id.into(), it.position.into(), it.error.into()]
