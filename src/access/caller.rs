@@ -61,13 +61,20 @@ impl Caller {
     }
 
     pub(crate) fn show_token(&mut self, token: &str) {
-        let (id, hash) = id_and_hash(token);
+        let (id, hash) = id_and_hash(bare(token));
         self.proof = Proof::Token { id, hash };
     }
 
     pub(crate) fn is_token(text: &str) -> bool {
-        text.split_once('_').is_some_and(|(start, _)| start == TOKEN)
+        text.trim_start_matches(quire_text::is_invisible)
+            .split_once('_')
+            .is_some_and(|(start, _)| start == TOKEN)
     }
+}
+
+/// Removes the blanks and marks that a token has from its file. Clients of all languages send them.
+fn bare(token: &str) -> &str {
+    token.trim_matches(|c: char| c.is_whitespace() || quire_text::is_invisible(c))
 }
 
 /// Makes a token or an invitation: `KIND_ID_SECRET`.

@@ -7,7 +7,7 @@ mod saved;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use hyper::Method;
@@ -18,8 +18,10 @@ use quire_client::Value;
 
 use quire_cli::api::{Api, text};
 use quire_cli::args::parse_timeout;
+use quire_cli::credentials::read_password;
 use quire_cli::data::database::ClusterArgs;
-use quire_cli::process::say;
+use quire_cli::escape;
+use quire_cli::process::{note, say};
 use quire_cli::table::{Mode, Output};
 
 #[derive(Clone, Debug, Args)]
@@ -144,11 +146,7 @@ fn grant(text: &str) -> Result<(String, Permission), &'static str> {
 pub(crate) async fn user(api: &Api, command: &UserCommand) -> Result<()> {
     match command {
         UserCommand::Add { name, role, password_file, remove_password } => {
-            let read = |path: &PathBuf| {
-                std::fs::read_to_string(path).with_context(|| path.display().to_string())
-            };
-            let password = password_file.as_ref().map(read).transpose()?;
-            let password = password.as_ref().map(|text| text.trim_end_matches(['\r', '\n']));
+            let password = password_file.as_deref().map(read_password).transpose()?;
             let roles: Map<_, _> =
                 role.iter().map(|(on, role)| (on.clone(), role.name().into())).collect();
             let change = json!({
@@ -185,7 +183,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand) -> Result<()> {
 }
 
 fn warn(answer: &Json) {
-    answer["warning"].as_str().inspect(|warning| eprintln!("warning: {warning}"));
+    answer["warning"].as_str().inspect(|warning| note(format_args!("warning: {warning}")));
 }
 
 fn list(listed: &Json, mode: Mode) -> Result<()> {
@@ -216,7 +214,7 @@ fn list(listed: &Json, mode: Mode) -> Result<()> {
         ]
     };
     let rows: Vec<_> = listed["users"].as_array().into_iter().flatten().map(row).collect();
-    Output::new(std::io::stdout(), mode).table(&["user", "roles", "password", "tokens"], &rows)
+    Output::new(escape::stdout(), mode).table(&["user", "roles", "password", "tokens"], &rows)
 }
 
 pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {

@@ -8,14 +8,16 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use anyhow::Context as _;
 use clap::Args;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use quire_client::{Dial, Options, Stream, TlsDial};
 use quire_config::local::{CONTROL_SOCKET, TUNNEL, connect_control};
+use quire_text::is_invisible;
 
-use super::process::CommandError;
+use super::process::{CommandError, note};
 
 /// Address that stands for the node of the control socket.
 pub const THIS_NODE: &str = "unix:control.sock";
@@ -58,8 +60,13 @@ impl CredentialArgs {
         let wrong = |path: &Path, why: &dyn std::fmt::Display| {
             CommandError::Usage(format!("{}: {why}", path.display()))
         };
-        let read = |path: &Path| std::fs::read_to_string(path).map_err(|error| wrong(path, &error));
-        let token = self.token_file.as_deref().map(read).transpose()?;
+        let read = |path: &Path| quire_text::read_lines(path).map_err(|error| wrong(path, &error));
+        let token = |path| only_token(&read(path)?).map_err(|why| wrong(path, &why));
+        let token = self.token_file.as_deref().map(token).transpose()?;
+        // A cluster without access control accepts an empty token.
+        if let (Some(path), Some("")) = (&self.token_file, token.as_deref()) {
+            note(format_args!("warning: {} has no token", path.display()));
+        }
         let dial: Option<Arc<dyn Dial>> = match (&self.control, &self.ca_file) {
             (Some(dir), _) => Some(ControlDial::at(dir).map_err(|error| {
                 wrong(dir, &format_args!("no node's control socket can be used there ({error})"))
@@ -73,6 +80,33 @@ impl CredentialArgs {
         GIVEN.get_or_init(|| Credentials { token, dial, has_control: self.control.is_some() });
         Ok(())
     }
+}
+
+/// Returns the token in a file's text. The error never shows the text.
+fn only_token(text: &str) -> Result<String, String> {
+    let text = text.replace(is_invisible, "");
+    let token = text.trim();
+    let Some(at) = token.find(|c: char| !c.is_ascii_graphic() || "\"'=".contains(c)) else {
+        return Ok(token.to_owned());
+    };
+    let line = text.trim_end().lines().count() + 1 - token[at..].trim_start().lines().count();
+    Err(format!("line {line}: write only the token, in one line, without quotes or a name"))
+}
+
+/// Reads a password's file. Blanks belong to the password. Invisible characters around it and
+/// blank lines after it do not.
+pub fn read_password(path: &Path) -> anyhow::Result<String> {
+    let name = path.display();
+    let text = quire_text::read(path).with_context(|| name.to_string())?;
+    let visible = text.trim_end_matches(|c: char| c.is_whitespace() || is_invisible(c)).len();
+    let end = text[visible..].find(['\r', '\n']).map_or(text.len(), |at| visible + at);
+    let password = text[..end].trim_matches(is_invisible);
+    if password.contains(['\r', '\n']) {
+        note(format_args!("warning: {name}: the password includes the lines after line 1"));
+    } else if password.trim() != password {
+        note(format_args!("warning: {name}: the password includes the outer blanks of line 1"));
+    }
+    Ok(password.to_owned())
 }
 
 /// True if a command without `--server` goes through a control socket. Looks for one if the user

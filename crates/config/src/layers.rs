@@ -133,14 +133,20 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
 
 fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
     let name = path.display();
-    let text = std::fs::read_to_string(path).map_err(|error| {
+    let text = quire_text::read_lines(path).map_err(|error| {
         ConfigError(format!("{name}: cannot read the configuration file: {error}"))
     })?;
     let table: Table = text.parse().map_err(|error: toml::de::Error| {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = before.matches('\n').count() + 1;
         let why = error.message().trim_end().replace('\n', ", ");
-        ConfigError(format!("{name}, line {line}: {why}"))
+        // Such as a no-break space or a curved quote, from a web page.
+        let odd = text
+            .lines()
+            .nth(line - 1)
+            .and_then(|line| line.chars().find(|c| !c.is_ascii() && !c.is_alphanumeric()));
+        let odd = odd.map(|c| format!(" (the line has the character U+{:04X})", u32::from(c)));
+        ConfigError(format!("{name}, line {line}: {why}{}", odd.unwrap_or_default()))
     })?;
     let mut leaves = Vec::new();
     flatten("", &table, &mut leaves);

@@ -14,7 +14,7 @@ pub mod local;
 mod tests;
 mod text;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -455,6 +455,7 @@ impl Config {
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.check_identity()?;
         self.check_addresses()?;
+        self.check_paths()?;
         self.check_tls()?;
         self.check_timeouts()?;
         self.check_limits()?;
@@ -512,6 +513,28 @@ impl Config {
                 "join: {} is this node's own address: name other members",
                 self.address
             ));
+        }
+        Ok(())
+    }
+
+    /// Refuses a path that begins with `~`, unless a folder has that name: it may hold data.
+    fn check_paths(&self) -> Check {
+        for (key, path) in [
+            ("data_dir", Some(&self.data_dir)),
+            ("schema.dir", self.schema.dir.as_ref()),
+            ("secret_file", self.secret_file.as_ref()),
+            ("invite_file", self.invite_file.as_ref()),
+            ("cert_file", self.cert_file.as_ref()),
+            ("key_file", self.key_file.as_ref()),
+            ("trusted_ca_file", self.trusted_ca_file.as_ref()),
+            ("peer_cert_file", self.peer_cert_file.as_ref()),
+            ("peer_key_file", self.peer_key_file.as_ref()),
+            ("peer_trusted_ca_file", self.peer_trusted_ca_file.as_ref()),
+        ] {
+            let first = path.and_then(|path| path.iter().next()?.to_str()).unwrap_or_default();
+            if first.starts_with('~') && !Path::new(first).exists() {
+                return wrong(format!("{key}: only a shell expands {first}: write the whole path"));
+            }
         }
         Ok(())
     }

@@ -4,6 +4,7 @@
 //! most, and is repeated only if it only reads, or was certainly not executed. A request that
 //! waits while it counts as a client is in the list of sessions, and an operator can end it.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -175,6 +176,21 @@ impl<S: Send + Sync> FromRequest<S> for HttpRequest {
     }
 }
 
+/// Returns a body as text. The error names the first line that is not UTF-8.
+pub(super) fn as_text(body: &[u8]) -> Result<&str, Problem> {
+    str::from_utf8(body).map_err(|error| {
+        let mut line = quire_text::Line::default();
+        line.pass(body.get(..error.valid_up_to()).unwrap_or_default());
+        let why = format!("the body: line {} is not UTF-8: save the text as UTF-8", line.number());
+        Problem::bad("BAD_REQUEST", why)
+    })
+}
+
+fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, Problem> {
+    serde_json::from_slice(json)
+        .map_err(|why| as_text(json).err().unwrap_or_else(|| malformed(why)))
+}
+
 fn malformed(error: impl std::fmt::Display) -> Problem {
     Problem::bad("BAD_REQUEST", format!("the JSON is wrong: {error}"))
 }
@@ -215,11 +231,11 @@ fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> 
 /// Returns the caller, with the proof from the header `Authorization`.
 async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, Problem> {
     let mut caller = connection.caller.clone();
-    let header = head.headers.get(AUTHORIZATION).and_then(|header| header.to_str().ok());
+    let header = head.headers.get(AUTHORIZATION).and_then(|it| str::from_utf8(it.as_bytes()).ok());
     let shown = header.and_then(|header| header.split_once(' '));
     let Some((scheme, shown)) = shown.filter(|_| !caller.is_trusted()) else { return Ok(caller) };
     if !scheme.eq_ignore_ascii_case("Basic") {
-        caller.show_token(shown.trim());
+        caller.show_token(shown);
         return Ok(caller);
     }
     let decoded =
@@ -419,6 +435,27 @@ impl RequestParts {
         Ok(self.body.get_or_init(|| whole.freeze()))
     }
 
+    /// Decodes a body that begins with a mark or is UTF-16. Looks at only two bytes of any other.
+    pub(crate) async fn unmark<'a>(&self, body: &'a Bytes) -> Result<Cow<'a, Bytes>, Problem> {
+        match body[..] {
+            [0 | 0x80..=0xFF, ..] | [_, 0, ..] => {
+                Box::pin(self.decode(body.clone())).await.map(Cow::Owned)
+            }
+            _ => Ok(Cow::Borrowed(body)),
+        }
+    }
+
+    async fn decode(&self, body: Bytes) -> Result<Bytes, Problem> {
+        self.hold(5 * body.len())?;
+        let decoded = self.member().env().executor.blocking(move || {
+            let text = quire_text::decode(&body)?.into_owned();
+            let marks = text.len() - text.trim_start_matches(quire_text::is_invisible).len();
+            Ok(Bytes::from(text).slice(marks..))
+        });
+        let wrong = |why: std::io::Error| Problem::bad("BAD_REQUEST", format!("the body: {why}"));
+        decoded.await.ok_or_else(Problem::not_leader)?.map_err(wrong)
+    }
+
     /// Charges `bytes` to the memory for clients, until the request has ended.
     fn hold(&self, bytes: usize) -> Result<(), Problem> {
         if let Some(bytes) = memory::request_charge(bytes) {
@@ -447,16 +484,16 @@ impl RequestParts {
         }
         self.hold_items(items)?;
         if json.len() <= QUICK_JSON_BYTES_MAX {
-            return serde_json::from_slice(&json).map_err(malformed);
+            return from_json(&json);
         }
-        let parsed = self.member().env().executor.blocking(move || serde_json::from_slice(&json));
-        Box::pin(parsed).await.ok_or_else(Problem::not_leader)?.map_err(malformed)
+        let parsed = self.member().env().executor.blocking(move || from_json(&json));
+        Box::pin(parsed).await.ok_or_else(Problem::not_leader)?
     }
 
     pub(crate) async fn read_json<T: DeserializeOwned + Send + 'static>(
         &self,
     ) -> Result<T, Problem> {
-        self.parse(self.read_body().await?).await
+        self.parse(&*self.unmark(self.read_body().await?).await?).await
     }
 }
 

@@ -146,7 +146,7 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
         let advice = "choose another directory with --dir";
         CommandError::Usage(format!("{name} cannot be used ({error}): {advice}"))
     };
-    let text = match std::fs::read_to_string(&path) {
+    let text = match quire_text::read_lines(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return if is_empty(dir).map_err(unusable)? {
@@ -157,6 +157,9 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
                      choose another with --dir"
                 )))
             };
+        }
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidData => {
+            return Err(CommandError::Usage(format!("{}: {error}", path.display())));
         }
         Err(error) => return Err(unusable(error)),
     };

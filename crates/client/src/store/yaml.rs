@@ -52,15 +52,18 @@ fn read(path: &Path) -> io::Result<Vec<Server>> {
         }
         Ok(_) => {}
     }
-    let text = fs::read_to_string(path).map_err(|error| named(path, error))?;
+    let text = quire_text::read_lines(path).map_err(|error| named(path, error))?;
     // The first versions of go-dqlite leave an empty file.
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let servers: Vec<Server> = serde_saphyr::from_str(&text).map_err(|error| named(path, error))?;
+    let mut servers: Vec<Server> =
+        serde_saphyr::from_str(&text).map_err(|error| named(path, error))?;
     if servers.len() > SERVERS_MAX {
         return Err(named(path, format!("more than {SERVERS_MAX} servers")));
     }
+    // Quotes may enclose invisible characters too.
+    servers.iter_mut().for_each(|server| server.address = quire_text::tidy(&server.address));
     Ok(servers)
 }
 

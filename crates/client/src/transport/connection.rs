@@ -145,7 +145,9 @@ pub(crate) async fn open_stream(
 
 /// Sends `out` and the token. Fails if the server knows no tokens.
 async fn send_token(stream: &mut dyn Stream, mut out: BytesMut, token: &str) -> io::Result<()> {
-    Request::Auth { token: token.trim().into() }.encode(&mut out).map_err(io::Error::other)?;
+    // A token is ASCII. Its file may add a byte order mark and a line end.
+    let token = token.trim_matches(|c: char| !c.is_ascii_graphic());
+    Request::Auth { token: token.into() }.encode(&mut out).map_err(io::Error::other)?;
     stream.write_all(&out).await?;
     stream.flush().await?;
     let mut expected = BytesMut::new();

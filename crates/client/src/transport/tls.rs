@@ -36,7 +36,9 @@ impl TlsDial {
         identity: Option<(&[u8], &[u8])>,
     ) -> Result<TlsDial, DriverError> {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(CertificateDer::pem_slice_iter(authorities).flatten());
+        roots.add_parsable_certificates(
+            CertificateDer::pem_slice_iter(&tidy(authorities)).flatten(),
+        );
         if roots.is_empty() {
             return Err(invalid("there is no CA certificate in PEM form"));
         }
@@ -49,8 +51,8 @@ impl TlsDial {
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((chain, key)) => {
-                let chain = CertificateDer::pem_slice_iter(chain).flatten().collect();
-                let key = PrivateKeyDer::from_pem_slice(key).map_err(invalid)?;
+                let chain = CertificateDer::pem_slice_iter(&tidy(chain)).flatten().collect();
+                let key = PrivateKeyDer::from_pem_slice(&tidy(key)).map_err(invalid)?;
                 builder.with_client_auth_cert(chain, key).map_err(invalid)?
             }
         };
@@ -62,6 +64,11 @@ impl From<Arc<ClientConfig>> for TlsDial {
     fn from(config: Arc<ClientConfig>) -> TlsDial {
         TlsDial(config)
     }
+}
+
+/// Bytes that cannot be decoded stay as they are: PEM allows any bytes between its sections.
+fn tidy(pem: &[u8]) -> Vec<u8> {
+    quire_text::decode(pem).map_or_else(|_| pem.to_vec(), |text| quire_text::tidy(&text).into())
 }
 
 fn invalid(why: impl std::fmt::Display) -> DriverError {

@@ -14,7 +14,7 @@ use crate::server::client::{ClientError, SessionOptions};
 use crate::server::http::once::{self, Key, POSITION_HEADER};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, JSON, Problem};
-use crate::server::http::request::HttpRequest;
+use crate::server::http::request::{HttpRequest, as_text};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, bind, changes, check_all_bound, check_script};
 use crate::server::http::unused::unused;
@@ -113,11 +113,11 @@ fn check_line_ends(sql: &str) -> Result<(), Problem> {
 impl Query {
     async fn read(call: &HttpRequest) -> Result<Query, Problem> {
         let (key, body) = (Key::of(call)?, call.read_body().await?);
-        let QueryBody { sql, args } = if body.trim_ascii_start().starts_with(b"{") {
-            call.parse(body).await?
+        let text = call.unmark(body).await?;
+        let QueryBody { sql, args } = if text.trim_ascii_start().starts_with(b"{") {
+            call.parse(&text).await?
         } else {
-            let sql = str::from_utf8(body)
-                .map_err(|_| Problem::bad("BAD_REQUEST", "the SQL is not UTF-8"))?;
+            let sql = as_text(&text)?;
             if call.header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with(FORM)) {
                 check_line_ends(sql)?;
             }

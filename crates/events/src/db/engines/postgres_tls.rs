@@ -20,7 +20,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use x509_cert::Certificate;
 use x509_cert::der::{Decode as _, Encode as _};
 
-use super::tls::{bad_file, provider, read_certificates, system_roots};
+use super::tls::{bad_file, provider, read_certificates, read_pem, system_roots};
 use crate::db::error::DbError;
 
 /// Makes a connector from the values of `sslmode`, `sslrootcert`, `sslcert` and `sslkey`.
@@ -56,7 +56,7 @@ pub(super) fn connector(
         (None, None) => builder.with_no_client_auth(),
         (Some(certificate), Some(path)) => {
             let chain = read_certificates("sslcert", &certificate)?;
-            let key = PrivateKeyDer::from_pem_file(&path)
+            let key = PrivateKeyDer::from_pem_slice(&read_pem("sslkey", &path)?)
                 .map_err(|why| bad_file("sslkey", &path, why))?;
             builder
                 .with_client_auth_cert(chain, key)

@@ -13,12 +13,17 @@ pub(super) fn provider() -> CryptoProvider {
 }
 
 /// Reads the PEM file that the URL's option `option` names.
+pub(super) fn read_pem(option: &str, path: &str) -> Result<Vec<u8>, DbError> {
+    let bytes = std::fs::read(path).map_err(|why| bad_file(option, path, why))?;
+    // PEM allows any bytes between its sections.
+    Ok(quire_text::decode(&bytes).map(|text| quire_text::tidy(&text).into()).unwrap_or(bytes))
+}
+
 pub(super) fn read_certificates(
     option: &str,
     path: &str,
 ) -> Result<Vec<CertificateDer<'static>>, DbError> {
-    let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match read {
+    match CertificateDer::pem_slice_iter(&read_pem(option, path)?).collect::<Result<Vec<_>, _>>() {
         Ok(all) if all.is_empty() => Err(bad_file(option, path, "it has no certificate in PEM")),
         read => read.map_err(|why| bad_file(option, path, why)),
     }
