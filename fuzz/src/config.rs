@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use quire::node::config::{Config, Override};
 use quire::node::offline::Offline;
+use quire::tls::Secret;
 use quire_client::{ServerStore, YamlStore};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;
@@ -19,11 +20,12 @@ const SERVERS_MAX: usize = 64;
 
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
-    match input.below(5) {
+    match input.below(6) {
         0 => check_config(input.rest()),
         1 => check_config(made_up(&mut input).as_bytes()),
         2 => check_settings(&mut input),
         3 => check_identity(&mut input),
+        5 => check_secret(&mut input),
         _ => check_servers(&mut input),
     }
 }
@@ -132,6 +134,18 @@ fn check_settings(input: &mut Input<'_>) {
     match Config::load(None, environment, &flags) {
         Ok(config) => check_read(&config),
         Err(error) => check_error(&error.to_string()),
+    }
+}
+
+/// Checks that marks around a secret never change its CA.
+fn check_secret(input: &mut Input<'_>) {
+    let ca = |text: &str| Secret::parse(text).map(|secret| secret.authorities_pem());
+    let marks = ["", "\u{feff}", "\u{200b}", " ", "\r", "\n", "\x1a"];
+    let [before, after] = [(); 2].map(|()| [input.choose(&marks), input.choose(&marks)].concat());
+    let line = format!("{:032}", input.odd());
+    assert_eq!(ca(&format!("{before}{line}{after}")), ca(&line));
+    if let Err(error) = ca(&String::from_utf8_lossy(input.take(80))) {
+        check_error(&error);
     }
 }
 

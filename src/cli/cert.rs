@@ -11,11 +11,11 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 
 use crate::node::security::SECRET_FILE;
-use crate::tls::Secret;
+use crate::tls::{Secret, marks};
 
 use super::users::user_name;
 use quire_cli::args::parse_timeout;
-use quire_cli::process::say;
+use quire_cli::process::{note, say};
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum CertCommand {
@@ -55,11 +55,17 @@ pub(crate) struct SecretArgs {
 impl SecretArgs {
     fn read(&self) -> Result<Secret> {
         let path = self.secret_file.clone().unwrap_or_else(|| self.dir.join(SECRET_FILE));
-        let text = std::fs::read_to_string(&path);
-        let text = text.with_context(|| {
+        let bytes = std::fs::read(&path).with_context(|| {
             format!("cannot read the secret {} (see --secret-file)", path.display())
         })?;
-        Secret::parse(&text).map_err(|why| anyhow!("{}: {why}", path.display()))
+        // The command also runs on machines without a member.
+        let file = self.dir.join(marks::FILE);
+        let kept = std::fs::read(&file).map_or(Ok(Vec::new()), |bytes| marks::decode(&bytes));
+        let kept = kept.with_context(|| file.display().to_string())?;
+        let name = path.display();
+        let secret = Secret::read(&bytes, &kept).map_err(|why| anyhow!("{name}: {why}"))?;
+        secret.warnings().iter().for_each(|why| note(format_args!("warning: {name}: {why}")));
+        Ok(secret)
     }
 }
 

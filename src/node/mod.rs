@@ -45,7 +45,7 @@ use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
 use crate::server::{self, ConnectionContext, Listener, Listeners, SessionRecords, Sockets};
 use crate::sqlite::TempSpace;
-use crate::tls::Tls;
+use crate::tls::{Tls, marks};
 use quire_base::threads::{Threads, enter_consensus};
 use quire_base::{Env, Executor, Memory, limits};
 use quire_client::{Client, Dial, Options};
@@ -202,6 +202,10 @@ impl Node {
         if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
             return Err(NodeError::Configuration(ended::why(goes_on)));
         }
+        if let Some(tls) = &tls {
+            let is_member = known.as_ref().is_some_and(|it| it.cluster.is_some() && !it.founding);
+            tls.recall_marks(&disk, is_member).map_err(failed(marks::FILE))?;
+        }
         let before = known.as_ref().map(|known| known.address.clone());
         let mut stored = identify(&config, known, &dialer, &env).await?;
         check_not_running(before, &stored, &dialer).await?;
@@ -240,6 +244,9 @@ impl Node {
             bytes = log.bytes_since(first),
             "applying the log entries after the last checkpoint again"
         );
+        if has_directory || tls.is_some() {
+            marks::store(&*disk, tls.as_deref()).map_err(failed(marks::FILE))?;
+        }
         stored.store(&*disk).map_err(failed("node.toml"))?;
         let identity = Identity::new(stored.id, stored.cluster_id());
         identity.promises().keep(log.clone());

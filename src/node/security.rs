@@ -92,7 +92,7 @@ pub(super) async fn with_secret(config: Config, disk: &dyn Disk) -> Result<Confi
 async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError> {
     let wrong =
         |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
-    let invitation = std::fs::read_to_string(file).map_err(|error| wrong(error.to_string()))?;
+    let invitation = quire_text::read_lines(file).map_err(|error| wrong(error.to_string()))?;
     let request = JoinRequest { invitation: invitation.trim().to_owned(), run: random_text(16) };
     if !request.invitation.split('_').map(str::len).eq(join::INVITATION_PARTS) {
         return Err(wrong(
@@ -150,8 +150,14 @@ pub(super) fn load(config: &Config) -> Result<Option<Arc<Tls>>, NodeError> {
 
 /// Reads the files of TLS again, and logs the result. Blocks.
 pub(super) fn reload(tls: &Tls, member: &Member) {
+    if member.leadership().leader.is_some() {
+        tls.settle_marks();
+    }
     match tls.reload() {
-        Ok(true) => tracing::info!("new connections use new certificates"),
+        Ok(true) => {
+            tracing::info!("new connections use new certificates");
+            tls.log_secret();
+        }
         Ok(false) => {}
         Err(why) => {
             member.metrics().tls_reload_failures.inc();

@@ -40,7 +40,7 @@ pub(super) struct Contents(pub [Option<Content>; 7]);
 pub(super) struct Content {
     /// Name of the file in errors.
     pub name: String,
-    text: String,
+    bytes: Vec<u8>,
 }
 
 impl Contents {
@@ -48,8 +48,13 @@ impl Contents {
         let read = |key: &str, path: &Option<PathBuf>| {
             let Some(path) = path else { return Ok(None) };
             let name = format!("{key}_file {}", path.display());
-            let text = std::fs::read_to_string(path).map_err(|error| format!("{name}: {error}"))?;
-            Ok::<_, String>(Some(Content { name, text }))
+            let bytes = match key {
+                // `Secret::read` needs to see the marks.
+                "secret" => std::fs::read(path),
+                _ => quire_text::read_lines(path).map(String::into_bytes),
+            };
+            let bytes = bytes.map_err(|error| format!("{name}: {error}"))?;
+            Ok::<_, String>(Some(Content { name, bytes }))
         };
         Ok(Contents([
             read("secret", &files.secret)?,
@@ -69,7 +74,7 @@ impl Content {
     }
 
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
-        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.text.as_bytes()).collect();
+        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.bytes).collect();
         let all = all.ok().filter(|all| !all.is_empty());
         all.ok_or_else(|| self.wrong("it has no certificate in PEM form"))
     }
@@ -107,13 +112,18 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 }
 
 impl Configs {
-    pub(super) fn new(contents: Contents, hosts: &[String]) -> Result<Configs, String> {
+    /// `kept` is for [`Secret::read`].
+    pub(super) fn new(
+        contents: Contents,
+        hosts: &[String],
+        kept: &[String],
+    ) -> Result<Configs, String> {
         let [secret, cert, key, trusted_ca, peer_cert, peer_key, peer_trusted_ca] = &contents.0;
-        let parse = |file: &Content| Secret::parse(&file.text).map_err(|why| file.wrong(why));
+        let parse = |file: &Content| Secret::read(&file.bytes, kept).map_err(|why| file.wrong(why));
         let secret = secret.as_ref().map(parse).transpose()?;
         let issued = secret.as_ref().map(|secret| issue(secret, hosts)).transpose()?;
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(secret.iter().flat_map(Secret::authorities).cloned());
+        roots.add_parsable_certificates(secret.iter().flat_map(Secret::trusted).cloned());
         let given_peer = certified(peer_cert, peer_key)?;
         let peers = match (&given_peer, peer_cert.as_ref().zip(peer_trusted_ca.as_ref()), &issued) {
             (Some(own), Some((file, trusted)), _) => {
@@ -176,11 +186,12 @@ fn failed(error: impl std::fmt::Display) -> String {
     format!("TLS: {error}")
 }
 
-/// Issues the node's own certificate. Its chain includes the CA, which an invited node needs.
+/// Issues the node's own certificate. The CA comes second in its chain, for new nodes.
 fn issue(secret: &Secret, hosts: &[String]) -> Result<Arc<CertifiedKey>, String> {
     let issued = secret.issue_member(hosts)?;
-    let leaf = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).map_err(failed)?;
-    let chain = [leaf].into_iter().chain(secret.authorities().take(1).cloned()).collect();
+    let mut own = CertificateDer::pem_slice_iter(issued.certificate.as_bytes()).flatten();
+    let signer = secret.authorities().take(1).cloned();
+    let chain = own.next().into_iter().chain(signer).chain(own).collect();
     let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).map_err(failed)?;
     CertifiedKey::from_der(chain, key, &provider()).map(Arc::new).map_err(failed)
 }
@@ -190,7 +201,7 @@ fn certified(
     key: &Option<Content>,
 ) -> Result<Option<Arc<CertifiedKey>>, String> {
     let (Some(certificate), Some(key)) = (certificate, key) else { return Ok(None) };
-    let private = PrivateKeyDer::from_pem_slice(key.text.as_bytes());
+    let private = PrivateKeyDer::from_pem_slice(&key.bytes);
     let private = private.map_err(|_| key.wrong("it has no private key in PEM form"))?;
     match CertifiedKey::from_der(certificate.certificates()?, private, &provider()) {
         Ok(certified) => Ok(Some(Arc::new(certified))),

@@ -7,6 +7,7 @@
 //! | file | content |
 //! |---|---|
 //! | `secret` | the cluster's CA, derived from one secret, and the certificates that it issues |
+//! | `marks` | the choice of the CA for a secret with invisible characters |
 //! | `configs` | the configurations of rustls, made from the files |
 //! | `flaws` | reasons why the other side would refuse a certificate of the files |
 //! | `names` | names and dates of a certificate |
@@ -19,6 +20,7 @@
 mod configs;
 mod flaws;
 pub(crate) mod join;
+pub(crate) mod marks;
 mod names;
 mod secret;
 
@@ -27,7 +29,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rustls::pki_types::ServerName;
 use rustls::server::Acceptor;
 use tokio_rustls::server::TlsStream;
@@ -52,6 +54,8 @@ pub struct Tls {
     /// False while peers may also use plain text, during a rolling change to TLS.
     demands_peers: bool,
     configs: RwLock<Arc<Configs>>,
+    /// Locked while `configs` is replaced, and while the file of the marks is written.
+    marks: Arc<Mutex<marks::Marks>>,
     /// Last error of [`Tls::reload`], so that it is reported once.
     last_error: RwLock<String>,
     /// Gravest flaw of the certificates in use at the last [`Tls::reload`].
@@ -72,24 +76,35 @@ impl Tls {
     /// Reads the files. The error names the file that is wrong. An expired certificate is no error
     /// here: the node has no better one, and the clock may be wrong.
     pub fn load(files: Files, names: Vec<String>, demands_peers: bool) -> Result<Tls, String> {
-        let configs = RwLock::new(Arc::new(Configs::new(Contents::read(&files)?, &names)?));
+        let configs = RwLock::new(Arc::new(Configs::new(Contents::read(&files)?, &names, &[])?));
         let (last_error, last_flaw) = (RwLock::default(), RwLock::default());
-        Ok(Tls { files, names, demands_peers, configs, last_error, last_flaw })
+        Ok(Tls {
+            files,
+            names,
+            demands_peers,
+            configs,
+            marks: Arc::default(),
+            last_error,
+            last_flaw,
+        })
     }
 
     /// Reads the files again, and renews the node's own certificate in time. Returns true if new
     /// connections get other certificates now. Returns each error only once. Blocks.
     pub(crate) fn reload(&self) -> Result<bool, String> {
+        let contents = Contents::read(&self.files);
+        let marks = self.marks.lock();
         let (present, now) = (self.configs(), SystemTime::now());
         let is_old = now.duration_since(present.made).map_or(true, |age| age > RENEW_AFTER);
-        let loaded = Contents::read(&self.files).and_then(|contents| {
+        let loaded = contents.and_then(|contents| {
             let is_due = is_old || contents != present.contents;
-            let new = is_due.then(|| Configs::new(contents, &self.names)).transpose()?;
+            let new =
+                is_due.then(|| Configs::new(contents, &self.names, &marks.kept)).transpose()?;
             new.iter().try_for_each(|new| flaws::check(&new.contents, &present.contents, now))?;
             Ok(new)
         });
         // Files that stay wrong must not let the node's own certificate expire.
-        let renewed = || Configs::new(present.contents.clone(), &self.names).ok();
+        let renewed = || Configs::new(present.contents.clone(), &self.names, &marks.kept).ok();
         let (configs, error) = match loaded {
             Ok(configs) => (configs, String::new()),
             Err(error) => (is_old.then(renewed).flatten(), error),
@@ -125,6 +140,16 @@ impl Tls {
         self.configs.read().secret.clone()
     }
 
+    /// Logs the fingerprints of the secret, so that an operator can compare nodes.
+    pub(crate) fn log_secret(&self) {
+        let configs = self.configs();
+        let (Some(secret), [Some(file), ..]) = (&configs.secret, &configs.contents.0) else {
+            return;
+        };
+        tracing::info!(fingerprints = secret.fingerprints().join(","), "the CAs of the secret");
+        secret.warnings().iter().for_each(|warning| tracing::warn!("{}", file.wrong(warning)));
+    }
+
     /// Returns the name that peers see in this node's certificate: see [`Visitor::Peer`].
     pub(crate) fn own_name(&self) -> Option<String> {
         self.configs.read().peers.as_ref()?.own_name.clone()
@@ -153,6 +178,7 @@ impl Tls {
         let visitor = match connection.alpn_protocol() {
             Some(ALPN_PEER) => match (certificate.and_then(names::host), user) {
                 (Some(name), None) => {
+                    self.learn_marks(connection.peer_certificates()).await?;
                     Visitor::Peer { name: Some(name).filter(|it| it != secret::MEMBER_NAME) }
                 }
                 _ => {
@@ -187,7 +213,10 @@ impl Dial for PeerTlsDial {
             let name = if is_from_secret { secret::MEMBER_NAME } else { address::host(address) };
             let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
             match TlsConnector::from(peers.client.clone()).connect(name, stream).await {
-                Ok(stream) => Ok(Box::new(stream) as Box<dyn Stream>),
+                Ok(stream) => {
+                    self.tls.learn_marks(stream.get_ref().1.peer_certificates()).await?;
+                    Ok(Box::new(stream) as Box<dyn Stream>)
+                }
                 Err(_) if !self.tls.demands_peers => self.plain.dial(address).await,
                 Err(error) => Err(io::Error::other(format!(
                     "TLS failed ({error}): both nodes need the same secret, or valid certificates \

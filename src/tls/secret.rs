@@ -3,11 +3,14 @@
 //! The secret's file has one or more lines. Each line gives a CA. All of them are trusted, and the
 //! first signs. So a secret is replaced in three steps, without a pause in service.
 //!
+//! A line with [marks](super::marks) gives two CAs, with and without them. Both are trusted.
+//!
 //! *Invariant*: equal lines give equal CA certificates, on every machine and in every version.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quire_base::codec::hexadecimal;
+use quire_text::{is_invisible, tidy};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
@@ -23,6 +26,8 @@ pub(super) const MEMBER_NAME: &str = "member.quire.invalid";
 /// Shortest line of a secret.
 const LINE_BYTES_MIN: usize = 32;
 
+const DRAWN_BYTES: usize = 32;
+
 const MEMBER_VALID_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A certificate is valid from this long before it was issued, because clocks differ.
@@ -35,9 +40,19 @@ type Authority = CertifiedIssuer<'static, KeyPair>;
 
 #[derive(Clone)]
 pub struct Secret {
-    text: String,
     /// Never empty.
-    authorities: std::sync::Arc<[Authority]>,
+    lines: std::sync::Arc<[SecretLine]>,
+}
+
+struct SecretLine {
+    number: usize,
+    /// The text that gives `authority`.
+    text: String,
+    authority: Authority,
+    /// The other CA of a line with marks.
+    twin: Option<Authority>,
+    /// True if `authority` is the CA with the marks.
+    keeps_marks: bool,
 }
 
 /// A certificate and its key, both in PEM form.
@@ -61,37 +76,60 @@ pub(super) fn fingerprint(certificate: &[u8]) -> String {
 impl Secret {
     /// Returns the content of a new secret's file.
     pub fn draw() -> String {
-        random_text(32) + "\n"
+        random_text(DRAWN_BYTES) + "\n"
     }
 
     /// Reads the content of a secret's file.
     pub fn parse(text: &str) -> Result<Secret, String> {
-        let lines: Vec<&str> = text.lines().map(str::trim).filter(|it| !it.is_empty()).collect();
-        // A comment would become a CA that everyone can guess.
-        let is_prose = |line: &str| line.starts_with('#') || line.contains(char::is_whitespace);
-        if lines.is_empty() || lines.iter().any(|it| it.len() < LINE_BYTES_MIN || is_prose(it)) {
-            return Err(format!(
-                "each line of a secret needs {LINE_BYTES_MIN} or more random characters, without \
-                 blanks or comments: make one with `quire cert secret FILE`"
-            ));
-        }
-        let authorities: Result<_, _> = lines.into_iter().map(derive).collect();
-        let authorities = authorities.map_err(|error| format!("cannot make a CA: {error}"))?;
-        Ok(Secret { text: text.to_owned(), authorities })
+        Secret::read(text.as_bytes(), &[])
+    }
+
+    /// Reads a secret's file. A line keeps its marks if `kept` has the fingerprint of their CA.
+    pub(crate) fn read(bytes: &[u8], kept: &[String]) -> Result<Secret, String> {
+        let marked = str::from_utf8(bytes).ok().and_then(|text| split(text).ok());
+        let text = quire_text::decode(bytes).map_err(|error| error.to_string());
+        let clean = text.and_then(|text| split(&tidy(&text).replace(is_invisible, "")));
+        // A cluster may run with a line that is valid only with its marks.
+        let clean = clean.or_else(|why| marked.clone().ok_or(why))?;
+        let mut marked = marked.into_iter().flatten().map(|(_, text)| text);
+        let line = |(number, text)| SecretLine::new(number, text, marked.next(), kept);
+        let lines: Result<_, _> = clean.into_iter().map(line).collect();
+        Ok(Secret { lines: lines.map_err(|error| format!("cannot make a CA: {error}"))? })
     }
 
     /// Returns the secret's only line. `None` while the secret is being replaced.
     pub(crate) fn only_line(&self) -> Option<&str> {
-        (self.authorities.len() == 1).then(|| self.text.trim())
+        (self.lines.len() == 1).then(|| &*self.lines[0].text)
     }
 
-    /// Returns the certificates that clients must trust, in PEM form.
+    /// Returns the certificates that clients must trust, in PEM form. A kept CA comes with its
+    /// twin, which signs once the marks are removed.
     pub fn authorities_pem(&self) -> String {
-        self.authorities.iter().map(Authority::pem).collect()
+        let next = self.lines.iter().filter(|line| line.keeps_marks).flat_map(|line| &line.twin);
+        self.lines.iter().map(|line| &line.authority).chain(next).map(Authority::pem).collect()
     }
 
     pub(super) fn authorities(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        self.authorities.iter().map(Authority::der)
+        self.lines.iter().map(|line| line.authority.der())
+    }
+
+    pub(super) fn trusted(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
+        self.authorities().chain(self.lines.iter().flat_map(|line| &line.twin).map(Authority::der))
+    }
+
+    /// Returns the fingerprints of the CAs with marks.
+    pub(super) fn marked(&self) -> Vec<String> {
+        let marked = self.lines.iter().filter_map(|line| match line.keeps_marks {
+            true => Some(&line.authority),
+            false => line.twin.as_ref(),
+        });
+        marked.map(|authority| fingerprint(authority.der())).collect()
+    }
+
+    /// Describes each line that `quire cert secret` would not write, without showing the line.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let warning = |line: &SecretLine| Some(format!("line {} {}", line.number, line.oddity()?));
+        self.lines.iter().filter_map(warning).collect()
     }
 
     /// Returns the fingerprint of each CA. The first CA signs.
@@ -130,11 +168,75 @@ impl Secret {
         params.use_authority_key_identifier_extension = true;
         params.is_ca = IsCa::ExplicitNoCa;
         let issued = KeyPair::generate().and_then(|key| {
-            let certificate = params.signed_by(&key, &self.authorities[0])?.pem();
+            let SecretLine { authority, twin, .. } = &self.lines[0];
+            let mut certificate = params.signed_by(&key, authority)?.pem();
+            if let Some(twin) = twin {
+                // The twin certifies the signer, for nodes that trust only the twin.
+                let signer = authority.key();
+                certificate += &authority_params(signer).signed_by(signer, twin)?.pem();
+            }
             Ok(Issued { certificate, key: key.serialize_pem() })
         });
         issued.map_err(|error| format!("cannot issue a certificate: {error}"))
     }
+}
+
+impl SecretLine {
+    fn new(
+        number: usize,
+        text: String,
+        marked: Option<String>,
+        kept: &[String],
+    ) -> Result<SecretLine, rcgen::Error> {
+        let clean = derive(&text)?;
+        let Some(marked) = marked.filter(|marked| *marked != text) else {
+            return Ok(SecretLine {
+                number,
+                text,
+                authority: clean,
+                twin: None,
+                keeps_marks: false,
+            });
+        };
+        let with_marks = derive(&marked)?;
+        let keeps_marks = kept.contains(&fingerprint(with_marks.der()));
+        let (text, authority, twin) =
+            if keeps_marks { (marked, with_marks, clean) } else { (text, clean, with_marks) };
+        Ok(SecretLine { number, text, authority, twin: Some(twin), keeps_marks })
+    }
+
+    fn oddity(&self) -> Option<&'static str> {
+        let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+        Some(if self.keeps_marks {
+            "has an invisible character, which is part of this cluster's CA: see docs/security.md \
+             before you remove it"
+        } else if self.text.len() != 2 * DRAWN_BYTES || !self.text.bytes().all(is_digit) {
+            "is not the 64 digits (0-9, a-f) that `quire cert secret` writes: quotes, a prefix, a \
+             cut or a line break give another CA"
+        } else if self.twin.is_some() {
+            "has an invisible character, which is ignored unless version 0.14 founded the cluster \
+             with it: see docs/security.md"
+        } else {
+            return None;
+        })
+    }
+}
+
+/// Returns the lines that are not empty, with their numbers.
+fn split(text: &str) -> Result<Vec<(usize, String)>, String> {
+    let lines = (1..).zip(text.lines().map(|line| line.trim().to_owned()));
+    let lines: Vec<_> = lines.filter(|(_, line)| !line.is_empty()).collect();
+    // A comment would become a CA that everyone can guess.
+    let is_prose = |line: &str| line.starts_with('#') || line.contains(char::is_whitespace);
+    let number = match lines.iter().find(|(_, it)| it.len() < LINE_BYTES_MIN || is_prose(it)) {
+        Some((number, _)) => *number,
+        None if lines.is_empty() => 1,
+        None => return Ok(lines),
+    };
+    Err(format!(
+        "line {number}: each line of a secret needs {LINE_BYTES_MIN} or more random characters, \
+         without blanks or comments: make one with `quire cert secret FILE`"
+    ))
 }
 
 fn named(name: &str) -> DistinguishedName {
@@ -150,13 +252,17 @@ fn derive(line: &str) -> Result<Authority, rcgen::Error> {
     expanded.and_then(|it| it.fill(&mut seed)).map_err(|_| rcgen::Error::RingUnspecified)?;
     let key = [PKCS8_HEAD, &seed].concat().into();
     let key = KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ED25519)?;
+    CertifiedIssuer::self_signed(authority_params(&key), key)
+}
+
+fn authority_params(key: &KeyPair) -> CertificateParams {
     let mut params = CertificateParams::default();
     // Two CAs with one name would confuse clients during a change of the secret.
     params.distinguished_name = named(&format!("quire {}", fingerprint(key.public_key_raw())));
     (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2200, 1, 1));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    CertifiedIssuer::self_signed(params, key)
+    params
 }
 
 #[cfg(test)]
