@@ -8,11 +8,13 @@ mod cost;
 mod hostile;
 mod hrana;
 mod kills;
+mod marks;
 mod query;
 mod roles;
 mod rules;
 mod seeing;
 mod settings;
+mod texts;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -179,7 +181,7 @@ impl Http {
         let request = self
             .headers
             .iter()
-            .fold(request, |request, (name, value)| request.header(*name, value));
+            .fold(request, |request, (name, value)| request.header(*name, value.as_bytes()));
         let exchange = async {
             let mut kept = self.sender.take();
             if let Some(sender) = &mut kept

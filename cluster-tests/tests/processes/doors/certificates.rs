@@ -175,7 +175,7 @@ fn write(dir: &Path, id: usize, issued: &Issued) -> Result<()> {
 }
 
 /// Restarts node `id`, and waits until it is ready.
-async fn restart(cluster: &mut Cluster, id: usize) -> Result<()> {
+pub(super) async fn restart(cluster: &mut Cluster, id: usize) -> Result<()> {
     cluster.stop(id)?;
     cluster.restart(id)?;
     let mut http = Http::plain(cluster.address(id));
