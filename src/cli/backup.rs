@@ -19,7 +19,7 @@ use quire_store::pages::PAGE_SIZE;
 use quire_cli::args::parse_timeout;
 use quire_cli::data::database::{ClusterArgs, explain, look_up};
 use quire_cli::data::import::unless_interrupted;
-use quire_cli::process::{CommandError, progress_bar, say};
+use quire_cli::process::{CommandError, note, progress_bar, say};
 use quire_cli::table::{Mode, Output};
 
 /// Advice for an operator who names the directory of one database.
@@ -216,8 +216,9 @@ impl Copier<'_> {
             return Ok(());
         }
         if cluster.is_none() {
-            let warn =
-                |why: &anyhow::Error| eprintln!("warning: the backup names no cluster: {why:#}");
+            let warn = |why: &anyhow::Error| {
+                note(format_args!("warning: the backup names no cluster: {why:#}"))
+            };
             *cluster = cluster_name(client, args.at.as_deref()).await.inspect_err(warn).ok();
         }
         // A database without pages has no page size of its own.

@@ -28,7 +28,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 
-use crate::table::terminal;
+use crate::escape;
 pub use args::SqlArgs;
 use runner::{ScriptEnd, Shell, report};
 
@@ -40,7 +40,7 @@ pub(crate) async fn run(mut args: SqlArgs) -> Result<ExitCode> {
         _ => io::read_to_string(quire_text::Reader::new(io::stdin()))
             .context("cannot read standard input")?,
     };
-    let out = terminal::protect(Box::new(BufWriter::new(io::stdout())), io::stdout().is_terminal());
+    let out = escape::protect(Box::new(BufWriter::new(io::stdout())), io::stdout().is_terminal());
     let mut shell = Shell::new(args, out)?;
     let result = shell.whole_script(&text).await;
     match result.and(shell.close()) {

@@ -19,19 +19,18 @@
 
 mod cell;
 mod grid;
-pub(crate) mod terminal;
 
-use std::io::{self, IsTerminal as _, Write};
+use std::io::{self, Write};
 
 use anyhow::Result;
 use comfy_table::{ContentArrangement, Row, Table};
 
 use quire_client::wire::Value;
 
+use crate::escape::{self, printable};
 use crate::literal;
 pub(crate) use cell::make_unique;
 use cell::{csv_field, json_object, table_cell};
-use terminal::printable;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
@@ -115,7 +114,7 @@ impl<'w> Output<'w> {
 
     /// Creates an output to standard output, which may be a terminal.
     pub fn stdout(mode: Mode) -> Output<'w> {
-        Output::new(terminal::protect(Box::new(io::stdout()), io::stdout().is_terminal()), mode)
+        Output::new(escape::stdout(), mode)
     }
 
     pub fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, 'w> {

@@ -13,6 +13,7 @@ use quire_client::{Client, DriverError, Options, Value};
 
 use crate::api::{Api, text};
 use crate::args::{ServerArgs, parse_wait};
+use crate::process::note;
 use crate::table::{Mode, Output};
 
 /// Time limit and number of the attempts of [`look_up`].
@@ -120,7 +121,7 @@ pub async fn execute(
     done.map_err(explain)?;
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
-    notes.iter().for_each(|note| eprintln!("warning: {note}"));
+    notes.iter().for_each(|it| note(format_args!("warning: {it}")));
     Ok(())
 }
 

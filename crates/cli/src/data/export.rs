@@ -60,7 +60,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
     let session = &mut client.database(&args.database).session();
     match file {
         Some(path) => unless_interrupted(to_file(args, format, session, path)).await,
-        None => match write(args, format, session, &mut io::stdout()).await {
+        None => match write(args, format, session, &mut crate::escape::stdout()).await {
             // `quire export .. | head` is no error.
             Err(error)
                 if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) =>

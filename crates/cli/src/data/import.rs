@@ -24,7 +24,7 @@ use quire_client::{Client, DriverError, Import, ImportTarget};
 use super::database::{ClusterArgs, explain, is_missing_database};
 use crate::files::input::{Format, Input, name_of};
 use crate::files::plan::Options;
-use crate::process::{progress_bar, say};
+use crate::process::{note, progress_bar, say};
 use rows::{Load, Table};
 use source::Source;
 
@@ -152,8 +152,9 @@ pub async fn upload(
     });
     let error = match sent.await {
         Ok(finding) => {
-            finding
-                .inspect(|it| eprintln!("warning: {name} is back as it was, with a fault: {it}"));
+            finding.inspect(|it| {
+                note(format_args!("warning: {name} is back as it was, with a fault: {it}"))
+            });
             return Ok(bytes);
         }
         Err(error) => error,

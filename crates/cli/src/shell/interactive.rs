@@ -14,14 +14,14 @@ use super::editor::{self, Names, ShellPrompt};
 use super::pager::{self, Pager};
 use super::runner::{ScriptEnd, Shell, advice, report};
 use crate::data::database::is_missing_database;
-use crate::table::terminal;
+use crate::escape;
 
 const COMPLETIONS: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') \
     UNION SELECT c.name FROM sqlite_schema s, pragma_table_info(s.name) c \
     WHERE s.type IN ('table', 'view') ORDER BY 1 LIMIT 10000";
 
 pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
-    let out = terminal::protect(Box::new(Pager::default()), io::stdout().is_terminal());
+    let out = escape::protect(Box::new(Pager::default()), io::stdout().is_terminal());
     let mut shell = Shell::new(args, out)?;
     if let Err(error) = shell.session.query("SELECT 1", params![]).await
         && is_missing_database(&error)

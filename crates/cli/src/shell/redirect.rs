@@ -7,7 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::table::{Output, terminal};
+use crate::escape;
+use crate::table::Output;
 
 pub(super) struct Redirect {
     /// A path, or `|` and a command.
@@ -24,7 +25,7 @@ impl Redirect {
         output.flush()?;
         let (file, program) = open(target).with_context(|| format!("cannot write {target}"))?;
         let is_terminal = file.is_terminal();
-        let screen = output.replace(terminal::protect(Box::new(BufWriter::new(file)), is_terminal));
+        let screen = output.replace(escape::protect(Box::new(BufWriter::new(file)), is_terminal));
         Ok(Redirect { target: target.to_owned(), is_once, screen, program })
     }
 

@@ -14,8 +14,9 @@ use super::parameters::Parameters;
 use super::redirect::Redirect;
 use super::script::{self, Script, Step};
 use crate::data::database::is_missing_database;
+use crate::escape;
 use crate::process::progress_bar;
-use crate::table::{Output, terminal};
+use crate::table::Output;
 
 /// Deepest nesting of `.read`.
 const READ_DEPTH_MAX: usize = 10;
@@ -65,7 +66,7 @@ impl ScriptEnd {
 
 /// Prints an error. Its message may quote stored text.
 pub(super) fn report(message: &str) {
-    eprintln!("Error: {}", terminal::printable(message.as_bytes()));
+    eprintln!("Error: {}", escape::printable(message.as_bytes()));
 }
 
 /// Returns advice for two frequent mistakes, to append to the message.

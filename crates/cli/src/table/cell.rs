@@ -7,7 +7,7 @@ use base64::prelude::*;
 use quire_base::codec::hexadecimal;
 use quire_client::wire::Value;
 
-use super::terminal::printable;
+use crate::escape::printable;
 
 /// Adds a number to repeated column names, because a JSON object has each key only once. The new
 /// key is never the name of another column.

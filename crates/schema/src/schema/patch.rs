@@ -45,6 +45,12 @@ impl PatchFile {
         }
         let open = |error: io::Error| failed("failed to open file", error.to_string());
         if !self.disk.exists(&self.path).map_err(open)? {
+            let (dir, name) = self.path.rsplit_once('/').unwrap_or(("", &self.path));
+            for file in self.disk.list(dir).unwrap_or_default() {
+                if file.trim().to_lowercase().trim_end_matches(".txt") == name {
+                    tracing::warn!(file, "this file is not run: a patch has the name {name}");
+                }
+            }
             return Ok(None);
         }
         let bytes = quire_disk::read_all(&*self.disk, &self.path)

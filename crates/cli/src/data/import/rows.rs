@@ -21,7 +21,7 @@ use crate::files::input::{Format, Input, name_of};
 use crate::files::plan::{Options, Plan, Rows};
 use crate::files::remarks::Remarks;
 use crate::files::{csv, json};
-use crate::process::progress_bar;
+use crate::process::{note, progress_bar};
 
 /// Size of one INSERT. The node keeps a statement with this many parameters prepared.
 const BATCH_VALUES: usize = 4000;
@@ -181,8 +181,8 @@ impl Load {
             table.name,
             definitions(&columns, str::to_owned)
         ));
-        eprintln!("{name}: {}", detected.join(", "));
-        remarks.lines(&columns).iter().for_each(|line| eprintln!("{line}"));
+        note(format_args!("{name}: {}", detected.join(", ")));
+        remarks.lines(&columns).iter().for_each(note);
         Ok(count)
     }
 }
