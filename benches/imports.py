@@ -80,7 +80,7 @@ def main() -> None:
     parser.add_argument("--port", type=int, default=19301, help="the first of three free ports")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        up = [args.quire, "up", f"--port={args.port}", f"--dir={directory}/nodes"]
+        up = [args.quire, "up", "--log-level=error", f"--port={args.port}", f"--dir={directory}/nodes"]
         cluster = subprocess.Popen(up, stdout=subprocess.PIPE, text=True)
         try:
             if not any("leader" in line for line in cluster.stdout or []):

@@ -9,12 +9,12 @@ pub fn one_line(text: &str) -> String {
     escape(text, &[])
 }
 
-fn escape(text: &str, kept: &[&str]) -> String {
+fn escape(text: &str, kept: &[char]) -> String {
     let mut shown = String::with_capacity(text.len());
-    for (at, c) in text.char_indices() {
+    for c in text.chars() {
         let acts = c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         match c {
-            _ if !acts || kept.iter().any(|kept| text[at..].starts_with(kept)) => shown.push(c),
+            _ if !acts || kept.contains(&c) => shown.push(c),
             '\n' => shown.push_str("\\n"),
             '\r' => shown.push_str("\\r"),
             '\t' => shown.push_str("\\t"),
@@ -56,7 +56,7 @@ pub(crate) struct Escaped<W>(pub W);
 
 impl<W: Write> Write for Escaped<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let shown = escape(&String::from_utf8_lossy(bytes), &["\n", "\r\n", "\t"]);
+        let shown = escape(&String::from_utf8_lossy(bytes).replace("\r\n", "\n"), &['\n', '\t']);
         self.0.write_all(shown.as_bytes()).map(|()| bytes.len())
     }
 
@@ -73,7 +73,7 @@ mod tests {
     fn a_terminal_gets_only_line_ends_and_tabs() {
         let mut out = Escaped(Vec::new());
         write!(out, "é\t\x1b[2J\u{9b}\u{202e}\ra\r\nb\n").unwrap();
-        assert_eq!(out.0, "é\t\\u001b[2J\\u009b\\u202e\\ra\r\nb\n".as_bytes());
+        assert_eq!(out.0, "é\t\\u001b[2J\\u009b\\u202e\\ra\nb\n".as_bytes());
     }
 
     #[test]

@@ -219,7 +219,7 @@ async fn the_shells_csv_comes_back() -> Result<()> {
 async fn the_dot_command_keeps_the_rules_of_sqlite3() -> Result<()> {
     let desk = Desk::new("dot").await?;
     let (any, blob) = ("CREATE TABLE t(a, b)", "CREATE TABLE t(b BLOB)");
-    desk.check(any, ".import", "x\",\n1,\\N\n", Ok(("'x\"','' '1','\\N'", ""))).await?;
+    desk.check(any, ".import", "1,\\N\nx\",\n", Ok(("'1','\\N' 'x\"',''", ""))).await?;
     desk.check(blob, ".import", "b\n00ff\n", Ok(("'00ff'", "warning: column b"))).await?;
     desk.check(NEW, ".import", "tea,1\nsalt,2\n", Ok(("'salt','2'", "(tea TEXT, 1 TEXT)"))).await?;
     desk.check(T, ".separator :\n.import", "tea:1\nsalt:2\n", Ok((CLEAN, ""))).await?;

@@ -8,7 +8,7 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::fmt::{self, Write as _};
-use std::io::{self, BufRead, Read};
+use std::io::{self, BufRead, BufReader, Read};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use base64::prelude::*;
@@ -190,7 +190,7 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value]) {
 
 /// Calls `visit` with each object and its line.
 fn scan(input: &mut dyn BufRead, visit: Visit<'_>) -> Result<()> {
-    let position = Cell::default();
+    let (input, position) = (BufReader::new(input as &mut dyn BufRead).bytes(), Cell::default());
     let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
     let mut objects = Objects { position: &position, visit, failure: None };
     while let Err(more) = parser.end() {
@@ -206,20 +206,24 @@ fn scan(input: &mut dyn BufRead, visit: Visit<'_>) -> Result<()> {
 
 /// Keeps the parser's line, and the number of bytes since its row began.
 struct Counted<'a> {
-    input: &'a mut dyn BufRead,
+    /// The parser asks for single bytes.
+    input: io::Bytes<BufReader<&'a mut dyn BufRead>>,
     position: &'a Cell<(Line, usize)>,
 }
 
 impl Read for Counted<'_> {
     #[inline]
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let (read, (mut line, bytes)) = (self.input.read(out)?, self.position.get());
+        let Some(first) = out.first_mut() else { return Ok(0) };
+        let Some(byte) = self.input.next().transpose()? else { return Ok(0) };
+        let (mut line, bytes) = self.position.get();
         if bytes > ROW_BYTES_MAX {
             return Err(io::Error::other(format!("the row in line {} is too long", line.number())));
         }
-        line.pass(&out[..read]);
-        self.position.set((line, bytes + read));
-        Ok(read)
+        *first = byte;
+        line.pass(&[byte]);
+        self.position.set((line, bytes + 1));
+        Ok(1)
     }
 }
 

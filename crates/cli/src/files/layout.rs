@@ -4,7 +4,7 @@ use std::io::{BufRead, Read as _};
 
 use anyhow::{Result, bail};
 
-use super::column::{self, Column, Kind};
+use super::column::{self, Column};
 use super::plan::Options;
 use super::records::{Record, Records};
 use super::remarks::excerpt;
@@ -74,14 +74,17 @@ fn skip(mut records: Records<'_>, mut count: u64, options: &Options) -> Result<u
 
 /// Returns the sample with the right separator. The first sample has the comma.
 fn choose(mut samples: Vec<Sample<'_>>) -> Result<Sample<'_>> {
-    let tests: [fn(&Sample<'_>) -> usize; 7] = [
+    // Each test keeps the samples with its highest score.
+    let tests: [fn(&Sample<'_>) -> usize; 9] = [
         |it| (it.separator == b',' || it.splits()).into(),
+        |it| it.begins_with_exact_names().into(),
         |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.named(row)).max().unwrap_or(0),
         |it| (it.width == it.table.len()).into(),
         |it| it.splits().into(),
-        |it| it.rows.iter().filter(|row| row.width() == it.width).count(),
+        |it| it.rows.iter().filter(|row| row.width() == it.width.max(2)).count(),
+        |it| it.texts().all(|text| !text.contains('"')).into(),
         |it| (it.separator == b'\t' || it.separator != b',' && it.has_decimal_commas()).into(),
-        |it| it.rows.iter().flat_map(Record::filled).filter(|text| is_data(text)).count(),
+        |it| it.texts().filter(|text| is_data(text)).count(),
     ];
     for test in tests {
         let best = samples.iter().map(test).max();
@@ -134,8 +137,16 @@ impl<'a> Sample<'a> {
         self.width > 1 || self.rows.first().is_some_and(|row| row.width() > 1)
     }
 
+    fn texts(&self) -> impl Iterator<Item = &str> {
+        self.rows.iter().flat_map(Record::filled)
+    }
+
+    fn begins_with_exact_names(&self) -> bool {
+        self.rows.first().is_some_and(|row| row.texts().eq(self.table.iter().map(|it| &it.name)))
+    }
+
     fn has_decimal_commas(&self) -> bool {
-        self.rows.iter().flat_map(Record::filled).filter(|text| text.contains(',')).all(is_data)
+        self.texts().filter(|text| text.contains(',')).all(is_data)
     }
 
     /// Counts the fields that name a column of the table.
@@ -206,17 +217,16 @@ impl<'a> Sample<'a> {
         let mut data = row.filled().filter(|text| is_data(text)).peekable();
         let has_data = data.peek().is_some();
         let is_year = |text: &str| text.parse().is_ok_and(|year: u16| (1900..2100).contains(&year));
-        let heads_data = |field: usize| self.heads_data(at, field);
+        let heads_data = (0..row.width()).any(|field| self.heads_data(at, field));
         let is_sure = if self.table.is_empty() {
             if options.as_sqlite3 || !has_data {
                 return Ok(true);
             }
-            !data.all(is_year) && !(0..row.width()).any(heads_data)
+            !data.all(is_year) && !heads_data
         } else if self.named(row) > 0 {
             return Ok(true);
         } else {
-            let mut typed = (0..self.table.len()).filter(|at| self.table[*at].kind != Kind::Text);
-            has_data || options.as_sqlite3 && (options.skip.is_some() || !typed.any(heads_data))
+            has_data || options.as_sqlite3 && (options.skip.is_some() || !heads_data)
         };
         if is_sure {
             return Ok(false);

@@ -24,6 +24,10 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
     let (mut text, mut lines, mut is_end) = (String::new(), 0, false);
     while !is_end {
         let wanted = text.len() + text.len() / 4;
+        if text.capacity() < 2 * wanted {
+            // Room that is not used takes no memory, but each move of the text does.
+            let _ = text.try_reserve(if wanted < 1 << 20 { wanted } else { STATEMENT_BYTES_MAX });
+        }
         while !is_end && text.len() <= wanted {
             let chunk = str::from_utf8(input.fill_buf()?)?;
             text.push_str(chunk);
