@@ -111,6 +111,7 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
     const KEYED: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, name UNIQUE, qty INT)";
     const ENDS: &str = "CREATE TABLE t(name UNIQUE ON CONFLICT ROLLBACK, qty)";
     const FAILS: &str = "CREATE TABLE t(name UNIQUE ON CONFLICT FAIL, qty)";
+    const SKIPS: &str = "CREATE TABLE t(a REAL UNIQUE ON CONFLICT IGNORE, b TEXT NOT NULL)";
     const TREE: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, parent INT REFERENCES t)";
     const THOUSANDS: &str = "name,qty\ntea,\"1,200\"\nsalt,2\n";
     let desk = Desk::new("rules").await?;
@@ -149,6 +150,10 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
         (T, "", "name,qty\ntea,1,2\nsalt,2,3\n", Err("line 2 has 3 columns")),
         (T, "", "tea,1\nTotal,1\n", Ok(("'tea',1 'Total',1", "warning: a last row"))),
         (KEYED, "", "name,qty\ntea,1\nsalt,2\n", Ok(("1,'tea',1 2,'salt',2", ""))),
+        (T, "", "tea,\nsalt,\nname,qty\nrice,3\n", Err("may be a title")),
+        (T, "", "name,qty %\ntea,1\n", Err("line 1 has \"qty %\"")),
+        (SKIPS, "", "a,b\n1,\n1,x\n", Ok(("1.0,''", "warning: ON CONFLICT IGNORE"))),
+        (SKIPS, "", "9007199254740993,x", Ok(("9007199254740992.0,'x'", "warning: column a"))),
         (KEYED, "", &many, Err("line 2053: UNIQUE constraint failed")),
         (FAILS, "", &many, Err("line 2053: UNIQUE constraint failed")),
         (ENDS, "", &many, Err("UNIQUE constraint failed")),
@@ -184,6 +189,13 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
         ("tea,1\nsalt,2\n", Ok((CLEAN, "no header, new table t(c1 TEXT, c2 INTEGER)"))),
         ("country,2025\nPeru,2\n", Err("--header or --no-header")),
         ("name\nDoe, Jane\nRoe, Ann\n", Err("may be a title")),
+        ("name,qty\ntea,1\n\nid,x,y\n1,2,3\n4,5,6\n", Err("may be a title")),
+        ("# made today\n# by hand\nname\ntea\n", Err("--skip 2")),
+        ("Report\n\nname\ntea\n", Err("--skip 2")),
+        ("ids\tprice\n1,2\t1.125\n", Err("\"1.125\" in line 2 is unclear")),
+        (",0\na,1\n", Err("--header or --no-header")),
+        (",name\nx,tea\n", Ok(("'x','tea'", "t(c1 TEXT, name TEXT)"))),
+        ("a,b\n12e3,1e-400\n", Ok(("'12e3','1e-400'", ""))),
         ("a,A\n1,2\n", Err("names the column A twice")),
         ("a,b\ntea\",1\n", Err("line 2 has a stray quote")),
         ("\n\n", Err("the file is empty")),
@@ -191,6 +203,9 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
     ] {
         desk.check(NEW, "import", text, expected).await?;
     }
+    let (digits, rows) = ("import --date-format a=%d%m%y", "'2026-01-31',150675");
+    desk.check(NEW, digits, "a,b\n310126,150675\n", Ok((rows, ""))).await?;
+    assert_eq!(desk.load("import --date-format %d%m%y", b"a\n1")?.status.code(), Some(2));
     let dates = "import --date-format %d/%m/%Y";
     desk.check(NEW, dates, "a\n01/02/2026\n", Ok(("'2026-02-01'", ""))).await?;
     desk.check(NEW, "import --all-rows", "a,b\n,\na,b\n", Ok(("NULL,NULL 'a','b'", ""))).await
@@ -245,9 +260,13 @@ async fn json_is_read_as_lines_or_as_an_array() -> Result<()> {
     for (schema, text, expected) in [
         (defaults, r#"{"b":1} {"a":null} {"a":true}"#, Ok(("'x',1 NULL,NULL 1,NULL", ""))),
         (defaults, "[{\"b\":1},\n\n{\"b\":9}]", Err("line 3: CHECK constraint failed")),
-        (NEW, r#"{"a": {"z": [1.50, "\" "]}}"#, Ok((r#"'{"z":[1.50,"\" "]}'"#, ""))),
+        (
+            NEW,
+            r#"{"a": {"z": [1.50, "\" "]}}"#,
+            Ok((r#"'{"z":[1.50,"\" "]}'"#, "warning: column a")),
+        ),
         (NEW, r#"{"a":18446744073709551617}"#, Ok(("'18446744073709551617'", ""))),
-        (NEW, r#"{"a":[{"b":1}]}"#, Ok((r#"'[{"b":1}]'"#, "warning: column a: lists of objects"))),
+        (NEW, r#"{"a":[{"b":1}]}"#, Ok((r#"'[{"b":1}]'"#, "warning: column a: nested objects"))),
         (NEW, r#"{"a":1,"a":2}"#, Err("line 1: the row names the column a twice")),
         (NEW, "[[1,2]]", Err("an object for each row")),
         (T, "{\"qty\":1}\n{\"colour\":1}", Err("line 2: the row has the key \"colour\"")),

@@ -23,6 +23,9 @@ pub struct Column {
     pub kind: Kind,
     /// True when the type or the name suggests dates.
     pub is_date: bool,
+    /// True when SQLite turns integers into floats.
+    pub is_real: bool,
+    pub is_not_null: bool,
     /// SQL of the default value.
     pub default: Option<String>,
 }
@@ -31,13 +34,14 @@ impl Column {
     pub fn new(name: &str, declared: &str) -> Column {
         let upper = declared.to_ascii_uppercase();
         let has = |parts: &[&str]| parts.iter().any(|part| upper.contains(part));
+        let is_real = has(&["REAL", "FLOA", "DOUB"]);
         // The order is that of SQLite's rules of affinity.
         let kind = match &*upper {
             "" | "ANY" => Kind::Any,
             _ if has(&["INT"]) => Kind::Number,
             _ if has(&["CHAR", "CLOB", "TEXT"]) => Kind::Text,
             _ if has(&["BLOB"]) => Kind::Blob,
-            _ if has(&["REAL", "FLOA", "DOUB", "NUM", "DEC", "BOOL", "MONEY"]) => Kind::Number,
+            _ if is_real || has(&["NUM", "DEC", "BOOL", "MONEY"]) => Kind::Number,
             _ => Kind::Loose,
         };
         let is_date = has(&["DATE", "TIMESTAMP"])
@@ -47,6 +51,8 @@ impl Column {
             declared: declared.to_owned(),
             kind,
             is_date,
+            is_real,
+            is_not_null: false,
             default: None,
         }
     }
@@ -56,7 +62,12 @@ impl Column {
 /// tell two columns apart.
 pub(super) fn find(columns: &[Column], name: &str) -> Option<usize> {
     fn letters(name: &str) -> impl Iterator<Item = char> {
-        name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase)
+        // A sign such as % or € may name a unit.
+        let is_layout =
+            |c: char| c.is_whitespace() || c.is_ascii_punctuation() && !"$%".contains(c);
+        name.chars()
+            .filter(move |c| !is_layout(*c) && !quire_text::is_invisible(*c))
+            .flat_map(char::to_lowercase)
     }
     let exact = |name: &str| columns.iter().position(|it| it.name.eq_ignore_ascii_case(name));
     exact(name).or_else(|| exact(name.trim())).or_else(|| {

@@ -12,7 +12,7 @@ use super::layout::{self, Layout, separator_name};
 use super::plan::{Emit, Open, Options, Plan};
 use super::records::{Record, Records};
 use super::remarks::{Remark, Remarks, excerpt};
-use super::spelling::{self, Decimal};
+use super::spelling;
 use super::types::Seen;
 
 /// Makes the first pass. `table` is empty for a new table.
@@ -46,12 +46,15 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let mut was_made_text = vec![false; seen.len()];
     for (at, seen) in seen.iter().enumerate().filter(|_| finds_types) {
         let fit = if finds_mark && decimals[at].is_some() { seen.comma } else { seen.plain };
-        columns[at] = Column::new(&columns[at].name, seen.declared(fit));
+        let name = &columns[at].name;
+        let has_dates = options.date_columns().any(|it| it.eq_ignore_ascii_case(name));
+        columns[at] = Column::new(name, if has_dates { "TEXT" } else { seen.declared(fit) });
         was_made_text[at] = fit.others > 0 && 2 * seen.like_numbers >= seen.values;
     }
 
     let mut detected = file.detected();
-    detected.extend(decimals.contains(&Some(Decimal::Comma)).then(|| "decimal commas".to_owned()));
+    let with_commas = columns.iter().zip(&decimals).filter(|it| finds_mark && it.1.is_some());
+    detected.extend(with_commas.map(|(column, _)| format!("decimal commas in {}", column.name)));
     let targets = columns.clone();
     let rows = move |input: &mut dyn BufRead, emit: Emit<'_>| {
         let mut row = Vec::new();

@@ -43,7 +43,10 @@ pub(super) fn read(
     let text = if options.trim && !is_quoted { trimmed } else { text };
     let is_bare = !is_quoted && !options.keeps_text;
     let is_null = match trimmed {
-        "" => is_bare && text.is_empty() || kind == Kind::Number && !options.keeps_text,
+        "" => {
+            is_bare && text.is_empty() && !(column.is_not_null && kind == Kind::Text)
+                || kind == Kind::Number && !options.keeps_text
+        }
         _ => options.null.iter().any(|null| null == trimmed),
     };
     if is_null {
@@ -58,9 +61,8 @@ pub(super) fn read(
     {
         return (Value::Blob(blob.into()), None);
     }
-    let date = || spelling::iso_date(trimmed, options.date_format.as_deref()?);
     if kind != Kind::Number
-        && let Some(date) = date()
+        && let Some(date) = options.iso_date(trimmed, column)
     {
         return (date.into(), None);
     }
@@ -73,9 +75,10 @@ pub(super) fn read(
         _ => None,
     };
     if let Some(number) = number {
+        let is_rounded = number.amount.is_large() && column.is_real;
         return (
             number.amount.into(),
-            number.loses_digits.then_some(Remark::LostDigits).or(day_count),
+            (number.loses_digits || is_rounded).then_some(Remark::LostDigits).or(day_count),
         );
     }
     // The shell writes these.
@@ -193,9 +196,10 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], guards: bo
 
 /// Returns the shortest text that reads as this float. As in SQLite, infinity is a huge number.
 pub(super) fn float(value: f64) -> String {
-    match value.is_infinite() {
-        true => format!("{:?}e999", 9.0_f64.copysign(value)),
-        false => format!("{value:?}"),
+    match format!("{value:?}") {
+        text if value.is_infinite() => text.replace("inf", "9.0e999"),
+        text if !text.contains('.') => text.replace('e', ".0e"),
+        text => text,
     }
 }
 

@@ -86,8 +86,14 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
             for (key, raw) in object.iter().filter(|(key, _)| !options.ignores(key)) {
                 let at = *keys.get(key).context("the file has changed meanwhile")?;
                 let (value, remark) = read(raw.get(), &targets[at], &options)?;
-                let is_odd = is_new && seen[at].has_numbers && matches!(value, Value::Text(_));
-                if let Some(remark) = remark.or(is_odd.then_some(Remark::NotNumber)) {
+                let doubt = match value {
+                    Value::Text(_) if rows == 1 && raw.get().starts_with('{') => {
+                        Some(Remark::Nested)
+                    }
+                    Value::Text(_) if is_new && seen[at].has_numbers => Some(Remark::Mixed),
+                    _ => None,
+                };
+                if let Some(remark) = remark.or(doubt) {
                     remarks.add(remark, Some(at), line, raw.get().trim_matches('"'));
                 }
                 values[at] = Some(value);
@@ -125,19 +131,20 @@ fn read(raw: &str, column: &Column, options: &Options) -> Result<(Value, Option<
         _ if raw.starts_with('"') => {
             let text = serde_json::from_str::<String>(raw);
             let text = text.map_err(|_| anyhow!("a text has half of a surrogate pair"))?;
-            let date = options.date_format.as_deref().and_then(|it| spelling::iso_date(&text, it));
-            let text = date.unwrap_or(text);
+            let text = options.iso_date(&text, column).unwrap_or(text);
             let remark = match spelling::number(text.trim(), None).filter(|_| converts) {
                 Some(number) => number.loses_digits.then_some(Remark::LostDigits),
                 None => field::remark_on_text(&text, column),
             };
             (text.into(), remark)
         }
+        _ if let Some(date) = options.iso_date(raw, column) => (date.into(), None),
         _ if let Some(number) = spelling::number(raw, None) => {
             if column.kind == Kind::Text || number.loses_digits && !converts && !raw.contains('.') {
                 return Ok((raw.into(), field::day_count(raw, column)));
             }
-            let lost = number.loses_digits.then_some(Remark::LostDigits);
+            let is_rounded = number.amount.is_large() && column.is_real;
+            let lost = (number.loses_digits || is_rounded).then_some(Remark::LostDigits);
             (number.amount.into(), lost.or_else(|| field::day_count(raw, column)))
         }
         _ => {

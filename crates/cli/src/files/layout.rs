@@ -51,14 +51,15 @@ pub(super) fn detect(
         Some(separator) => read(separator),
         None => choose(SEPARATORS.map(read).into())?,
     };
-    let titles = if options.skip.is_some() || options.no_header { 0 } else { sample.titles()? };
+    let titles =
+        if options.skip.is_some() || options.no_header { 0 } else { sample.titles(options)? };
     let has_header = options.header || !options.no_header && sample.is_header(titles, options)?;
     let first = sample.rows.get(titles).filter(|_| has_header);
     Ok(Layout {
         separator: sample.separator,
         first_line: first.map_or(above + 1, |row| row.line),
         has_header,
-        title: (titles > 0).then(|| sample.show(0)),
+        title: (0..titles).map(|at| sample.show(at)).reduce(|all, line| all + " " + &line),
     })
 }
 
@@ -168,21 +169,30 @@ impl<'a> Sample<'a> {
         is_word && votes.sum::<i32>() > 0
     }
 
+    /// True when only the first field of the first row is empty, as above the index of a data frame.
+    fn begins_with_index(&self) -> bool {
+        let Some((first, others)) = self.rows.split_first() else { return false };
+        let has_index = |row: &Record| !row.field(0).0.is_empty();
+        !has_index(first)
+            && first.filled().count() + 1 == self.width
+            && others.iter().all(has_index)
+    }
+
     /// Counts the rows above the header. Such a row fills at most half of the columns.
-    fn titles(&self) -> Result<usize> {
+    fn titles(&self, options: &Options) -> Result<usize> {
         let usual = self.rows.iter().filter(|row| row.width() == self.width);
         let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
         let is_full = |row: &Record| row.width() == self.width && 2 * row.filled().count() > filled;
         let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
         let Some(at) = top.iter().position(is_full) else { return Ok(0) };
-        if self.named(&top[0]) == self.width {
+        if self.named(&top[0]) == self.width || self.begins_with_index() {
             return Ok(0);
         }
         let doubt = |at: usize| {
             let (title, line) = (self.show(0), top[at].line);
             bail!(
                 "line {} ({title}) may be a title above the header in line {line}: then use --skip \
-                 {}, and else --skip 0",
+                 {}, and else --skip 0, perhaps with another --separator",
                 top[0].line,
                 line - 1
             )
@@ -201,8 +211,24 @@ impl<'a> Sample<'a> {
         // A header with a column too few is no title.
         let is_short = top[..at].iter().all(|row| row.filled().count() <= (filled / 2).max(2));
         let is_comment = top[0].field(0).0.starts_with('#');
+        // Several rows with several fields may be data.
+        let is_table = top[..at].iter().filter(|row| row.width() > 1).count() > 1 && !is_comment;
+        let is_plain = |at: &usize| is_full(&top[*at]) && !top[*at].field(0).0.starts_with("# ");
         match at {
+            0 if self.width == 1 && self.table.is_empty() && !options.as_sqlite3 => {
+                let next = (1..top.len()).find(is_plain);
+                next.filter(|it| {
+                    has_words(*it) && (!is_plain(&0) || top[*it].line > top[0].line + 1)
+                })
+                .map_or(Ok(0), doubt)
+            }
             0 => Ok(0),
+            _ if is_table
+                && has_words(at)
+                && (is_named(at) || heads_data(at) || follows_gap(at)) =>
+            {
+                doubt(at)
+            }
             _ if is_named(at) => Ok(at),
             _ if !has_words(at) || !is_short => Ok(0),
             _ if !self.table.is_empty() => Ok(if self.named(&top[at]) > 1 { at } else { 0 }),
@@ -222,7 +248,7 @@ impl<'a> Sample<'a> {
             if options.as_sqlite3 || !has_data {
                 return Ok(true);
             }
-            !data.all(is_year) && !heads_data
+            !data.all(is_year) && !heads_data && !self.begins_with_index()
         } else if self.named(row) > 0 {
             return Ok(true);
         } else {

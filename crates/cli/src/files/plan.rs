@@ -9,7 +9,7 @@ use quire_text::Encoding;
 
 use super::column::Column;
 use super::remarks::Remarks;
-use super::spelling::Decimal;
+use super::spelling::{self, Decimal};
 
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Reading the file")]
@@ -20,9 +20,9 @@ pub struct Options {
     /// Leave out this column of the file; may be repeated
     #[arg(long, value_name = "COLUMN")]
     pub ignore: Vec<String>,
-    /// Store dates of this form, such as %d/%m/%Y, as YYYY-MM-DD
-    #[arg(long, value_name = "FORM")]
-    pub date_format: Option<String>,
+    /// Store dates of this form, such as %d/%m/%Y, as YYYY-MM-DD; may be repeated
+    #[arg(long, value_name = "[COLUMN=]FORM", value_parser = parse_date_format)]
+    pub date_format: Vec<(Option<String>, String)>,
     /// CSV: the separator, such as ';' or tab [default: detected]
     #[arg(long, alias = "delimiter", value_name = "CHARACTER", value_parser = parse_separator)]
     pub separator: Option<u8>,
@@ -69,8 +69,31 @@ impl Options {
         Options { encoding, ignore, date_format, ..Options::default() }
     }
 
+    /// Rewrites a date of one of the user's forms.
+    pub(super) fn iso_date(&self, text: &str, column: &Column) -> Option<String> {
+        let is_meant = |name: &String| name.eq_ignore_ascii_case(&column.name);
+        let mut forms = self.date_format.iter().filter(|it| it.0.as_ref().is_none_or(is_meant));
+        forms.find_map(|(_, form)| spelling::iso_date(text, form))
+    }
+
+    /// Returns the columns that are named with a form of dates.
+    pub fn date_columns(&self) -> impl Iterator<Item = &str> {
+        self.date_format.iter().filter_map(|(name, _)| name.as_deref())
+    }
+
     pub(super) fn ignores(&self, name: &str) -> bool {
         self.ignore.iter().any(|it| it.eq_ignore_ascii_case(name.trim()))
+    }
+}
+
+fn parse_date_format(text: &str) -> Result<(Option<String>, String), &'static str> {
+    match text.split_once('=') {
+        _ if !text.contains('%') => Err("write a form such as %d/%m/%Y"),
+        Some((column, form)) => Ok((Some(column.to_owned()), form.to_owned())),
+        None if text.split('%').all(|part| part.len() <= 1) => {
+            Err("this form also fits numbers: name its column, as in day=%Y%m%d")
+        }
+        None => Ok((None, text.to_owned())),
     }
 }
 

@@ -13,6 +13,7 @@ pub enum Remark {
     MergedRows,
     NotNumber,
     MadeText,
+    Mixed,
     LostDigits,
     NotBlob,
     Literal,
@@ -26,7 +27,7 @@ pub enum Remark {
 impl Remark {
     /// Returns what happened, and what the user can do about it.
     fn words(self) -> (&'static str, &'static str) {
-        const NUMBERS: &str = "; see --decimal and --null";
+        const NUMBERS: &str = "; for CSV, see --decimal and --null";
         match self {
             Remark::EmptyRow => ("empty rows were skipped", "; --all-rows keeps them"),
             Remark::NullRow => ("empty lines were stored as NULL", ""),
@@ -35,6 +36,7 @@ impl Remark {
             Remark::MergedRows => ("quotes enclose lines that look like rows", ""),
             Remark::NotNumber => ("values stayed text in a number column", NUMBERS),
             Remark::MadeText => ("the type is TEXT, because values are no plain numbers", NUMBERS),
+            Remark::Mixed => ("texts stand among numbers", ""),
             Remark::LostDigits => {
                 ("numbers lost leading zeros or last digits", "; a TEXT column keeps them")
             }
@@ -46,7 +48,7 @@ impl Remark {
                 ("dates stayed in a form that SQLite cannot read", "; see --date-format")
             }
             Remark::DayCount => ("values look like a spreadsheet's numbers for dates", ""),
-            Remark::Nested => ("lists of objects were stored as JSON text, not as rows", ""),
+            Remark::Nested => ("nested objects were stored as JSON text, not as rows", ""),
         }
     }
 }

@@ -21,6 +21,13 @@ pub(super) enum Amount {
     Float(f64),
 }
 
+impl Amount {
+    /// True for an integer that a float may not hold.
+    pub(super) fn is_large(self) -> bool {
+        matches!(self, Amount::Integer(it) if it.unsigned_abs() > 1 << f64::MANTISSA_DIGITS)
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Number {
     pub amount: Amount,
@@ -45,8 +52,11 @@ pub(super) fn number(text: &str, decimal: Option<Decimal>) -> Option<Number> {
         let amount = Amount::Float(text.parse().ok()?);
         let significant = digits.trim_start_matches(['0', '.']).bytes();
         let significant = significant.filter(|byte| *byte != b'.').take_while(u8::is_ascii_digit);
-        let is_long = !digits.contains(['e', 'E']) && significant.count() > FLOAT_DIGITS_MAX;
-        (amount, is_long, !digits.contains(['.', 'e', '+', '-']))
+        let is_long = match significant.count() {
+            1.. if amount == Amount::Float(0.0) => true,
+            count => count > FLOAT_DIGITS_MAX && !digits.contains(['e', 'E']),
+        };
+        (amount, is_long, !digits.contains(['.', '+', '-']))
     };
     let loses_digits = has_zeros || is_long;
     Some(Number { amount, loses_digits, may_be_code: loses_digits || is_odd })

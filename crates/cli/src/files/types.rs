@@ -31,7 +31,6 @@ pub(super) struct Seen {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Fit {
     has_float: bool,
-    /// True after an integer that no float holds.
     has_large: bool,
     /// Number of values that must stay text.
     pub others: u64,
@@ -40,9 +39,7 @@ pub(super) struct Fit {
 impl Fit {
     fn add(&mut self, number: Option<Number>) {
         match number.filter(|number| !number.may_be_code).map(|number| number.amount) {
-            Some(Amount::Integer(it)) => {
-                self.has_large |= it.unsigned_abs() > 1 << f64::MANTISSA_DIGITS
-            }
+            Some(it @ Amount::Integer(_)) => self.has_large |= it.is_large(),
             Some(Amount::Float(_)) => self.has_float = true,
             None => self.others += 1,
         }
@@ -65,8 +62,6 @@ impl Seen {
         {
             return;
         }
-        let date = options.date_format.as_deref().and_then(|form| spelling::iso_date(text, form));
-        let text = date.as_deref().unwrap_or(text);
         let plain = spelling::number(text, options.decimal);
         self.values += 1;
         self.blobs += u64::from(matches!(literal, Some(Value::Blob(_))));
@@ -98,7 +93,7 @@ impl Seen {
             marks = all.fold(marks, |marks, it| (marks.0 | it.has_comma, marks.1 | it.has_point));
             // Semicolons are usual where commas are decimal marks.
             ensure!(
-                marks.0 != marks.1 || separator != b';',
+                if separator == b';' { marks.0 != marks.1 } else { !marks.0 },
                 "the decimal mark of {text} in line {line} is unclear: use --decimal comma or \
                  --decimal point"
             );

@@ -47,12 +47,16 @@ impl Table {
     pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<Table, DriverError> {
         let mut table = Table { name: name.to_owned(), quoted: quoted(name), columns: Vec::new() };
         for (schema, bare) in [(None, name), split_schema(name)] {
-            let sql = "SELECT name, type, dflt_value FROM pragma_table_info";
+            let sql = "SELECT name, type, dflt_value, [notnull] FROM pragma_table_info";
             let schema = schema.map(|schema| format!(", '{schema}'")).unwrap_or_default();
-            let found: Vec<(String, String, Option<String>)> =
+            let found: Vec<(String, String, Option<String>, bool)> =
                 session.query_as(&format!("{sql}(?{schema})"), params![bare]).await?;
-            for (name, declared, default) in found {
-                table.columns.push(Column { default, ..Column::new(&name, &declared) });
+            for (name, declared, default, is_not_null) in found {
+                table.columns.push(Column {
+                    default,
+                    is_not_null,
+                    ..Column::new(&name, &declared)
+                });
             }
             if !table.columns.is_empty() {
                 break;
@@ -121,6 +125,10 @@ impl Load {
                 let file = input.into_file()?;
                 let open = || Ok(Box::new(text(&file, encoding, "checking")?) as Box<dyn BufRead>);
                 let mut plan = survey(&open, &table.columns, &options)?;
+                for name in options.date_columns() {
+                    let is_known = plan.columns.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+                    ensure!(is_known, "--date-format names {name}, which is no column");
+                }
                 let mut start = text(&file, encoding, "")?;
                 start.fill_buf()?;
                 plan.detected.insert(1, start.encoding().name().to_owned());
@@ -151,14 +159,14 @@ impl Load {
             spawn_blocking(move || read(rows, &mut text(&file, encoding, "inserting")?, &sender));
         let inserted = async {
             prepare(session, &table, &columns, is_own).await?;
-            let (insert, mut count) = (Insert::new(&table, &columns), 0);
+            let (insert, mut count, mut stored) = (Insert::new(&table, &columns), 0, 0);
             while let Some(batch) = batches.recv().await {
-                insert.run(session, &batch).await?;
+                stored += insert.run(session, &batch).await?;
                 count += batch.lines.len() as u64;
             }
-            Ok((count, reader.await??))
+            Ok((count, stored, reader.await??))
         };
-        let (count, remarks) = match inserted.await {
+        let (count, stored, remarks) = match inserted.await {
             Ok(inserted) => inserted,
             Err(error) => {
                 // This fails only if the whole transaction is lost, which also undoes the rows.
@@ -183,6 +191,12 @@ impl Load {
         ));
         note(format_args!("{name}: {}", detected.join(", ")));
         remarks.lines(&columns).iter().for_each(note);
+        if stored < count {
+            note(format_args!(
+                "warning: ON CONFLICT IGNORE or a trigger took rows ({})",
+                count - stored
+            ));
+        }
         Ok(count)
     }
 }
@@ -265,24 +279,25 @@ impl Insert {
         }
     }
 
-    /// If SQLite refuses the batch, inserts its rows one by one to find the line.
-    async fn run(&self, session: &mut Session, Batch { lines, values, .. }: &Batch) -> Result<()> {
+    /// Returns the number of stored rows. If SQLite refuses the batch, inserts its rows one by one
+    /// to find the line.
+    async fn run(&self, session: &mut Session, Batch { lines, values, .. }: &Batch) -> Result<u64> {
         let sql = self.first.clone() + &self.next.repeat(lines.len() - 1);
-        if let Err(error) = session.execute(&sql, &values[..]).await {
-            // This fails if SQLite has ended the transaction. Each row would then be committed.
-            let is_undone = matches!(error, DriverError::Sqlite { .. })
-                && session.execute("ROLLBACK TO quire_rows", params![]).await.is_ok();
-            ensure!(is_undone, "lines {} to {}: {error}", lines[0], lines[lines.len() - 1]);
-            for (line, row) in lines.iter().zip(values.chunks(values.len() / lines.len())) {
-                session
-                    .execute(&self.first, row)
-                    .await
-                    .map_err(|it| anyhow!("line {line}: {it}"))?;
+        let mut stored = 0;
+        match session.execute(&sql, &values[..]).await {
+            Ok(done) => stored = done.rows_affected,
+            Err(error) => {
+                // This fails if SQLite has ended the transaction. Each row would then be committed.
+                let is_undone = matches!(error, DriverError::Sqlite { .. })
+                    && session.execute("ROLLBACK TO quire_rows", params![]).await.is_ok();
+                ensure!(is_undone, "lines {} to {}: {error}", lines[0], lines[lines.len() - 1]);
+                for (line, row) in lines.iter().zip(values.chunks(values.len() / lines.len())) {
+                    let done = session.execute(&self.first, row).await;
+                    stored += done.map_err(|error| anyhow!("line {line}: {error}"))?.rows_affected;
+                }
             }
         }
-        Ok(session
-            .execute("RELEASE quire_rows; SAVEPOINT quire_rows", params![])
-            .await
-            .map(drop)?)
+        session.execute("RELEASE quire_rows; SAVEPOINT quire_rows", params![]).await?;
+        Ok(stored)
     }
 }
