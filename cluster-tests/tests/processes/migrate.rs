@@ -185,6 +185,19 @@ async fn a_rebuild_keeps_child_rows_and_is_checked() -> Result<()> {
         refused(&cluster.quire(&["migrate", name, dir])?, "5.sql: FOREIGN KEY")?;
         refused(&cluster.quire(&["migrate", name, dir, "--dry-run"])?, "5.sql: FOREIGN KEY")?;
     }
+    let copy = "CREATE TABLE q(id INTEGER PRIMARY KEY); INSERT INTO q SELECT id FROM p;";
+    for (rest, words) in [
+        ("ALTER TABLE p RENAME TO o; ALTER TABLE q RENAME TO p; DROP TABLE o", "FOREIGN KEY"),
+        ("DROP TABLE p", "deletes or changes the rows of c"),
+    ] {
+        fs::write(format!("{dir}/5.sql"), format!("{copy} {rest}"))?;
+        refused(&cluster.quire(&["migrate", name, dir])?, words)?;
+    }
+    let back =
+        "DROP TABLE p; CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p SELECT * FROM q";
+    fs::write(format!("{dir}/5.sql"), copy)?;
+    fs::write(format!("{dir}/6.sql"), back)?;
+    run(cluster, &["migrate", name, dir])?;
     assert_eq!(integer(cluster, name, "SELECT count(*) FROM c JOIN p USING (id)").await?, 2);
     Ok(())
 }

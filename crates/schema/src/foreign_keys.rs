@@ -182,6 +182,17 @@ pub(super) async fn children(
     rows(tx, query, params![parent]).await
 }
 
+/// Returns the other tables in which dropping `parent` fires an ON DELETE action.
+pub(super) async fn changed_by_drop(
+    tx: &mut dyn Tx,
+    parent: &str,
+) -> Result<Vec<String>, DatabaseError> {
+    let query = "SELECT DISTINCT t.name FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
+                 WHERE t.type = 'table' AND k.\"table\" = ?1 COLLATE NOCASE \
+                 AND t.name <> ?1 COLLATE NOCASE AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
+    rows(tx, query, params![parent]).await
+}
+
 /// Checks table by table, because one mismatch ends a check of the whole database.
 async fn check_all(tx: &mut dyn Tx) -> Result<BTreeMap<String, Checked>, DatabaseError> {
     let query = "SELECT count(*), coalesce(min(parent), '') FROM pragma_foreign_key_check(?)";

@@ -38,21 +38,38 @@ impl<'a> Rebuilds<'a> {
         first.filter(|it| it.0 == number).map(|it| (it.1, it.2))
     }
 
+    pub(super) fn drops(&self, number: usize) -> Option<&'a str> {
+        self.subject(number).filter(|(how, _)| *how == Use::Drop).map(|(_, table)| table)
+    }
+
+    /// True when the file has no use for the rows that `child` has after a statement.
+    pub(super) fn discards(&self, number: usize, child: &str) -> bool {
+        self.has(number.., Use::Drop, child) && !self.has(number.., Use::Read, child)
+            || self.refills(number, child)
+    }
+
     /// Returns the table that a statement drops as a step of a rebuild.
     pub(super) fn dropped_by(&self, number: usize) -> Option<&'a str> {
-        let (_, table) = self.subject(number).filter(|(how, _)| *how == Use::Drop)?;
+        let table = self.drops(number)?;
         let is_copied = self.has(..number, Use::Read, table);
         // The table was moved aside, and a new table has taken its first name.
         let was_replaced = |&(at, how, name): &(usize, Use, &str)| {
             how == Use::RenameTo
                 && name.eq_ignore_ascii_case(table)
                 && self.subject(at).is_some_and(|(_, first)| {
-                    self.has(at..number, Use::Create, first) || self.has(at.., Use::RenameTo, first)
+                    (is_copied || self.has(..at, Use::Read, first))
+                        && (self.has(at..number, Use::Create, first)
+                            || self.has(at.., Use::RenameTo, first))
                 })
         };
+        // An earlier file has made the copy.
+        let is_filled = |&(at, how, _): &(usize, Use, &str)| {
+            at > number && how == Use::Read && self.has(at..=at, Use::Insert, table)
+        };
         let is_rebuilt = self.has(number.., Use::RenameTo, table)
-            || is_copied && self.has(number.., Use::Create, table)
-            || is_copied && self.0.iter().any(was_replaced);
+            || self.has(number.., Use::Create, table)
+                && (is_copied || self.0.iter().any(is_filled))
+            || self.0.iter().any(was_replaced);
         is_rebuilt.then_some(table)
     }
 

@@ -170,6 +170,19 @@ impl<'a> Script<'a> {
                 return self.keys.restore(self.tx).await;
             }
         }
+        if let Some(table) = rebuilds.drops(number).filter(|_| !self.keys.wants_off()) {
+            let children = foreign_keys::changed_by_drop(self.tx, table).await?;
+            if let Some(child) = children.iter().find(|it| !rebuilds.discards(number, it)) {
+                let cause = format!(
+                    "this DROP TABLE deletes or changes the rows of {child} that refer to {table}: \
+                     rebuild a table within one file, or put PRAGMA foreign_keys = OFF first"
+                );
+                if self.is_strict {
+                    return Err(DatabaseError::refused(cause));
+                }
+                tracing::warn!(file = self.file, "{cause}");
+            }
+        }
         // Alembic records its version with INSERT ... RETURNING.
         if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete)
             && sql::words(text).any(|word| is_listed(word, "RETURNING"))
