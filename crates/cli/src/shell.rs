@@ -45,7 +45,7 @@ pub(crate) async fn run(mut args: SqlArgs) -> Result<ExitCode> {
     let result = shell.whole_script(&text).await;
     match result.and(shell.close()) {
         Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) => {
-            return Ok(ExitCode::from(u8::from(shell.has_failed)));
+            return Ok(ExitCode::from(shell.exit_code));
         }
         Err(ScriptEnd::Failed { line, message }) => report(&format!("near line {line}: {message}")),
         Err(ScriptEnd::Refused(message)) => report(&message),

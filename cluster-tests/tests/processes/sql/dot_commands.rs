@@ -40,7 +40,11 @@ async fn results_have_the_layouts_of_sqlite3() -> Result<()> {
         let script = format!("{settings}\nSELECT * FROM v");
         assert_eq!(run(&cluster, &["sql", "layouts", &script])?, expected, "{settings}");
     }
+    ensure!(run(&cluster, &["sql", "layouts", ".schema --indent main.v"])?.contains("VIEW v"));
+    assert_eq!(cluster.quire(&["sql", "layouts", ".exit 3"])?.status.code(), Some(3));
     for (wrong, words) in [
+        (".tables v; DROP VIEW v", "takes one argument"),
+        (".bail off\n.open absent\nSELECT wrong", "absent"),
         (".t", "ambiguous: write .tables or .timer"),
         (".mode c", "unknown mode c"),
         (".headers maybe", "on or off"),

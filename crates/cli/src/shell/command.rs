@@ -35,7 +35,7 @@ const HELP: &str = r"
     set NAME VALUE          VALUE is an SQL expression, or else a text
     unset NAME, list, clear, init
 .print [TEXT...]            write a line
-.quit                       leave (also .exit and Ctrl-D)
+.quit [CODE]                leave (also .exit and Ctrl-D)
 .read FILE                  run the statements of a file
 .schema [LIKE]              show the CREATE statements of tables and views
 .separator COLUMN [ROW]     set the separators, after .mode; \t is a tab

@@ -43,14 +43,17 @@ impl Shell {
                     csv::import(&mut self.session, arguments, self.output.separator()).await?;
                 eprintln!("imported rows: {rows}");
             }
-            (".indexes", [] | [_]) => self.list(INDEXES, first, str::to_owned).await?,
+            (".indexes", [] | [_]) => self.list(INDEXES, &arguments, str::to_owned).await?,
             (".mode", []) => {
                 self.output.line(&format!("current output mode: {}", name_of(self.output.mode)))?;
             }
             (".mode", arguments) => self.set_mode(arguments)?,
             (".nullvalue", [text]) => style.null = Some((*text).into()),
             (".once" | ".output", arguments) => self.begin_redirect(command, arguments)?,
-            (".open", arguments) => self.open(command, arguments, rest).await?,
+            // The rest of a script must not run on the wrong database.
+            (".open", arguments) => {
+                self.open(command, arguments, rest).await.inspect_err(|_| self.bail = true)?
+            }
             (".parameter", ["init"]) => {}
             (".parameter", ["clear"]) => self.parameters = Parameters::default(),
             (".parameter", ["list"]) => {
@@ -61,12 +64,12 @@ impl Shell {
             }
             (".parameter", ["unset", name]) => self.parameters.unset(name),
             (".print", words) => self.output.line(&words.join(" "))?,
-            (".schema", _) => self.list(SCHEMA, first, literal::statement).await?,
+            (".schema", _) => self.list(SCHEMA, &arguments, literal::statement).await?,
             (".separator", [column]) => style.separator = Some((*column).into()),
             (".separator", [column, row]) => {
                 (style.separator, style.row_end) = (Some((*column).into()), Some((*row).into()));
             }
-            (".tables", _) => self.list(TABLES, first, str::to_owned).await?,
+            (".tables", _) => self.list(TABLES, &arguments, str::to_owned).await?,
             (".timer", _) => self.timer = switch(command.only()?)?,
             _ => return Err(command.usage()),
         }
@@ -77,10 +80,14 @@ impl Shell {
     async fn list(
         &mut self,
         query: &str,
-        like: Option<&str>,
+        arguments: &[&str],
         show: fn(&str) -> String,
     ) -> Result<()> {
-        for row in self.session.query(query, [like.unwrap_or("%")]).await?.rows {
+        let words = arguments.iter().filter(|word| !["--indent", "--nosys"].contains(word));
+        let mut words = words.take_while(|word| !word.starts_with("--") && !word.starts_with('#'));
+        let like = words.next().map_or("%", |like| like.strip_prefix("main.").unwrap_or(like));
+        ensure!(words.next().is_none(), "this takes one argument: put the rest on its own line");
+        for row in self.session.query(query, [like]).await?.rows {
             if let Some(Value::Text(text)) = row.first() {
                 self.output.line(&show(&text.to_string()))?;
             }

@@ -179,7 +179,7 @@ mod tests {
         assert_eq!(complete("SELECT "), (7, vec![]));
         assert_eq!(complete(" .ta"), (1, vec![".tables".into()]));
         assert_eq!(complete(".tables ord").0, 8);
-        assert_eq!(complete(".read schema/fr"), (6, vec!["schema/fresh.sql".into()]));
+        assert_eq!(complete(".read src/lib"), (6, vec!["src/lib.rs".into()]));
     }
 
     #[test]

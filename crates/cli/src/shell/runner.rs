@@ -112,8 +112,8 @@ pub(super) struct Shell {
     pub timer: bool,
     /// True if a script stops at its first error.
     pub bail: bool,
-    /// True if a script has continued after an error.
-    pub has_failed: bool,
+    /// 1 if a script has continued after an error, or the argument of `.exit`.
+    pub exit_code: u8,
     /// Files of the `.read` commands that are running now, the innermost last.
     pub files: Vec<String>,
     /// True while the open transaction may have changes.
@@ -133,7 +133,7 @@ impl Shell {
             parameters: Parameters::default(),
             timer: false,
             bail: true,
-            has_failed: false,
+            exit_code: 0,
             files: Vec::new(),
             has_uncommitted: false,
         })
@@ -219,7 +219,7 @@ impl Shell {
             Err(ScriptEnd::Failed { line, message }) if !self.bail => {
                 let file = self.files.last().map(|file| format!(" (in {file})"));
                 report(&format!("near line {line}: {message}{}", file.unwrap_or_default()));
-                self.has_failed = true;
+                self.exit_code = 1;
                 Ok(())
             }
             result => result,
@@ -259,7 +259,11 @@ impl Shell {
             Step::Dot { text, .. } => Command::parse(text).map_err(failed)?,
         };
         match command.name {
-            ".quit" => Err(ScriptEnd::Quit),
+            ".quit" => {
+                let code = command.arguments.first().and_then(|code| code.parse().ok());
+                self.exit_code = code.unwrap_or(self.exit_code);
+                Err(ScriptEnd::Quit)
+            }
             ".read" => Box::pin(self.read(command.only().map_err(failed)?, step.line())).await,
             _ => self.dot(&command, rest).await.map_err(failed),
         }
