@@ -123,7 +123,8 @@ async fn open_loses_no_database_and_no_transaction() -> Result<()> {
     ] {
         refused(&cluster.quire(&["sql", "opened-a", script])?, words)?;
     }
-    assert_eq!(integer(&cluster, "opened-a", "SELECT count(*) FROM a").await?, 1);
+    // A failed .open ends its script, also after .bail off.
+    assert_eq!(integer(&cluster, "opened-a", "SELECT count(*) FROM a").await?, 0);
     assert_eq!(integer(&cluster, "opened-b", "SELECT count(*) FROM b").await?, 0);
     Ok(())
 }
