@@ -1,6 +1,6 @@
 //! Division of a script into steps: batches of statements, single statements and dot commands.
 //!
-//! Statements without result rows go to the server together, up to [`BATCH_BYTES`]. A batch runs
+//! Statements without result rows go to the server together, up to `BATCH_BYTES`. A batch runs
 //! between BEGIN and COMMIT, or in a savepoint if a transaction is open. If a statement fails, the
 //! batch is rolled back and its statements run one by one. So the error names the right line, and
 //! the statements before that line take effect. A batch differs from single statements in one way:
