@@ -41,6 +41,7 @@ fn without_the_slot_a_writer_is_busy_at_once() {
     for sql in ["BEGIN IMMEDIATE", "INSERT INTO t VALUES(2)", "PRAGMA user_version = 3"] {
         assert_eq!(fails(&other, sql).code, ffi::SQLITE_BUSY, "{sql}");
     }
+    assert!(begun.elapsed() < std::time::Duration::from_secs(15), "each waited for five seconds");
     run(&other, "PRAGMA busy_timeout = 60000");
     assert_eq!(one(&other, "PRAGMA busy_timeout"), "60000");
     assert_eq!(fails(&other, "BEGIN IMMEDIATE").code, ffi::SQLITE_BUSY);

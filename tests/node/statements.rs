@@ -333,15 +333,16 @@ fn a_script_is_cut_into_statements_without_reading_it_over_and_over() {
     script += &long;
     script += &"SELECT 1; ".repeat(1000);
     assert!(script.len() > 500_000);
-    // Other load on the machine does not add to this thread's processor time.
-    let used = || {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
-        std::time::Duration::try_from(time).unwrap()
-    };
-    let before = used();
+    let before = processor_time();
     run(&writer, &script);
-    assert!((used() - before).as_secs() < 5);
+    assert!((processor_time() - before).as_secs() < 5);
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "3001");
+}
+
+/// Returns the time that this thread has run. Other load on the machine does not add to it.
+fn processor_time() -> Duration {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    Duration::try_from(time).unwrap()
 }
 
 /// `try_short` interrupts a statement after a limited number of SQLite's steps. Here the table
@@ -514,10 +515,10 @@ async fn a_request_of_many_statements_takes_time_in_proportion() {
     let (trio, mut session) = session().await;
     let insert = format!("INSERT INTO t VALUES(1); --{}\n", "-".repeat(1000));
     let script = format!("CREATE TABLE t(a); BEGIN; {} COMMIT", insert.repeat(20_000));
-    let begun = std::time::Instant::now();
+    let before = processor_time();
     exec(&mut session, &script).await.unwrap();
-    // The script usually takes 2 s. With the bug, SQLite would copy 200 GB.
-    assert!(begun.elapsed().as_secs() < 20);
+    // All nodes run on this thread, usually for 2 s. With the bug, SQLite would copy 200 GB.
+    assert!((processor_time() - before).as_secs() < 20);
     assert_eq!(ask(&mut session, "SELECT count(*) FROM t").await.unwrap(), "20000");
     trio.stop_all().await;
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use cluster_tests::PATIENCE;
 use cluster_tests::chaos::relay::{Link, Relay};
 use quire::raft::frames::{Hello, PREAMBLE, Standing, VERSION};
 use quire::raft::promises::Promise;
@@ -40,11 +41,9 @@ async fn dial(address: &str, from: u64) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-async fn echoes(stream: &mut TcpStream) -> io::Result<bool> {
+async fn echoes(stream: &mut TcpStream, within: Duration) -> io::Result<bool> {
     stream.write_all(b"!").await?;
-    let mut byte = [0];
-    let read = stream.read_exact(&mut byte);
-    Ok(tokio::time::timeout(Duration::from_millis(300), read).await.is_ok_and(|r| r.is_ok()))
+    Ok(tokio::time::timeout(within, stream.read_u8()).await.is_ok_and(|read| read.is_ok()))
 }
 
 #[tokio::test]
@@ -53,7 +52,8 @@ async fn what_is_cut_waits_and_goes_on() -> io::Result<()> {
     let (mut one, mut three) = (dial(&address, 1).await?, dial(&address, 3).await?);
     for (from, to) in [(1, 2), (2, 1)] {
         relay.set(from, to, Link::CUT);
-        assert!(!echoes(&mut one).await? && echoes(&mut three).await?);
+        assert!(!echoes(&mut one, Duration::from_millis(300)).await?);
+        assert!(echoes(&mut three, PATIENCE).await?);
         let late = tokio::time::timeout(Duration::from_millis(200), dial(&address, 1)).await;
         assert!(late.is_err());
         relay.heal();
@@ -71,7 +71,7 @@ async fn a_reset_ends_what_is_open_between_the_two_only() -> io::Result<()> {
     let (mut one, mut three) = (dial(&address, 1).await?, dial(&address, 3).await?);
     relay.reset(2, 1);
     assert!(one.read_exact(&mut [0]).await.is_err());
-    assert!(echoes(&mut three).await?);
+    assert!(echoes(&mut three, PATIENCE).await?);
     dial(&address, 1).await?;
     Ok(())
 }
