@@ -46,6 +46,23 @@ fn environment() -> Vec<String> {
     instructions("ENV").into_iter().chain(settings).collect()
 }
 
+/// Services that build one tag at the same time fail with "already exists".
+#[test]
+fn the_services_share_no_tag() {
+    let lines = || COMPOSE.lines().map(str::trim);
+    assert!(lines().any(|line| line == "build: ."));
+    assert_eq!(lines().find(|line| line.starts_with("image:")), None);
+}
+
+/// The image of 0.1 had `sh`. Its target must not be the last one, which is the default.
+#[test]
+fn one_target_adds_a_shell() {
+    let stages: Vec<&str> = DOCKERFILE.split("\nFROM ").collect();
+    let [.., shell, default] = stages[..] else { panic!("{stages:?}") };
+    assert!(shell.starts_with("bare AS shell\n") && shell.contains(" /bin /bin\n"), "{shell}");
+    assert_eq!(default.trim(), "bare");
+}
+
 fn run(script: &str) -> Result<String> {
     printed(&Command::new("sh").args(["-ec", script]).output()?).context(script.to_owned())
 }

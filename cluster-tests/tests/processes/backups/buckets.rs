@@ -69,7 +69,9 @@ async fn a_strict_or_busy_store_is_enough() -> Result<()> {
     store.bucket().busy.insert("PUT", 6);
     succeeds("backup shop s3://b/q")?;
     assert_eq!(store.bucket().busy["PUT"], 0);
+    store.bucket().busy.insert("read", 6);
     succeeds("backup shop s3://b/q --keep 1")?;
+    assert_eq!(store.bucket().busy["read"], 0);
     assert_eq!(succeeds("backup list s3://b/q --mode jsonl")?.lines().count(), 1);
     run(&cluster, &["sql", "shop", "DELETE FROM t"])?;
     succeeds("restore --replace shop s3://b/q")?;

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::store::damage;
 use super::{length_at, schedule, wait_for_concern, wait_for_error, wait_for_success, warned};
+use crate::doors::Http;
 use crate::import::{integer, refused, run};
 
 const N: &str = "SELECT n FROM t";
@@ -188,11 +189,18 @@ async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> 
     assert_eq!(wait_for_success(&cluster).await?.schedule.database.to_string(), "store");
 
     warned(&cluster.quire(&["database", "drop", "store"])?, "its backup schedule stays")?;
+    let dropped = std::time::UNIX_EPOCH.elapsed()?.as_secs_f64();
     run(&cluster, &["database", "create", "store"])?;
     schedule(&cluster, "store", &to, "1s", "1")?;
     wait_for_error(&cluster, "the database store is empty").await?;
     refused(&cluster.quire(&["backup", "schedule", "list"])?, "no backup was made")?;
     wait_for_concern(&cluster, true).await?;
+    let health = run(&cluster, &["health"])?;
+    ensure!(health.contains("warning: the backup schedule for store fails"), "{health}");
+    let metrics = Http::plain(cluster.address(1)).send("GET /metrics", "").await?.text();
+    let series = "quire_backup_last_success_timestamp_seconds{database=\"store\"} ";
+    let time = metrics.lines().find_map(|line| line.strip_prefix(series)?.parse::<f64>().ok());
+    ensure!(time.is_some_and(|time| time <= dropped), "{metrics}");
     run(&cluster, &["backup", "schedule", "remove", "store", &to])?;
     wait_for_concern(&cluster, false).await?;
     schedule(&cluster, "--all", &to, "1h", "1")?;

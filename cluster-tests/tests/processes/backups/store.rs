@@ -30,7 +30,7 @@ pub struct Bucket {
     pub changes_a_byte: bool,
     pub refuses_deletes: bool,
     pub refuses_reads: bool,
-    /// Number of further requests that get `503 SlowDown`, by method.
+    /// Number of further requests that get `503 SlowDown`, by method. A backup's GET is `read`.
     pub busy: BTreeMap<&'static str, usize>,
     /// Requests for keys outside the prefix.
     pub strayed: Vec<String>,
@@ -108,7 +108,9 @@ impl Bucket {
             query.split('&').map(|it| it.split_once('=').unwrap_or((it, ""))).collect();
         let path = head.uri.path().strip_prefix("/b/").unwrap_or_default();
         let (method, key) = (head.method.as_str(), options.get("prefix").copied().unwrap_or(path));
-        if let Some(left) = self.busy.get_mut(method).filter(|left| **left > 0) {
+        let is_backup = key.ends_with(".zst");
+        let kind = if method == "GET" && is_backup { "read" } else { method };
+        if let Some(left) = self.busy.get_mut(kind).filter(|left| **left > 0) {
             *left -= 1;
             return refuse(503, "SlowDown");
         }
@@ -119,7 +121,6 @@ impl Bucket {
             self.strayed.push(format!("{method} {}", head.uri));
             return refuse(403, "AccessDenied");
         }
-        let is_backup = key.ends_with(".zst");
         match method {
             "GET" if options.contains_key("list-type") => reply(200, self.list(key)),
             "GET" if is_backup && self.refuses_reads => refuse(403, "AccessDenied"),

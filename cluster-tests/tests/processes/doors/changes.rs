@@ -1,5 +1,6 @@
 //! Recorded changes: exactly the committed rows, in order, and an honest 410.
 
+mod hook;
 mod operating;
 mod random;
 

@@ -1,15 +1,17 @@
 //! Files and bodies as editors save them, and a client's text in logs and on terminals.
 
 use std::fs;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use base64::prelude::*;
-use cluster_tests::{Cluster, Options, program};
+use cluster_tests::{Cluster, Options, PATIENCE, program};
 use quire_client::{ServerStore as _, TlsDial, YamlStore};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
 
 use super::query::OPEN;
 use super::{Http, Secure, control, execute, follower, logged, quire};
@@ -181,5 +183,23 @@ async fn top_fits_80_columns() -> Result<()> {
     let picture = String::from_utf8(top.output()?.stdout)?;
     ensure!(picture.lines().all(|line| line.chars().count() <= 80), "{picture}");
     ensure!(picture.contains(cluster.address(3)) && picture.contains("commit ms"), "{picture}");
+    Ok(())
+}
+
+#[cfg_attr(lacks = "script", ignore = "needs script")]
+#[tokio::test(flavor = "multi_thread")]
+async fn q_ends_top() -> Result<()> {
+    let cluster = OPEN.get().await?;
+    let (program, servers) = (program()?.display(), cluster.servers());
+    let mut terminal = tokio::process::Command::new("script");
+    terminal.args(["-qec", &format!("'{program}' top --server {servers}"), "/dev/null"]);
+    let mut top =
+        terminal.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
+    let (mut keys, mut screen) = top.stdin.take().zip(top.stdout.take()).context("pipes")?;
+    // The first picture shows that `top` reads single keys.
+    timeout(PATIENCE, screen.read_u8()).await??;
+    keys.write_all(b"q").await?;
+    timeout(PATIENCE, screen.read_to_end(&mut Vec::new())).await??;
+    ensure!(top.wait().await?.success());
     Ok(())
 }

@@ -107,3 +107,31 @@ pub fn split_rows(statement: &str, bytes: usize) -> Option<(&str, Vec<&str>)> {
     lists.push(&statement[start..]);
     Some((head, lists))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::BufReader;
+
+    use super::*;
+
+    /// A dump arrives in small parts, and one statement spans most of them. It must not be scanned
+    /// again for each part or line.
+    #[test]
+    fn each_byte_is_scanned_a_few_times() {
+        let long_text = format!("INSERT INTO t VALUES('{}');", "let x = y;\n".repeat(40_000));
+        let many_rows = format!("INSERT INTO t VALUES{}(2);", "(1),\n".repeat(40_000));
+        let one_line = "INSERT INTO t VALUES(1);".repeat(40_000);
+        for (dump, expected) in [(long_text, 1), (many_rows, 1), (one_line, 40_000)] {
+            let (mut scanned, mut statements) = (0, 0);
+            split(&mut BufReader::with_capacity(100, dump.as_bytes()), &mut |part| {
+                statements += usize::from(matches!(part, Part::Statement(_)));
+                let (Part::Statement(piece) | Part::Unfinished(piece)) = part;
+                scanned += piece.text.len();
+                Ok(())
+            })
+            .unwrap();
+            assert_eq!(statements, expected);
+            assert!(scanned <= 6 * dump.len(), "{scanned} of {} bytes", dump.len());
+        }
+    }
+}
