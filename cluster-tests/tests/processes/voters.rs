@@ -202,11 +202,10 @@ async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
     let full = cluster.prepare()?;
     cluster.flag(full, &["--set", "limits.disk_budget=48MiB"]);
     cluster.restart(full)?;
-    wait_for("the spare to be listed", async || {
-        let members = cluster.client()?.cluster().await?;
-        Ok(members.iter().any(|member| member.id == id(full)).then_some(()))
-    })
-    .await?;
+    // A member is listed while its join still runs, and the leader then refuses other changes.
+    let next_change = async || Ok(client.assign(id(full), Role::Standby).await.ok());
+    wait_for("the join to end", next_change).await?;
+    client.assign(id(full), Role::Spare).await?;
     let patient = patient(&cluster)?;
     let assigning = tokio::spawn(async move { patient.assign(id(full), Role::Voter).await });
     // Other changes of the members do not wait for this promotion.
