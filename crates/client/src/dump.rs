@@ -20,6 +20,7 @@ use super::transport::address::Stream;
 use super::transport::background::callers_runtime;
 use super::transport::connection::open_stream;
 use super::transport::leader::Backoff;
+use super::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::wire::response::Digest;
 use crate::wire::{
     FilesDecoder, FilesPiece, FrameDecoder, Header, Request, Response, WireError, response,
@@ -68,10 +69,13 @@ impl Client {
                 Target::Leader(leaders) => leaders.find(deadline).await?,
                 Target::Member(address) => address.clone(),
             };
-            let outcome = match self.begin(&address, request, deadline).await {
-                Ok(dump) => return Ok(dump),
-                Err(AttemptError::Fail(error)) => return Err(error),
-                Err(AttemptError::Again(outcome)) => outcome,
+            let (leaders, now) = (self.inner.target.leaders(), Instant::now());
+            let begun = Box::pin(self.begin(&address, request, deadline));
+            let outcome = match unless_frozen(leaders, &address, now, begun).await {
+                Some(Ok(dump)) => return Ok(dump),
+                Some(Err(AttemptError::Fail(error))) => return Err(error),
+                Some(Err(AttemptError::Again(outcome))) => outcome,
+                None => Outcome::Broke(FROZEN.to_owned()),
             };
             let Target::Leader(leaders) = &self.inner.target else {
                 let attempt = Attempt { address: address.to_string(), outcome };

@@ -18,6 +18,7 @@ use crate::last_writes::LastWrites;
 use crate::metrics::Counters;
 use crate::transport::background::callers_runtime;
 use crate::transport::connection::Connection;
+use crate::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::transport::leader::{Backoff, Leaders};
 use crate::transport::pool::{Lent, Pool, Wanted};
 use crate::types::rows::{Collector, Rows};
@@ -37,6 +38,15 @@ pub(crate) enum Target {
     Leader(Arc<Leaders>),
     /// One member, leader or not.
     Member(Arc<str>),
+}
+
+impl Target {
+    pub(crate) fn leaders(&self) -> Option<&Arc<Leaders>> {
+        match self {
+            Target::Leader(leaders) => Some(leaders),
+            Target::Member(_) => None,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -295,6 +305,27 @@ impl Inner {
         }
     }
 
+    async fn dial(
+        &self,
+        address: &Arc<str>,
+        follower: bool,
+        deadline: Instant,
+    ) -> Result<Box<Connection>, Outcome> {
+        let leaders = self.target.leaders().filter(|_| !follower);
+        let frozen = || Outcome::Broke(FROZEN.to_owned());
+        // The call may have chosen its address before it waited for a place in the pool.
+        if leaders.is_some_and(|leaders| leaders.has_left(address)) {
+            return Err(frozen());
+        }
+        let now = Instant::now();
+        let dialled = deadline.min(now + self.options.dial_timeout);
+        let dialling = Connection::dial(&self.options, address, follower, &self.counters, dialled);
+        let dialled = unless_frozen(leaders, address, now, dialling).await;
+        let mut connection = dialled.ok_or_else(frozen)??;
+        connection.leaders = leaders.cloned();
+        Ok(connection)
+    }
+
     /// Returns a connection that meets the call's requirements. Sends nothing of the call itself.
     async fn connect(
         &self,
@@ -309,10 +340,8 @@ impl Inner {
         let connection = match slot.take_idle() {
             Some(connection) => connection,
             None => {
-                let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
-                let (options, counters) = (&self.options, &self.counters);
-                let dialling = Connection::dial(options, address, follower, counters, dialled);
-                Box::pin(dialling).await.map_err(AttemptError::Again)?
+                let dialling = Box::pin(self.dial(address, follower, deadline));
+                dialling.await.map_err(AttemptError::Again)?
             }
         };
         let mut lent = slot.lend(connection);

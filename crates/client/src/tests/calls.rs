@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 
 use super::fake::{Fake, Reply, counted};
-use super::{client, options, until};
+use super::{client, in_memory, options, until};
 use crate::params;
 use crate::wire::Response;
 use crate::wire::request::kind;
@@ -20,11 +20,11 @@ const SOON: Duration = Duration::from_millis(200);
 
 /// When a call is dropped or times out, the client interrupts the statement and keeps the
 /// connection.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_statement_that_is_given_up_is_interrupted() {
     let interrupted = Response::failure(crate::wire::code::INTERRUPT, "interrupted");
     for late in [false, true] {
-        let fake = Fake::tcp().await;
+        let fake = Fake::memory();
         let client = client(&[&fake]);
         let db = client.database("db").timeout(if late { SOON } else { options().call_timeout });
         fake.next(kind::QUERY_SQL, Reply::Stall(None));
@@ -47,10 +47,10 @@ async fn a_statement_that_is_given_up_is_interrupted() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn what_cannot_be_interrupted_is_closed_in_time() {
-    let fake = Fake::tcp().await;
-    let options = Options { cancel_timeout: SOON, connections_max: 1, ..options() };
+    let fake = Fake::memory();
+    let options = Options { cancel_timeout: SOON, connections_max: 1, ..in_memory() };
     let client = Client::new([fake.address.clone()], options).unwrap();
     let db = client.database("db");
     fake.next(kind::QUERY_SQL, Reply::Hang);

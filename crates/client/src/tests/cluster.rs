@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::fake::{Fake, Reply, counted};
-use super::{client, options, until};
+use super::{client, in_memory, options, until};
 use crate::wire::StatusMember;
 use crate::wire::request::{HELLO_FOLLOWER_READS, kind};
 use crate::wire::{EXTENSION_VERSION, Request, code};
@@ -174,10 +174,10 @@ async fn a_store_that_fails_stops_no_call() {
 
 /// The "no leader" error says how many votes are missing. It also quotes a member's own explanation
 /// of why there is no leader.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_error_counts_votes_and_passes_on_what_members_say() {
-    let (one, other) = (Fake::tcp().await, Fake::tcp().await);
-    let gone = Fake::tcp().await.stop().await;
+    let (one, other) = (Fake::memory(), Fake::memory());
+    let gone = Fake::memory().stop().await;
     let member = |id, address: &str, role: Role| StatusMember {
         id,
         address: address.into(),
@@ -193,9 +193,9 @@ async fn the_error_counts_votes_and_passes_on_what_members_say() {
     };
     one.follow("");
     let mut members = vec![member(1, &one.address, Role::Voter), member(2, &gone, Role::Voter)];
-    members.push(member(3, "127.0.0.1:1", Role::Spare));
+    members.push(member(3, "spare:1", Role::Spare));
     one.tell(status(members.clone()));
-    let short = Options { call_timeout: Duration::from_secs(1), ..options() };
+    let short = Options { call_timeout: Duration::from_secs(1), ..in_memory() };
     let client = Client::new([one.address.clone()], short.clone()).unwrap();
     let error = client.ping().await.unwrap_err();
     let expected = format!(
@@ -221,10 +221,10 @@ async fn the_error_counts_votes_and_passes_on_what_members_say() {
 }
 
 /// A leader without a quorum says that it leads, but refuses every request.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_without_contact_is_found_out() {
-    let fake = Fake::tcp().await;
-    let gone = Fake::tcp().await.stop().await;
+    let fake = Fake::memory();
+    let gone = Fake::memory().stop().await;
     let members = [(fake.address.as_str(), Role::Voter), (&gone, Role::Voter)];
     fake.list(&members);
     let client = client(&[&fake]);

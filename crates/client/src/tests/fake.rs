@@ -1,12 +1,21 @@
 //! A server for tests. It gives the answers that a test has queued, and records the requests that
 //! it receives.
+//!
+//! A test that depends on a short timeout uses [`Fake::memory`] and a paused clock. The others have
+//! long timeouts. So a stall of the machine changes no result.
 
+use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use socket2::{Domain, Socket, Type};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener};
 use tokio::task::JoinHandle;
@@ -15,11 +24,13 @@ use crate::wire::{
     End, FrameDecoder, Handshake, Header, NodeInfo, Request, Response, RowsEncoder, Status, Value,
     ValueRef, code,
 };
-use crate::{Role, Stream};
+use crate::{Dial, Role, Stream};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     One(Response),
+    /// An answer that takes this long.
+    Late(Duration, Response),
     /// A query result in parts: `[2, 3]` sends a message with two rows, then one with three. The
     /// only column, `n`, counts up from 0 across all messages.
     Parts(Vec<usize>),
@@ -49,6 +60,7 @@ struct Shared {
     status: Mutex<Option<Status>>,
     accepted: AtomicUsize,
     open: AtomicUsize,
+    is_frozen: AtomicBool,
     /// Dropping this sender closes all open connections.
     cut: Mutex<Option<tokio::sync::broadcast::Sender<()>>>,
     /// Version of Quire's extension of the dqlite protocol that the server supports. With `None`
@@ -56,9 +68,64 @@ struct Shared {
     extension: Mutex<Option<u64>>,
 }
 
+thread_local! {
+    /// The running servers in memory, by address.
+    static IN_MEMORY: RefCell<HashMap<String, Arc<Shared>>> = RefCell::default();
+}
+
+/// Connects to the servers that [`Fake::memory`] has made on this thread.
+pub(crate) struct MemoryDial;
+
+impl MemoryDial {
+    /// Refuses new connections to `address`. Open connections stay.
+    pub(crate) fn refuse(address: &str) {
+        IN_MEMORY.with_borrow_mut(|servers| servers.remove(address));
+    }
+}
+
+impl Dial for MemoryDial {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            let shared = IN_MEMORY.with_borrow(|servers| servers.get(address).cloned());
+            let (client, server) = tokio::io::duplex(64 << 10);
+            connected(Box::new(server), &shared.ok_or(io::ErrorKind::ConnectionRefused)?);
+            Ok(Box::new(client) as Box<dyn Stream>)
+        })
+    }
+
+    fn needs_callers_runtime(&self) -> bool {
+        true
+    }
+}
+
+/// Returns an address that refuses connections. Its port stays taken until the process ends,
+/// because a client may search on after its test. It must not reach the server of another test.
+pub(crate) fn reserve_port() -> SocketAddr {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+    // This lets a listener bind the same port.
+    socket.set_reuse_address(true).unwrap();
+    let address = socket.local_addr().unwrap().as_socket().unwrap();
+    std::mem::forget(socket);
+    address
+}
+
 impl Fake {
+    /// Makes a server without sockets, for a test with a paused clock.
+    pub(crate) fn memory() -> Fake {
+        static MADE: AtomicUsize = AtomicUsize::new(0);
+        let address = format!("memory-{}:1", MADE.fetch_add(1, Ordering::Relaxed));
+        let fake = Fake::start(address.clone(), async |_| {});
+        IN_MEMORY.with_borrow_mut(|servers| servers.insert(address, fake.shared.clone()));
+        fake
+    }
+
+    pub(crate) fn is_in_memory(&self) -> bool {
+        self.address.starts_with("memory-")
+    }
+
     pub(crate) async fn tcp() -> Fake {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_port()).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         Fake::start(address, async move |shared| {
             loop {
@@ -135,6 +202,11 @@ impl Fake {
         *self.shared.cut.lock() = Some(tokio::sync::broadcast::channel(1).0);
     }
 
+    /// Stops reading and answering, like a paused process. New connections are still accepted.
+    pub(crate) fn freeze(&self) {
+        self.shared.is_frozen.store(true, Ordering::SeqCst);
+    }
+
     /// Returns the received requests, except Leader, Cluster and Status.
     pub(crate) fn log(&self) -> Vec<Request> {
         let log = self.shared.log.lock();
@@ -176,6 +248,7 @@ impl Fake {
 impl Drop for Fake {
     fn drop(&mut self) {
         self.task.abort();
+        MemoryDial::refuse(&self.address);
     }
 }
 
@@ -198,7 +271,13 @@ async fn serve(mut stream: Box<dyn Stream>, shared: &Shared) -> Option<()> {
     let mut greeted = false;
     let mut statements = 0;
     let mut stalled = None;
+    let unless_frozen = async || {
+        if shared.is_frozen.load(Ordering::SeqCst) {
+            std::future::pending::<()>().await;
+        }
+    };
     loop {
+        unless_frozen().await;
         if !greeted && let Some(word) = decoder.handshake_word() {
             assert_eq!(Handshake::from_word(word), Some(Handshake::Current));
             greeted = true;
@@ -222,6 +301,11 @@ async fn serve(mut stream: Box<dyn Stream>, shared: &Shared) -> Option<()> {
         }
         match &reply {
             Reply::One(response) | Reply::Half(response) => response.encode(&mut out).unwrap(),
+            Reply::Late(after, response) => {
+                tokio::time::sleep(*after).await;
+                unless_frozen().await;
+                response.encode(&mut out).unwrap();
+            }
             Reply::Parts(parts) => put_parts(&mut out, parts),
             Reply::Close => return None,
             Reply::Hang => std::future::pending().await,

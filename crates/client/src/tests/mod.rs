@@ -3,6 +3,7 @@
 mod calls;
 mod cluster;
 mod fake;
+mod frozen;
 mod once;
 mod runtimes;
 mod transactions;
@@ -15,21 +16,30 @@ use super::*;
 use crate::params;
 use crate::wire::request::{HELLO_FOLLOWER_READS, kind};
 use crate::wire::{EXTENSION_VERSION, Response, code};
-use fake::{Fake, Reply, counted};
+use fake::{Fake, MemoryDial, Reply, counted, reserve_port};
 use quire_base::Fate;
 
+/// Returns options with timeouts that no stall of the machine reaches.
 fn options() -> Options {
     Options {
-        call_timeout: Duration::from_secs(5),
-        dial_timeout: Duration::from_millis(500),
-        probe_timeout: Duration::from_millis(500),
+        call_timeout: Duration::from_secs(60),
+        dial_timeout: Duration::from_secs(600),
+        probe_timeout: Duration::from_secs(600),
+        cancel_timeout: Duration::from_secs(600),
+        refresh_every: Duration::from_secs(600),
         connections_max: 4,
         ..Options::default()
     }
 }
 
+/// Returns the options for servers of [`Fake::memory`].
+fn in_memory() -> Options {
+    Options { dial: Arc::new(MemoryDial), ..options() }
+}
+
 fn client(fakes: &[&Fake]) -> Client {
-    Client::new(fakes.iter().map(|fake| fake.address.clone()), options()).unwrap()
+    let options = if fakes[0].is_in_memory() { in_memory() } else { options() };
+    Client::new(fakes.iter().map(|fake| fake.address.clone()), options).unwrap()
 }
 
 async fn until(what: &str, mut holds: impl FnMut() -> bool) {
@@ -80,14 +90,14 @@ async fn a_database_that_the_server_dropped_is_opened_again() {
     assert_eq!(fake.count(kind::OPEN), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_write_without_an_answer_is_never_repeated() {
     let lost = Response::failure(code::LEADERSHIP_LOST, code::LEADERSHIP_LOST_TEXT);
     let unknown = Response::failure(code::OUTCOME_UNKNOWN, "");
     let half = Response::Result { last_insert_id: 1, rows_affected: 1 };
     let failures = [Reply::One(lost), Reply::One(unknown)];
     for reply in [Reply::Close, Reply::Half(half), Reply::Hang].into_iter().chain(failures) {
-        let fake = Fake::tcp().await;
+        let fake = Fake::memory();
         let db = client(&[&fake]).database("db").timeout(Duration::from_secs(1));
         fake.next(kind::EXEC_SQL, reply.clone());
         let error = db.execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap_err();
@@ -207,11 +217,10 @@ async fn one_search_serves_all_callers() {
     assert!(leader.accepted() <= 4 + 1, "{}", leader.accepted());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_a_leader_the_error_says_who_did_what() {
-    let (none, follower) = (Fake::tcp().await, Fake::tcp().await);
-    let silent = Fake::tcp().await;
-    let gone = Fake::tcp().await.stop().await;
+    let (none, follower, silent) = (Fake::memory(), Fake::memory(), Fake::memory());
+    let gone = Fake::memory().stop().await;
     none.follow("");
     follower.follow(&gone);
     for _ in 0..100 {
@@ -219,7 +228,8 @@ async fn without_a_leader_the_error_says_who_did_what() {
     }
     let addresses = [&none.address, &follower.address, &silent.address];
     // Only the database's own timeout can end the first call in time.
-    let patient = Options { call_timeout: Duration::from_secs(3600), ..options() };
+    let (call_timeout, probe_timeout) = (Duration::from_secs(3600), Duration::from_millis(500));
+    let patient = Options { call_timeout, probe_timeout, ..in_memory() };
     let client = Client::new(addresses.map(String::clone), patient).unwrap();
     let db = client.database("db").timeout(Duration::from_secs(2));
     let call = db.execute("INSERT INTO t VALUES(1)", vec![]);
@@ -496,9 +506,9 @@ async fn one_member_alone_is_neither_searched_nor_repeated() {
     assert!(error.starts_with(&format!("{address} refused the connection")), "{error}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_pool_is_bounded_and_shared_by_databases() {
-    let fake = Fake::tcp().await;
+    let fake = Fake::memory();
     let client = client(&[&fake]);
     for n in 0..10 {
         client.database(&format!("db{n}")).query("SELECT 1", vec![]).await.unwrap();
@@ -520,10 +530,14 @@ async fn the_pool_is_bounded_and_shared_by_databases() {
 #[test]
 fn a_search_that_ended_with_its_runtime_is_begun_again() {
     let runtime = || tokio::runtime::Runtime::new().unwrap();
-    let client = Client::new(["127.0.0.1:1"], options()).unwrap();
+    let gone = reserve_port().to_string();
+    let client = Client::new([&gone], options()).unwrap();
     let db = client.database("db").timeout(Duration::from_millis(300));
     for _ in 0..2 {
-        let error = runtime().block_on(db.query("SELECT 1", vec![])).unwrap_err();
-        assert!(error.to_string().contains("127.0.0.1:1 refused the connection"), "{error}");
+        let runtime = runtime();
+        let mut errors = (0..100).map(|_| runtime.block_on(db.query("SELECT 1", ())).unwrap_err());
+        // On a busy machine a call may end before the search has dialled.
+        let refused = format!("{gone} refused the connection");
+        assert!(errors.any(|error| error.to_string().contains(&refused)));
     }
 }

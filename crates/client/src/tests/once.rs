@@ -175,9 +175,10 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
 ///
 /// Past bug: after a long idle time, even a new id seemed too old. Now the client first sends a
 /// Leader request, so that the last answer is recent.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
-    let fake = knowing().await;
+    let fake = Fake::memory();
+    fake.extend_to(EXTENSION_VERSION_ONCE);
     let client = client(&[&fake]);
     let db = client.database("db");
     let once = async || {
@@ -187,9 +188,7 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     };
     let asked = once().await;
     assert_eq!(once().await, asked);
-    tokio::time::pause();
     tokio::time::advance(Duration::from_millis(1500)).await;
-    tokio::time::resume();
     assert_eq!(once().await, asked + 1);
     assert_eq!(ids(&fake).len(), 3);
 }

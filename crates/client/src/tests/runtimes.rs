@@ -60,7 +60,9 @@ fn a_search_goes_on_when_its_first_caller_has_stopped() {
 #[test]
 fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     let (_server, fake) = server();
-    let options = Options { connections_max: 1, ..options() };
+    // The stopped runtime delivers no answer, so only this timeout ends the interrupt.
+    let cancel_timeout = Duration::from_millis(200);
+    let options = Options { connections_max: 1, cancel_timeout, ..options() };
     let client = Client::new([fake.address.clone()], options).unwrap();
     let db = client.database("db");
     let first = caller();

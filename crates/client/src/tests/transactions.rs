@@ -26,9 +26,9 @@ impl From<DriverError> for Mine {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_closure_is_committed_or_rolled_back() {
-    let fake = Fake::tcp().await;
+    let fake = Fake::memory();
     let db = client(&[&fake]).database("db");
     let done = db
         .transaction(|mut tx| async move {

@@ -21,11 +21,12 @@ use futures_util::FutureExt;
 use futures_util::future::{Either, select};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime;
-use tokio::time::error::Elapsed;
 use tokio::time::{Instant, Sleep, sleep_until, timeout_at};
 
 use super::address::Stream;
 use super::background::callers_runtime;
+use super::leader::Leaders;
+use super::leader::frozen::{FROZEN, unless_frozen};
 use super::polling::Polling;
 use crate::metrics::{Counters, OpenMark};
 use crate::retry::attempt::Fault;
@@ -88,6 +89,8 @@ pub(crate) struct Connection {
     /// and adding a new timer would wake the runtime.
     timer: Pin<Box<Sleep>>,
     polling: Polling,
+    /// Set if calls use this connection to reach the leader. They leave a frozen leader.
+    pub(crate) leaders: Option<Arc<Leaders>>,
     _open: OpenMark,
 }
 
@@ -101,13 +104,24 @@ const STATEMENTS_MAX: usize = 64;
 /// request, only to get a recent answer.
 const ID_AFTER_ANSWER_MAX: Duration = Duration::from_secs(1);
 
-/// Like `timeout_at`, but makes no timer for a write that completes at once, as most do.
-async fn write_by<T>(deadline: Instant, write: impl Future<Output = T>) -> Result<T, Elapsed> {
+/// Waits for a write until `deadline`, or until the leader is found frozen. Makes no timer for a
+/// write that completes at once, as most do. The error is the cause of the failure.
+async fn write_by(
+    leaders: Option<&Arc<Leaders>>,
+    address: &Arc<str>,
+    deadline: Instant,
+    write: impl Future<Output = io::Result<()>>,
+) -> Result<(), String> {
     let mut write = pin!(write);
-    match futures_util::future::poll_immediate(&mut write).await {
-        Some(written) => Ok(written),
-        None => Box::pin(timeout_at(deadline, write)).await,
-    }
+    let written = match futures_util::future::poll_immediate(&mut write).await {
+        Some(written) => written,
+        None => {
+            let (since, write) = (Instant::now(), timeout_at(deadline, write));
+            let written = Box::pin(unless_frozen(leaders, address, since, write)).await;
+            written.ok_or(FROZEN)?.map_err(|_| "the server takes no bytes")?
+        }
+    };
+    written.map_err(|error| error.to_string())
 }
 
 /// Decodes a message. The second value says if more messages of the same answer follow.
@@ -192,6 +206,7 @@ impl Connection {
             last_answer_at: Instant::now(),
             timer: Box::pin(sleep_until(deadline)),
             polling: Polling::default(),
+            leaders: None,
             _open: OpenMark::new(counters),
         }))
     }
@@ -297,19 +312,13 @@ impl Connection {
             let encoded = request.encode(&mut self.out);
             encoded.map_err(|error| Fault::NotSent(error.to_string()))?;
         }
+        let (leaders, address) = (self.leaders.as_ref(), &self.address);
         // A server executes only whole frames, so nothing runs before the last byte is written.
-        match write_by(deadline, self.stream.write_all(&self.out)).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(Fault::NotSent(error.to_string())),
-            Err(_) => return Err(Fault::NotSent("the server takes no bytes".to_owned())),
-        }
+        let write = self.stream.write_all(&self.out);
+        write_by(leaders, address, deadline, write).await.map_err(Fault::NotSent)?;
         self.out.clear();
         // A wrapping stream such as TLS may still hold bytes.
-        match write_by(deadline, self.stream.flush()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(Fault::Lost(error.to_string())),
-            Err(_) => return Err(Fault::Lost("the server takes no bytes".to_owned())),
-        }
+        write_by(leaders, address, deadline, self.stream.flush()).await.map_err(Fault::Lost)?;
         // Only requests that run statements count as interruptible. `interrupt` discards answers
         // until it reads Empty, the answer to Interrupt. Other requests may be answered with Empty
         // too, which would end that loop too early. And the answer to Prepare must not be
@@ -381,17 +390,24 @@ impl Connection {
             if self.in_transaction && self.polling.poll(&*self.stream, &mut self.decoder) {
                 continue;
             }
-            let read = pin!(self.stream.read_buf(self.decoder.space()));
-            let read = if self.runtime == Some(runtime) {
-                self.timer.as_mut().reset(deadline);
-                match select(read, self.timer.as_mut()).await {
+            let (leaders, since) = (self.leaders.as_ref(), Instant::now());
+            let due = leaders.map_or(deadline, |it| deadline.min(since + it.silence_max()));
+            let mut reading = pin!(self.stream.read_buf(self.decoder.space()));
+            let mut read = if self.runtime == Some(runtime) {
+                self.timer.as_mut().reset(due);
+                match select(reading.as_mut(), self.timer.as_mut()).await {
                     Either::Left((read, _)) => Some(read),
                     Either::Right(_) => None,
                 }
             } else {
                 // Uses a new timer, because the runtime of the stored timer may have ended.
-                timeout_at(deadline, read).await.ok()
+                timeout_at(due, reading.as_mut()).await.ok()
             };
+            if read.is_none() && due < deadline {
+                let reading = timeout_at(deadline, reading);
+                let late = Box::pin(unless_frozen(leaders, &self.address, since, reading)).await;
+                read = late.ok_or_else(|| Fault::Lost(FROZEN.to_owned()))?.ok();
+            }
             match read {
                 Some(Ok(0)) => return Err(Fault::Lost("the server closed the connection".into())),
                 Some(Ok(_)) => {}

@@ -13,6 +13,8 @@
 //! *Invariant*: at most one search and one refresh run per client. A search asks at most
 //! [`PROBES_MAX`] addresses at a time.
 
+pub(crate) mod frozen;
+
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,7 +23,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, FutureExt, Shared};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::Instrument as _;
 
 use super::background::Background;
@@ -30,9 +32,13 @@ use super::members::Members;
 use crate::metrics::Counters;
 use crate::wire::{Request, Response};
 use crate::{DriverError, Options, Outcome, ServerStore};
+use frozen::Checks;
 use quire_base::Randomness;
 
 const PROBES_MAX: usize = 10;
+
+/// Maximum number of times that members are asked again while a round waits for a silent address.
+const REPEATS_MAX: usize = 16;
 
 type Search = Shared<BoxFuture<'static, Option<Arc<str>>>>;
 
@@ -54,6 +60,7 @@ struct State {
     search: Option<Search>,
     /// Time of the last request for the members.
     refreshed: Option<Instant>,
+    checks: Checks,
 }
 
 /// Growing pauses with jitter, so that clients do not all retry at once.
@@ -114,8 +121,9 @@ enum Probe {
 type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
 
 /// An address to ask, and whether to follow a redirect. If the flag is true and this server names
-/// another node as the leader, that node is asked in the same round.
-type Question = (String, bool);
+/// another node as the leader, that node is asked in the same round. A server that is asked again
+/// has its connection already.
+type Question = (Arc<str>, bool, Option<Box<Connection>>);
 
 impl Leaders {
     pub(crate) fn new(
@@ -181,6 +189,7 @@ impl Leaders {
 
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
+        self.state.lock().checks.kept = None;
     }
 
     /// Returns the next member to read from, or `None` if the caller must ask the leader. A spare
@@ -219,7 +228,7 @@ impl Leaders {
         let span = tracing::debug_span!("quire.search", db.system.name = "sqlite");
         let search = async move {
             let deadline = Instant::now() + self.options.call_timeout;
-            let found = self.search(deadline).await;
+            let found = self.search(None, deadline).await;
             let (address, connection) = match found {
                 Some((address, connection)) => (Some(address), Some(connection)),
                 None => (None, None),
@@ -246,15 +255,19 @@ impl Leaders {
         async move { task?.await.ok().flatten() }.boxed().shared()
     }
 
-    async fn search(&self, deadline: Instant) -> Option<(Arc<str>, Box<Connection>)> {
+    /// Searches among all addresses except `without`.
+    async fn search(
+        &self,
+        without: Option<&Arc<str>>,
+        deadline: Instant,
+    ) -> Option<(Arc<str>, Box<Connection>)> {
         let mut backoff = Backoff::in_search(&self.options);
         while !self.closed.load(Ordering::Acquire) {
             let mut bystanders = Vec::new();
             self.load(deadline).await;
             let phases = self.state.lock().members.candidates();
             for addresses in phases {
-                let questions = addresses.into_iter().map(|address| (address, true)).collect();
-                let found = self.ask(questions, deadline, &mut bystanders).await;
+                let found = self.ask(addresses, without, deadline, &mut bystanders).await;
                 if found.is_some() {
                     return found;
                 }
@@ -278,30 +291,41 @@ impl Leaders {
     /// Asks addresses, and the leaders that they name, until one leads.
     async fn ask(
         &self,
-        questions: Vec<Question>,
+        addresses: Vec<String>,
+        without: Option<&Arc<str>>,
         deadline: Instant,
         bystanders: &mut NonLeaders,
     ) -> Option<(Arc<str>, Box<Connection>)> {
-        let mut asked: HashSet<String> = questions.iter().map(|(to, _)| to.clone()).collect();
-        let mut queue = VecDeque::from(questions);
-        let mut probes = FuturesUnordered::new();
+        let mut asked: HashSet<String> = without.iter().map(|it| it.to_string()).collect();
+        let addresses = addresses.into_iter().filter(|address| asked.insert(address.clone()));
+        let mut queue: VecDeque<Question> = addresses.map(|to| (to.into(), true, None)).collect();
+        let (mut probes, mut repeats) = (FuturesUnordered::new(), 0);
         loop {
             while probes.len() < PROBES_MAX
-                && let Some((address, follow)) = queue.pop_front()
+                && let Some((address, follow, connection)) = queue.pop_front()
             {
-                let address = Arc::<str>::from(address);
                 probes.push(async move {
-                    let probe = self.probe(&address, deadline).await;
+                    let probe = self.probe(&address, connection, deadline).await;
                     (address, follow, probe)
                 });
             }
-            let (address, follow, probe) = probes.next().await?;
+            let next = match repeats < REPEATS_MAX {
+                true => timeout(self.options.probe_timeout / 8, probes.next()).await,
+                false => Ok(probes.next().await),
+            };
+            // The silent address may be a frozen leader, and the others may have replaced it.
+            let Ok(next) = next else {
+                queue.extend(bystanders.drain(..).map(|(to, open)| (to, true, Some(open))));
+                repeats += 1;
+                continue;
+            };
+            let (address, follow, probe) = next?;
             let (outcome, connection) = match probe {
                 Probe::Leads(connection) => return Some((address, connection)),
                 Probe::Names(named, connection) => {
                     self.counters.redirects.add();
                     if follow && asked.insert(named.clone()) {
-                        queue.push_front((named.clone(), false));
+                        queue.push_front((named.as_str().into(), false, None));
                     }
                     // The next round of the search asks `named`, even if this round does not.
                     self.state.lock().members.hint(&named);
@@ -333,14 +357,21 @@ impl Leaders {
         futures_util::future::join_all(bystanders.into_iter().map(ask)).await;
     }
 
-    async fn probe(&self, address: &Arc<str>, deadline: Instant) -> Probe {
-        let now = Instant::now();
-        let dialled = deadline.min(now + self.options.dial_timeout);
-        let mut connection =
-            match Connection::dial(&self.options, address, false, &self.counters, dialled).await {
-                Ok(connection) => connection,
-                Err(outcome) => return Probe::Fails(outcome),
-            };
+    async fn probe(
+        &self,
+        address: &Arc<str>,
+        open: Option<Box<Connection>>,
+        deadline: Instant,
+    ) -> Probe {
+        let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
+        let connection = match open {
+            Some(connection) => Ok(connection),
+            None => Connection::dial(&self.options, address, false, &self.counters, dialled).await,
+        };
+        let mut connection = match connection {
+            Ok(connection) => connection,
+            Err(outcome) => return Probe::Fails(outcome),
+        };
         let now = Instant::now();
         let answered = deadline.min(now + self.options.probe_timeout);
         match connection.request(&Request::Leader, answered).await {
