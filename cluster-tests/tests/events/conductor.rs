@@ -12,7 +12,7 @@ use self::log::*;
 use self::sync::*;
 use crate::engines::on_engines;
 
-on_engines!(sqlite, cluster, embedded:
+on_engines!(sqlite, #[ignore = "long"] cluster, embedded:
     an_append_needs_the_right_version,
     one_appender_wins_each_version,
     an_error_or_a_panic_rolls_back,

@@ -12,6 +12,7 @@ mod hosted;
 mod paused;
 mod projectors;
 mod providers;
+mod readers;
 mod released;
 mod servers;
 mod streams;

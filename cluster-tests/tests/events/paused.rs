@@ -110,12 +110,7 @@ async fn a_paused_owner_never_commits(test: TestDb) -> Result<()> {
         let (mut owner, store) = loop {
             let mut owner = Owner::start(&url, clock)?;
             ensure!(owner.next_report()? == "open");
-            // On a busy machine, the short lock can expire before the first batch.
-            let report = owner.next_report()?;
-            if report != "saved" {
-                ensure!(report.contains("data-store lock"), "{report}");
-                continue;
-            }
+            assert_eq!(owner.next_report()?, "saved");
             kill_process(Pid::from_child(&owner.0), Signal::STOP)?;
             waitpid(Some(Pid::from_child(&owner.0)), WaitOptions::UNTRACED)?;
             match open_when_free(&successor).await {

@@ -1,6 +1,6 @@
 //! Tests of projectors. A name such as `TestRun` is that of a test of hellofresh/goengine.
 
-mod bank;
+pub mod bank;
 mod errors;
 mod listeners;
 mod locks;
@@ -30,6 +30,8 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     the_retry_delay_is_honoured,
     a_failure_ends_a_listening_stream_projector,
     a_failed_aggregate_waits_for_the_operator,
+    an_old_failure_does_not_lengthen_catch_ups,
+    a_stop_parks_no_event_before_its_turn,
     a_refused_effect_blames_only_its_event,
     a_projector_outlasts_a_failing_database,
     a_projection_is_created_once,
@@ -46,4 +48,5 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     a_run_serves_resets_and_rebuilds,
     a_listening_projector_rebuilds_side_by_side,
     a_failing_generation_is_not_swapped_in,
+    a_failing_rebuild_holds_no_aggregate_up,
 );

@@ -33,9 +33,10 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     lock_is_renewed_at_half_time,
     lock_expires_and_is_taken_over,
     stale_owner_never_commits,
-    paused_owner_loses_its_lock,
+    paused_owner_keeps_its_lock,
+    set_replaces_a_lost_store,
     refused_renewal_loses_the_lock,
-    failed_renewal_loses_the_lock,
+    failed_renewal_keeps_the_lock,
     expired_lock_of_another_application_is_no_obstacle,
     stale_owner_never_commits_a_group,
 );
@@ -437,13 +438,27 @@ async fn waiting_batches_share_a_commit() -> Result<()> {
     Ok(store.close().await?)
 }
 
-/// An owner sleeps through its time to live. Its lock is lost, although no other owner has come.
-async fn paused_owner_loses_its_lock(test: TestDb) -> Result<()> {
+/// An owner sleeps through its time to live. No other owner has come, so it goes on, and renews its
+/// lock again. A takeover still ends it.
+async fn paused_owner_keeps_its_lock(test: TestDb) -> Result<()> {
     let (store, clock) = first_owner(&test).await?;
-    clock.manual.advance(TTL);
+    clock.manual.advance(2 * TTL);
+    step(&store, 0).await?;
+    clock.wait_for_alarm(TTL * 5 / 2..TTL * 5 / 2 + TICK).await?;
+    expect_locked_at(&test, 3 * TTL - TICK).await;
+    let successor = open_at(&test, 3 * TTL).await?;
     expect_lost(&store, Error::LockExpired).await;
-    // The close has released the lock, so that it is free at any time.
-    Ok(step(&open_at(&test, Duration::ZERO).await?, 0).await?)
+    Ok(step(&successor, 1).await?)
+}
+
+/// A set's store was taken over, and is free again. The set opens it again.
+async fn set_replaces_a_lost_store(test: TestDb) -> Result<()> {
+    let set = DataStoreSet::new(Arc::new(provider_at(&test, Duration::ZERO).0));
+    let lost = set.get("app").await?;
+    open_at(&test, TTL).await?.close().await?;
+    assert_eq!(step(&lost, 0).await, Err(Error::LockExpired));
+    step(&set.get("app").await?, 0).await?;
+    Ok(set.close().await?)
 }
 
 /// An idle owner learns of a takeover from its next renewal.
@@ -459,8 +474,8 @@ async fn refused_renewal_loses_the_lock(test: TestDb) -> Result<()> {
     Ok(step(&successor, 0).await?)
 }
 
-/// The renewal fails with an error until the time is over. That error is the cause of the loss.
-async fn failed_renewal_loses_the_lock(test: TestDb) -> Result<()> {
+/// The renewal fails with an error until the time is over. The fence holds, so the store goes on.
+async fn failed_renewal_keeps_the_lock(test: TestDb) -> Result<()> {
     let (store, clock) = first_owner(&test).await?;
     test.execute("ALTER TABLE ev_lease RENAME TO away").await?;
     clock.manual.advance(TTL / 2);
@@ -468,11 +483,9 @@ async fn failed_renewal_loses_the_lock(test: TestDb) -> Result<()> {
     clock.wait_for_alarm(TTL / 2 + TICK..TTL * 3 / 4).await?;
     test.execute("ALTER TABLE away RENAME TO ev_lease").await?;
     clock.manual.advance(TTL / 4);
-    let cause = step(&store, 0).await.err().context("the batch was committed")?;
-    let Error::LockNotRenewed(error) = &cause else { return Err(cause.into()) };
-    assert_eq!(cause.to_string(), format!("unable to renew data-store lock: {error}"));
-    expect_lost(&store, cause).await;
-    Ok(step(&open_at(&test, Duration::ZERO).await?, 0).await?)
+    step(&store, 0).await?;
+    store.close().await?;
+    Ok(step(&open_at(&test, Duration::ZERO).await?, 1).await?)
 }
 
 /// An application has died, and its lock has expired. Another one opens, and then the first again.

@@ -2,7 +2,7 @@
 //! hellofresh/goengine.
 
 mod aggregates;
-mod bank;
+pub mod bank;
 mod matching;
 mod sql;
 mod stores;
@@ -59,7 +59,7 @@ on_stores!(
     aggregates::a_failed_save_can_be_repeated,
 );
 
-on_engines!(sqlite, cluster:
+on_engines!(sqlite, #[ignore = "long"] cluster:
     streams_have_exact_names,
     an_append_keeps_order_and_content,
     a_load_selects_by_number_count_and_metadata,

@@ -124,3 +124,12 @@ impl Progress {
         Ok(Progress { position: row.take(0)?, state: row.take(1)? })
     }
 }
+
+/// True for a name of the crate's own checkpoints and leases.
+#[cfg(feature = "http")]
+pub(crate) fn is_reserved(name: &str) -> bool {
+    let owners =
+        ["conductor", "offset", "persistence", "poison", "projection", "reactor", "snapshot"];
+    name == "projection requests"
+        || name.split_once(':').is_some_and(|(it, _)| owners.contains(&it))
+}

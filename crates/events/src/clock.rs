@@ -20,6 +20,12 @@ pub trait Clock: Send + Sync + 'static {
 
     /// Waits until [`Clock::monotonic`] has reached `time`.
     async fn sleep_until(&self, time: Duration);
+
+    /// Returns true if leases expire by the database's time of day instead of [`Clock::now`]. The
+    /// machines of the owners then need not agree on the time.
+    fn defers_to_database(&self) -> bool {
+        false
+    }
 }
 
 /// The machine's clock.
@@ -40,6 +46,10 @@ impl Clock for SystemClock {
 
     async fn sleep_until(&self, time: Duration) {
         tokio::time::sleep(time.saturating_sub(self.monotonic())).await;
+    }
+
+    fn defers_to_database(&self) -> bool {
+        true
     }
 }
 

@@ -4,24 +4,35 @@
 //! A sealed payload is: the byte 1, the subject's length in one byte, the subject, a nonce of 12
 //! bytes, and the AES-256-GCM ciphertext. The subject stays readable, so use an id and not a name.
 //!
-//! A key outlives its erasure in backups, and for a while in the database's own log and free pages.
+//! A key outlives its erasure in earlier backups, and for a while in the database's own log. So
+//! [`list`] the erased subjects before a restore, and give them to [`erase_all`] afterwards.
 //! The keys may be in another database than the events, with backups that are kept less long.
 //!
-//! *Invariant*: no key is cached, so an erasure holds at once in all processes. An erased subject
-//! never gets a key again.
+//! Only `Keys` needs the feature `erasure`.
+//!
+//! *Invariant*: no key is cached, so an erasure holds at once in all processes. Only a restore can
+//! give an erased subject a key again.
 
-use std::sync::Arc;
+#[cfg(feature = "erasure")]
+use {
+    aes_gcm::Aes256Gcm,
+    aes_gcm::aead::{Aead as _, KeyInit as _, Payload},
+    bytes::Bytes,
+    std::sync::Arc,
+};
 
-use aes_gcm::Aes256Gcm;
-use aes_gcm::aead::{Aead as _, KeyInit as _, Payload};
-use bytes::Bytes;
-
-use crate::db::{Database, DbError, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, ReadLevel, Statement, WriteId};
 use crate::limits::{self, NAME_BYTES_MAX};
 use crate::schema;
 
+#[cfg(feature = "erasure")]
 const LAYOUT: u8 = 1;
+#[cfg(feature = "erasure")]
 const NONCE_BYTES: usize = 12;
+
+/// Subjects of one read or write. An erasure has two statements, and a batch has a limit.
+const SUBJECTS_MAX: usize = 1000;
+const _: () = assert!(2 * SUBJECTS_MAX <= limits::BATCH_STATEMENTS_MAX);
 
 /// The stored key of an erased subject. It has a key's size, so that it overwrites the key in place.
 const ERASED: [u8; 32] = [0; 32];
@@ -43,10 +54,54 @@ pub enum Error {
     Db(#[from] DbError),
 }
 
+/// Returns true if the database has the table of the keys.
+pub async fn has_table(db: &dyn Database) -> Result<bool, Error> {
+    Ok(schema::has_table(db, "ev_key").await?)
+}
+
+/// Returns up to 1,000 erased subjects, in the database's order. Begin with an empty `after`, and
+/// continue with the last subject of each page, until a page is empty.
+pub async fn list(db: &dyn Database, after: &str) -> Result<Vec<String>, Error> {
+    let select = Statement::new(format!(
+        "SELECT subject FROM ev_key WHERE subject > ?1 AND secret = ?2 \
+         ORDER BY subject LIMIT {SUBJECTS_MAX}"
+    ));
+    let rows = db.read(ReadLevel::Linearizable, select.bind(after).bind(&ERASED[..])).await?;
+    rows.into_iter().map(|mut row| row.take::<String>(0).map_err(Error::Db)).collect()
+}
+
+/// Erases subjects, also those that have no key yet. Checks all names first, and then commits up to
+/// 1,000 at once. It is safe to repeat.
+pub async fn erase_all(db: &dyn Database, subjects: &[String]) -> Result<(), Error> {
+    subjects.iter().try_for_each(|subject| check_subject(subject))?;
+    for chunk in subjects.chunks(SUBJECTS_MAX) {
+        let mut statements = Vec::new();
+        for subject in chunk {
+            let overwrite = Statement::new("UPDATE ev_key SET secret = ?2 WHERE subject = ?1");
+            statements.push(create(db.dialect(), subject, ERASED));
+            statements.push(overwrite.bind(subject).bind(&ERASED[..]));
+        }
+        db.write(&WriteId::random(), statements.into()).await?;
+    }
+    Ok(())
+}
+
+/// Fails unless every engine can store the subject: 1 to 255 bytes, without NUL.
+pub fn check_subject(subject: &str) -> Result<(), DbError> {
+    limits::check_name("the subject", subject, NAME_BYTES_MAX).map_err(DbError::Refused)
+}
+
+fn create(dialect: Dialect, subject: &str, secret: [u8; 32]) -> Statement {
+    let insert = "INSERT INTO ev_key(subject, secret) VALUES(?1, ?2)";
+    Statement::new(dialect.unless_present(insert, "subject")).bind(subject).bind(&secret[..])
+}
+
 /// The keys of all subjects.
+#[cfg(feature = "erasure")]
 #[derive(Clone)]
 pub struct Keys(Arc<dyn Database>);
 
+#[cfg(feature = "erasure")]
 impl Keys {
     /// Uses the keys in `db`.
     pub async fn open(db: Arc<dyn Database>) -> Result<Keys, Error> {
@@ -58,7 +113,8 @@ impl Keys {
     pub async fn seal(&self, subject: &str, data: &[u8]) -> Result<Vec<u8>, Error> {
         let key = match self.key(subject).await {
             Err(Error::NoKey(_)) => {
-                self.write(vec![self.create(subject, random()?)]).await?;
+                let insert = create(self.0.dialect(), subject, random()?);
+                self.0.write(&WriteId::random(), insert.into()).await?;
                 // Another process may have been first.
                 self.key(subject).await?
             }
@@ -78,7 +134,7 @@ impl Keys {
             sealed.split_at_checked(2 + usize::from(length)).ok_or(Error::Damaged)?;
         let (nonce, msg) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(Error::Damaged)?;
         let subject = str::from_utf8(&head[2..]).map_err(|_| Error::Damaged)?;
-        check(subject).map_err(|_| Error::Damaged)?;
+        check_subject(subject).map_err(|_| Error::Damaged)?;
         let Some(key) = self.key(subject).await? else { return Ok(None) };
         let data = key.decrypt(&(*nonce).into(), Payload { msg, aad: head });
         data.map(Some).map_err(|_| Error::Damaged)
@@ -86,15 +142,12 @@ impl Keys {
 
     /// Makes all sealed data of a subject unreadable. It is safe to repeat.
     pub async fn erase(&self, subject: &str) -> Result<(), Error> {
-        check(subject)?;
-        let overwrite = Statement::new("UPDATE ev_key SET secret = ?2 WHERE subject = ?1");
-        self.write(vec![self.create(subject, ERASED), overwrite.bind(subject).bind(&ERASED[..])])
-            .await
+        erase_all(&*self.0, &[subject.to_owned()]).await
     }
 
     /// Returns the subject's key, or `None` if it was erased.
     async fn key(&self, subject: &str) -> Result<Option<Aes256Gcm>, Error> {
-        check(subject)?;
+        check_subject(subject)?;
         let select = Statement::new("SELECT secret FROM ev_key WHERE subject = ?1").bind(subject);
         let row = self.0.read_one(select).await?;
         let secret: Bytes = row.ok_or_else(|| Error::NoKey(subject.to_owned()))?.take(0)?;
@@ -103,23 +156,9 @@ impl Keys {
         }
         Aes256Gcm::new_from_slice(&secret).map(Some).map_err(|_| Error::Damaged)
     }
-
-    fn create(&self, subject: &str, secret: [u8; 32]) -> Statement {
-        let insert = "INSERT INTO ev_key(subject, secret) VALUES(?1, ?2)";
-        let sql = self.0.dialect().unless_present(insert, "subject");
-        Statement::new(sql).bind(subject).bind(&secret[..])
-    }
-
-    async fn write(&self, statements: Vec<Statement>) -> Result<(), Error> {
-        self.0.write(&WriteId::random(), statements.into()).await?;
-        Ok(())
-    }
 }
 
-fn check(subject: &str) -> Result<(), DbError> {
-    limits::check_name("the subject", subject, NAME_BYTES_MAX).map_err(DbError::Refused)
-}
-
+#[cfg(feature = "erasure")]
 fn random<const N: usize>() -> Result<[u8; N], DbError> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(|why| DbError::Refused(format!("no randomness: {why}")))?;

@@ -6,7 +6,10 @@
 //! *Invariant*: each new owner and each release raises the fence's number. A write checks that
 //! number in its own transaction. So a former owner can never commit, whatever the clocks say.
 
+use std::fmt;
+use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
@@ -15,11 +18,11 @@ use tokio::task::AbortHandle;
 
 use crate::backoff::Backoff;
 use crate::clock::{Clock, SystemClock, to_micros};
-use crate::db::{Database, DbError, Dialect, Done, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, Done, ReadLevel, Row, Statement, WriteId};
 use crate::limits::{self, NAME_BYTES_MAX};
 
 /// Longest time to live. It keeps all sums of times in range.
-const TTL_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+pub(crate) const TTL_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Most writes of one [`Lease::acquire`].
 const TAKES_MAX: u32 = 3;
@@ -49,12 +52,18 @@ impl Default for LeaseOptions {
 pub struct Fence {
     lease: String,
     number: u64,
-    /// A restore of the database can make a number come again. These random bytes never do.
+    /// A restore and a wrong clock can make a number come again. These random bytes never do.
     owner: [u8; 16],
 }
 
 impl Fence {
-    /// Returns the number, which is higher for each later owner.
+    /// Returns the name of the lease.
+    pub fn lease(&self) -> &str {
+        &self.lease
+    }
+
+    /// Returns the number, which is higher for each later owner. It is at least the time of the
+    /// takeover in microseconds, so it also grows across a restore.
     pub fn number(&self) -> u64 {
         self.number
     }
@@ -66,10 +75,68 @@ impl Fence {
             .expect(1)
     }
 
+    /// Returns a statement that renews the lease. It is unmet only if the fence has changed: a
+    /// lease that has expired, and that no one has taken, still belongs to its owner.
+    pub(crate) fn renewal(
+        &self,
+        dialect: Dialect,
+        now: Option<SystemTime>,
+        ttl: Duration,
+    ) -> Statement {
+        let mut renew = self.bind(String::new());
+        let expiry = time_after(&mut renew, dialect, now, ttl);
+        renew.sql = format!("UPDATE ev_lease SET expires_at = {expiry} WHERE {IS_OWNED}").into();
+        renew.expect(1)
+    }
+
+    pub(crate) fn release(&self) -> Statement {
+        self.bind(format!("{END} WHERE {IS_OWNED}"))
+    }
+
     fn bind(&self, sql: String) -> Statement {
         Statement::new(sql).bind(&self.lease).bind(self.number).bind(&self.owner[..])
     }
 }
+
+/// A fence as a token, `NUMBER.OWNER.NAME`, which the routes for HTTP take too.
+impl fmt::Display for Fence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:032x}.{}", self.number, u128::from_be_bytes(self.owner), self.lease)
+    }
+}
+
+impl FromStr for Fence {
+    type Err = DbError;
+
+    fn from_str(token: &str) -> Result<Fence, DbError> {
+        let parse = || {
+            let mut parts = token.splitn(3, '.');
+            let number = parts.next()?.parse().ok()?;
+            let owner = u128::from_str_radix(parts.next()?, 16).ok()?.to_be_bytes();
+            Some(Fence { number, owner, lease: parts.next()?.to_owned() })
+        };
+        parse().ok_or_else(|| DbError::Refused("the fence is not the token of a lease".to_owned()))
+    }
+}
+
+/// Returns SQL for the time `ttl` after `now`, or else after the database's present time.
+fn time_after(
+    statement: &mut Statement,
+    dialect: Dialect,
+    now: Option<SystemTime>,
+    ttl: Duration,
+) -> String {
+    match now {
+        Some(now) => statement.name_parameter(to_micros(now + ttl)),
+        None => format!("{} + {}", dialect.now(), statement.name_parameter(ttl.as_micros() as u64)),
+    }
+}
+
+fn now_of(clock: &dyn Clock) -> Option<SystemTime> {
+    (!clock.defers_to_database()).then(|| clock.now())
+}
+
+const END: &str = "UPDATE ev_lease SET fence = fence + 1, expires_at = 0";
 
 const IS_OWNED: &str = "name = ?1 AND fence = ?2 AND owner = ?3";
 
@@ -96,6 +163,8 @@ struct Held {
     ttl: Duration,
     clock: Arc<dyn Clock>,
     renewed: Mutex<Renewed>,
+    /// Set if only another owner ends the lease.
+    is_patient: AtomicBool,
     /// The first reason of the loss. It never changes afterwards.
     loss: watch::Sender<Option<Loss>>,
 }
@@ -119,20 +188,20 @@ impl Lease {
         let (ttl, clock, owner) =
             (ttl.min(TTL_MAX), options.clock.clone(), WriteId::random().bytes());
         let mut attempts = 0;
-        let (at, number) = loop {
-            let at = clock.monotonic();
-            let Some(number) = take(&*db, name, owner, clock.now(), ttl).await? else {
+        let (at, fence) = loop {
+            let (at, id) = (clock.monotonic(), WriteId::random());
+            let Some(fence) = take(&*db, &id, name, owner, now_of(&*clock), ttl).await? else {
                 return Ok(None);
             };
             attempts += 1;
             // A write that has waited for a new leader may have used up the lease's time.
             if clock.monotonic() < at + ttl / 2 || attempts == TAKES_MAX {
-                break (at, number);
+                break (at, fence);
             }
         };
-        let fence = Fence { lease: name.to_owned(), number, owner };
+        let is_patient = AtomicBool::new(false);
         let (renewed, loss) = (Mutex::new(Renewed { at, error: None }), watch::Sender::default());
-        let held = Arc::new(Held { db, fence, ttl, clock, renewed, loss });
+        let held = Arc::new(Held { db, fence, ttl, clock, renewed, is_patient, loss });
         let renewals = tokio::spawn(held.clone().keep_renewed()).abort_handle();
         Ok(Some(Lease { held, renewals }))
     }
@@ -159,42 +228,86 @@ impl Lease {
         self.held.lose(Loss::Expired)
     }
 
+    /// Keeps the lease through outages, for an owner whose every effect checks the fence.
+    pub(crate) fn outlast_outages(&self) {
+        self.held.is_patient.store(true, Ordering::Relaxed);
+    }
+
+    /// Ends the ownership for this reason, unless it has ended. Returns the first reason.
+    pub(crate) fn lose(&self, why: Loss) -> Loss {
+        self.held.lose(why)
+    }
+
     /// Gives the lease up, so that another owner need not wait. A later owner is not disturbed.
     pub async fn release(self) -> Result<(), DbError> {
         self.renewals.abort();
         let Held { db, fence, ttl, clock, .. } = &*self.held;
-        let sql = format!("UPDATE ev_lease SET fence = fence + 1, expires_at = 0 WHERE {IS_OWNED}");
         let id = WriteId::random();
         tokio::select! {
             biased;
-            written = db.write(&id, fence.bind(sql).into()) => written.map(drop),
+            written = db.write(&id, fence.release().into()) => written.map(drop),
             // The lease has expired by itself.
             () = clock.sleep_until(clock.monotonic() + *ttl) => Ok(()),
         }
     }
 }
 
-/// Takes a lease that has expired, or that `owner` has already. Returns the fence's number.
-async fn take(
+/// Takes a lease that has expired, or that `owner` has already. Without `now`, the database's
+/// clock decides.
+pub(crate) async fn take(
     db: &dyn Database,
+    id: &WriteId,
     name: &str,
     owner: [u8; 16],
-    now: SystemTime,
+    now: Option<SystemTime>,
     ttl: Duration,
-) -> Result<Option<u64>, DbError> {
+) -> Result<Option<Fence>, DbError> {
     let create = db.dialect().unless_present("INSERT INTO ev_lease(name) VALUES(?1)", "name");
-    let take = "UPDATE ev_lease SET owner = ?2, fence = fence + 1, expires_at = ?3 \
-                WHERE name = ?1 AND (expires_at <= ?4 OR owner = ?2)";
-    let take = Statement::new(take).bind(name).bind(&owner[..]).bind(to_micros(now + ttl));
-    let statements = vec![
-        Statement::new(create).bind(name),
-        take.bind(to_micros(now)).expect(1),
-        Statement::new("SELECT fence FROM ev_lease WHERE name = ?1").bind(name),
-    ];
-    match db.write(&WriteId::random(), statements.into()).await {
+    let mut take = Statement::new("").bind(name).bind(&owner[..]).expect(1);
+    let [now, expiry] =
+        [Duration::ZERO, ttl].map(|it| time_after(&mut take, db.dialect(), now, it));
+    take.sql = format!(
+        "UPDATE ev_lease SET owner = ?2, expires_at = {expiry}, \
+         fence = CASE WHEN fence < {now} THEN {now} ELSE fence + 1 END \
+         WHERE name = ?1 AND (expires_at <= {now} OR owner = ?2)"
+    )
+    .into();
+    let number = Statement::new("SELECT fence FROM ev_lease WHERE name = ?1").bind(name);
+    match db.write(id, vec![Statement::new(create).bind(name), take, number].into()).await {
         Err(DbError::Unmet { .. }) => Ok(None),
-        done => Done::number(&done?, 2).map(Some),
+        done => Ok(Some(Fence { lease: name.to_owned(), number: Done::number(&done?, 2)?, owner })),
     }
+}
+
+/// A lease that has an owner.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaseInfo {
+    /// Its name.
+    pub name: String,
+    /// Number of its fence.
+    pub fence: u64,
+    /// Time until it expires without a renewal, by the database's clock.
+    pub expires_in: Duration,
+}
+
+/// Returns the first 10,000 leases that have not expired, by name.
+pub async fn list(db: &dyn Database) -> Result<Vec<LeaseInfo>, DbError> {
+    let now = db.dialect().now();
+    let sql = format!(
+        "SELECT name, fence, expires_at - {now} FROM ev_lease WHERE expires_at > {now} \
+         ORDER BY name LIMIT 10000"
+    );
+    let info = |mut row: Row| {
+        let expires_in = Duration::from_micros(row.take(2)?);
+        Ok(LeaseInfo { name: row.take(0)?, fence: row.take(1)?, expires_in })
+    };
+    db.read(ReadLevel::Linearizable, Statement::new(sql)).await?.into_iter().map(info).collect()
+}
+
+/// Ends a lease now, whoever owns it. Returns false if it was released already, or never taken.
+pub async fn revoke(db: &dyn Database, name: &str) -> Result<bool, DbError> {
+    let end = Statement::new(format!("{END} WHERE name = ?1 AND expires_at > 0")).bind(name);
+    Ok(db.write(&WriteId::random(), end.into()).await?.iter().any(|done| done.rows > 0))
 }
 
 impl Drop for Lease {
@@ -210,7 +323,7 @@ impl Held {
     }
 
     fn loss(&self) -> Option<Loss> {
-        if self.clock.monotonic() >= self.deadline() {
+        if !self.is_patient.load(Ordering::Relaxed) && self.clock.monotonic() >= self.deadline() {
             let error = self.renewed.lock().error.clone();
             return Some(self.lose(error.map_or(Loss::Expired, Loss::RenewalFailed)));
         }
@@ -232,9 +345,10 @@ impl Held {
 
     async fn keep_renewed(self: Arc<Held>) {
         while self.loss().is_none() {
+            let is_patient = self.is_patient.load(Ordering::Relaxed);
             tokio::select! {
                 biased;
-                () = self.clock.sleep_until(self.deadline()) => {}
+                () = self.clock.sleep_until(self.deadline()), if !is_patient => {}
                 () = self.renew_when_due() => {}
             }
         }
@@ -248,11 +362,9 @@ impl Held {
             if self.loss().is_some() {
                 return;
             }
-            let (at, now) = (self.clock.monotonic(), self.clock.now());
-            let sql =
-                format!("UPDATE ev_lease SET expires_at = ?4 WHERE {IS_OWNED} AND expires_at > ?5");
-            let renew = self.fence.bind(sql).bind(to_micros(now + self.ttl)).bind(to_micros(now));
-            match self.db.write(&WriteId::random(), renew.expect(1).into()).await {
+            let (at, now) = (self.clock.monotonic(), now_of(&*self.clock));
+            let renew = self.fence.renewal(self.db.dialect(), now, self.ttl);
+            match self.db.write(&WriteId::random(), renew.into()).await {
                 Ok(_) => return *self.renewed.lock() = Renewed { at, error: None },
                 Err(DbError::Unmet { .. }) => return drop(self.lose(Loss::Expired)),
                 Err(error) => self.renewed.lock().error = Some(error),

@@ -24,14 +24,18 @@
 //! | [`db`] | runs batches once, reads, transactions, watches | knows what an event is |
 //! | [`schema`] | creates and checks the tables | changes an event |
 //! | [`log`] | appends with conditions; reads by number, type, source, tag | decodes a payload |
+//! | [`feed`] | reads and follows any store, and notices a restore | writes, or takes a lock |
+//! | [`consumer`] | runs a handler on a feed, with its effects | runs in two processes at once |
+//! | [`poison`] | records events that a consumer cannot handle | drops an event unasked |
 //! | [`lease`] | gives a name one owner, and fences its writes | protects other effects |
 //! | [`checkpoint`] | saves a position and state, if the position is as expected | runs handlers |
 //! | [`snapshot`] | loads an aggregate from its snapshot and later events | writes in a load |
 //! | [`payload`] | turns old versions of events into the present one | uses a database |
-//! | `erasure` | encrypts with a key for each person, and erases keys | changes the log |
+//! | [`erasure`] | encrypts with a key for each person, and erases keys | changes the log |
 //! | [`persistence`] | data stores with seven operations and a queue | runs handlers |
 //! | `conductor` | runs processors and reactors | shares its log with other writers |
-//! | `projections` | event stores, aggregates, and read models | skips a failing event |
+//! | `projections` | event stores, aggregates, and read models | skips a failing event unasked |
+//! | `http` | answers the node's routes for events | opens a socket |
 //!
 //! *Invariant*: every write is one transaction that contains its own conditions, and has an id. So
 //! a retry never writes twice, and never conflicts with its own first attempt.
@@ -44,14 +48,18 @@ pub mod clock;
 mod combine;
 #[cfg(feature = "conductor")]
 pub mod conductor;
+pub mod consumer;
 pub mod db;
-#[cfg(feature = "erasure")]
 pub mod erasure;
+pub mod feed;
+#[cfg(feature = "http")]
+pub mod http;
 pub mod lease;
 pub mod limits;
 pub mod log;
 pub mod payload;
 pub mod persistence;
+pub mod poison;
 #[cfg(feature = "projections")]
 pub mod projections;
 pub mod schema;

@@ -1,5 +1,7 @@
 //! Limits. They are the same on all engines, so that a program that runs on one runs on all.
 
+use std::time::Duration;
+
 /// Length of a name: of a log, lease, checkpoint, event type, source, tag or id.
 pub const NAME_BYTES_MAX: usize = 255;
 
@@ -29,6 +31,18 @@ pub const TAGS_MAX: usize = 32;
 
 /// Types of a filter.
 pub const FILTER_TYPES_MAX: usize = 1000;
+
+/// Filters of one read of a feed.
+pub const FILTERS_MAX: usize = 16;
+
+/// Parked events of a consumer. A further failure stops it.
+pub const PARKED_MAX: u64 = 1000;
+
+/// Time after which a consumer commits the events that it has handled.
+pub(crate) const BATCH_TIME_MAX: Duration = Duration::from_millis(50);
+
+/// Events of a reader's first page. A server sends all of them, also if they are very large.
+pub(crate) const FIRST_PAGE_EVENTS: usize = 64;
 
 /// Events that a cursor reads at once.
 pub const PAGE_EVENTS_MAX: usize = 1000;

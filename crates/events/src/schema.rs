@@ -14,7 +14,13 @@ use std::time::Duration;
 use crate::db::{Access, Database, DbError, Dialect, Retries, Statement, Status};
 
 /// Number of updates that this build knows.
-const VERSION: u64 = 1;
+pub(crate) const VERSION: u64 = 2;
+
+/// Number of updates that this build needs. The later ones only guard against accidents.
+const VERSION_MIN: u64 = 1;
+
+/// Length of a table's name. PostgreSQL cuts the longer names of its indices at 63 bytes.
+const TABLE_NAME_BYTES_MAX: usize = 50;
 
 /// Time after which a change of the schema is not tried again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,9 +43,11 @@ const TABLES: [&str; 11] = [
 /// Returns the updates in order. An empty line separates two statements.
 fn updates(dialect: Dialect) -> [&'static str; VERSION as usize] {
     match dialect {
-        Dialect::Sqlite => [include_str!("schema/sqlite.sql")],
-        Dialect::Postgres => [include_str!("schema/postgres.sql")],
-        Dialect::MariaDb => [include_str!("schema/mysql.sql")],
+        Dialect::Sqlite => [include_str!("schema/sqlite.sql"), include_str!("schema/sqlite.2.sql")],
+        Dialect::Postgres => {
+            [include_str!("schema/postgres.sql"), include_str!("schema/postgres.2.sql")]
+        }
+        Dialect::MariaDb => [include_str!("schema/mysql.sql"), include_str!("schema/mysql.2.sql")],
     }
 }
 
@@ -58,9 +66,25 @@ pub fn module() -> quire_schema::Module {
 /// With its binary log on, MySQL lets only an administrator create triggers. For another user, this
 /// logs a warning and leaves out the triggers that refuse UPDATE and DELETE of events.
 pub async fn create_schema(db: &dyn Database) -> Result<(), DbError> {
-    let updates = updates(db.dialect());
-    let missing = updates.iter().skip(usize::try_from(version(db).await?).unwrap_or(usize::MAX));
-    change(db, missing.flat_map(|update| statements(update)).map(Statement::new).collect()).await
+    let version = version(db).await?;
+    match change(db, updates_after(db.dialect(), version)).await {
+        Err(DbError::Refused(why)) if version >= VERSION_MIN => {
+            tracing::warn!(why, "the tables for events work, but their update was refused");
+            Ok(())
+        }
+        changed => changed,
+    }
+}
+
+/// Returns the statements that create the tables.
+#[cfg(feature = "http")]
+pub(crate) fn creation(dialect: Dialect) -> Vec<Statement> {
+    updates_after(dialect, 0)
+}
+
+fn updates_after(dialect: Dialect, version: u64) -> Vec<Statement> {
+    let missing = updates(dialect).into_iter().skip(version.min(VERSION) as usize);
+    missing.flat_map(statements).map(Statement::new).collect()
 }
 
 fn statements(update: &str) -> Vec<String> {
@@ -70,13 +94,21 @@ fn statements(update: &str) -> Vec<String> {
 /// Returns the statements that create a table like `ev_event`. They fail if it exists.
 #[cfg(feature = "projections")]
 pub(crate) fn event_table(dialect: Dialect, table: &str) -> Vec<String> {
-    let all = updates(dialect).into_iter().flat_map(statements);
+    let all = statements(updates(dialect)[0]).into_iter();
     let rename = |sql: String| {
         let parts: Vec<_> =
             sql.split("ev_event_").map(|it| it.replace("ev_event", table)).collect();
         parts.join(&index_name(table, "")).replace("TABLE IF NOT EXISTS", "TABLE")
     };
     all.filter(|sql| sql.contains("ev_event")).map(rename).collect()
+}
+
+/// Returns the default name of a stream's table or view, if the stream's name allows one.
+pub(crate) fn stream_table(stream: &str) -> Option<String> {
+    let mut name = stream.to_ascii_lowercase();
+    name.retain(|it| it.is_ascii_alphanumeric() || it == '_');
+    let table = format!("events_{}", name.trim_end_matches('_'));
+    (table != "events_" && table.len() <= TABLE_NAME_BYTES_MAX).then_some(table)
 }
 
 /// Returns the name of an index or a trigger of a table of events.
@@ -103,7 +135,7 @@ pub async fn drop_schema(db: &dyn Database) -> Result<(), DbError> {
     let drop = |table| Statement::new(format!("DROP TABLE IF EXISTS {table}"));
     let mut statements = Vec::from(TABLES.map(drop));
     if db.dialect() == Dialect::Postgres {
-        statements.push(Statement::new("DROP FUNCTION IF EXISTS ev_keep"));
+        statements.push(Statement::new("DROP FUNCTION IF EXISTS ev_keep, ev_head"));
     }
     change(db, statements).await
 }
@@ -117,7 +149,7 @@ pub async fn check(db: &dyn Database) -> Result<(), DbError> {
         }
         Status::Closed(why) => return Err(DbError::Busy(why)),
     }
-    if version(db).await? < VERSION {
+    if version(db).await? < VERSION_MIN {
         let text = "the tables for events are missing or old: call create_schema, or add \
                     schema::module() to the schema gate";
         return Err(DbError::Refused(text.to_owned()));
@@ -126,7 +158,7 @@ pub async fn check(db: &dyn Database) -> Result<(), DbError> {
 }
 
 /// Returns the number of applied updates. Fails if this build is too old for them.
-async fn version(db: &dyn Database) -> Result<u64, DbError> {
+pub(crate) async fn version(db: &dyn Database) -> Result<u64, DbError> {
     if !has_table(db, "ev_schema").await? {
         return Ok(0);
     }

@@ -1,6 +1,7 @@
-//! Cases of leases. Each owner has a clock of its own.
+//! Cases of leases. Most owners have a clock of their own.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
@@ -8,13 +9,14 @@ use futures::future::try_join_all;
 use quire_events::checkpoint::{self, Checkpoint, Progress};
 use quire_events::clock::{Clock, ManualClock};
 use quire_events::db::{Access, Dialect, WriteId};
-use quire_events::lease::{Fence, Lease, LeaseOptions, Loss};
+use quire_events::lease::{self, Fence, Lease, LeaseOptions, Loss};
 use quire_events::log::{self, Append, Log, Plan, append_all};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{event, refusal};
+use super::{HOUR, event, refusal};
 use crate::engines::TestDb;
+use crate::projectors::bank::Spy;
 
 const TTL: u64 = 100;
 
@@ -149,5 +151,27 @@ pub async fn lease_waits_for_write(test: TestDb) -> Result<()> {
         (log.head().await?, append(&log, lease.fence()).await),
         (1, Err(log::Error::Fenced))
     );
+    Ok(())
+}
+
+/// An owner with the system's clock gets its expiry from the database. An operator lists the lease,
+/// and ends it. The fence then refuses the owner, and the next owner need not wait.
+pub async fn lease_operator(test: TestDb) -> Result<()> {
+    let (db, log) = (&*test.db, Log::open(test.db.clone(), "a").await?);
+    let options = LeaseOptions { ttl: HOUR, ..LeaseOptions::default() };
+    let spy = Spy::new(test.db.clone());
+    let old = Lease::acquire(spy.clone(), "a.b", &options).await?.context("it is held")?;
+    let largest = Duration::from_micros(spy.largest.load(SeqCst));
+    assert!(largest <= HOUR, "the owner has sent its time of day");
+    let listed = lease::list(db).await?.remove(0);
+    assert_eq!((&*listed.name, listed.fence), ("a.b", old.fence().number()));
+    assert!(HOUR / 2 < listed.expires_in && listed.expires_in <= HOUR, "{:?}", listed.expires_in);
+    let fence: Fence = old.fence().to_string().parse()?;
+    assert_eq!((fence.lease(), append(&log, &fence).await?), ("a.b", vec![1]));
+    assert_eq!([lease::revoke(db, "a.b").await?, lease::revoke(db, "a.b").await?], [true, false]);
+    assert!(lease::list(db).await?.is_empty());
+    assert_eq!(append(&log, &fence).await, Err(log::Error::Fenced));
+    let new = Lease::acquire(test.another(), "a.b", &options).await?.context("it is held")?;
+    assert!(new.fence().number() > fence.number());
     Ok(())
 }

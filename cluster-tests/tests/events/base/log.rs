@@ -112,7 +112,7 @@ pub async fn extreme_positions(test: TestDb) -> Result<()> {
         let back = log.read_backward(at, all()).await?.collect().await?;
         assert_eq!(positions(&back), Vec::from_iter((1..=at.min(2)).rev()));
         let result = log.append_if(Vec::new(), none_since(&all(), at)).await;
-        assert_eq!(result, if at < 2 { CONFLICT } else { Ok(2) }, "after {at}");
+        assert_eq!(result, if at == 2 { Ok(2) } else { CONFLICT }, "after {at}");
         if at != 2 {
             assert_eq!(log.append_if(vec![event(); 3], vec![Condition::Head(at)]).await, CONFLICT);
         }
@@ -296,7 +296,8 @@ pub async fn combined(test: TestDb) -> Result<()> {
     Ok(())
 }
 
-/// Plain SQL tries to change, delete or replace an event. The database refuses.
+/// Plain SQL tries to change, delete or replace an event, or to add one beyond the head. The
+/// database refuses, and the next append works.
 pub async fn append_only(test: TestDb) -> Result<()> {
     let log = Log::open(test.db.clone(), "a").await?;
     log.append(vec![event()]).await?;
@@ -304,12 +305,14 @@ pub async fn append_only(test: TestDb) -> Result<()> {
         Dialect::Postgres => "TRUNCATE ev_event",
         _ => "REPLACE INTO ev_event VALUES(1, 1, NULL, 'F', NULL, NULL, NULL, 0, '', '[]', '', '')",
     };
-    for sql in ["UPDATE ev_event SET type = 'F'", "DELETE FROM ev_event", last] {
+    let add = "INSERT INTO ev_event VALUES(1, 2, NULL, 'F', NULL, NULL, NULL, 0, '', '[]', '', '')";
+    for sql in ["UPDATE ev_event SET type = 'F'", "DELETE FROM ev_event", last, add] {
         let result = test.execute(sql).await;
         assert!(result.is_err(), "{sql} has passed");
         refusal(result, "events are append-only");
     }
-    assert_eq!(whole(&log).await?, [event()]);
+    log.append(vec![event()]).await?;
+    assert_eq!(whole(&log).await?, [event(), event()]);
     Ok(())
 }
 

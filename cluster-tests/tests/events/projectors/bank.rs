@@ -11,9 +11,10 @@ use cluster_tests::PATIENCE;
 use parking_lot::Mutex;
 use quire_events::clock::ManualClock;
 use quire_events::db::{
-    Access, Batch, Begun, Database, DbError, Dialect, Done, ReadLevel, Row, Statement, Tx, Watch,
-    WriteId,
+    Access, Batch, Begun, Database, DbError, Dialect, Done, ReadLevel, Row, Statement, Tx, Value,
+    Watch, WriteId,
 };
+use quire_events::poison::Poison;
 use quire_events::projections::{
     AggregateId, AggregateProjector, CancellationToken, Effects, Error, EventStore as _, Listener,
     Message, Metrics, Projection, ProjectionNotification, ProjectorOptions, ProjectorStorage,
@@ -159,6 +160,8 @@ pub struct Spy {
     pub outage: AtomicU64,
     /// So many of the next writes with effects are committed, but get no answer.
     pub unanswered: AtomicU64,
+    /// The largest integer among the parameters of all writes.
+    pub largest: AtomicU64,
 }
 
 fn count_down(left: &AtomicU64) -> bool {
@@ -166,6 +169,11 @@ fn count_down(left: &AtomicU64) -> bool {
 }
 
 impl Spy {
+    pub fn new(db: Arc<dyn Database>) -> Arc<Spy> {
+        let [calls, unmet, outage, unanswered, largest] = [0; 5].map(AtomicU64::new);
+        Arc::new(Spy { db, calls, unmet, outage, unanswered, largest })
+    }
+
     fn enter(&self) -> Result<&dyn Database, DbError> {
         self.calls.fetch_add(1, SeqCst);
         if count_down(&self.outage) { Err(DbError::Lost("cut off".into())) } else { Ok(&*self.db) }
@@ -184,6 +192,11 @@ impl Database for Spy {
 
     async fn write(&self, id: &WriteId, batch: Batch) -> Result<Vec<Done>, DbError> {
         let has_effects = batch.statements.iter().any(|it| it.sql.contains("INTO seen"));
+        for value in batch.statements.iter().flat_map(|it| &it.params) {
+            if let Value::Integer(number) = value {
+                self.largest.fetch_max(number.unsigned_abs(), SeqCst);
+            }
+        }
         let done = self.enter()?.write(id, batch).await;
         self.unmet.fetch_add(matches!(done, Err(DbError::Unmet { .. })).into(), SeqCst);
         if has_effects && count_down(&self.unanswered) {
@@ -244,6 +257,10 @@ impl Metrics for Recording {
 
     fn lag(&self, _: &str, events: u64) {
         self.0.lock().push(format!("lag {events}"));
+    }
+
+    fn poison(&self, _: &str, event: &Poison) {
+        self.0.lock().push(format!("poison {} {} {}", event.position, event.kind, event.state));
     }
 }
 
@@ -310,8 +327,7 @@ impl Bank {
         let columns = "name VARCHAR(40), generation BIGINT, amount BIGINT";
         test.execute(&format!("CREATE TABLE IF NOT EXISTS seen({columns})")).await?;
         let (name, db) = (format!("{kind:?}{}", NEXT.fetch_add(1, SeqCst)), test.db.clone());
-        let [calls, unmet, outage, unanswered] = [0; 4].map(AtomicU64::new);
-        let spy = Arc::new(Spy { db: db.clone(), calls, unmet, outage, unanswered });
+        let spy = Spy::new(db.clone());
         let store = SqlEventStore::new(spy.clone(), registry());
         let writer = SqlEventStore::new(db.clone(), registry());
         writer.create(&name).await?;

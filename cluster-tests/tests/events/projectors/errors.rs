@@ -8,7 +8,9 @@ use std::time::Duration;
 use anyhow::Result;
 use quire_events::BoxError;
 use quire_events::db::Statement;
-use quire_events::projections::{Effects, ProjectionErrorAction as Action, admin};
+use quire_events::projections::{
+    CancellationToken, Effects, ProjectionErrorAction as Action, StreamProjector, admin,
+};
 
 use super::bank::*;
 use crate::engines::TestDb;
@@ -120,6 +122,51 @@ pub async fn a_failed_aggregate_waits_for_the_operator(test: TestDb) -> Result<(
     assert_eq!(bank.retry().await?, 1);
     until(vec![1, 2, 2, 4, 8], || bank.seen(1)).await?;
     Ok(task.stop().await?)
+}
+
+/// One aggregate stays failed. Later catch-ups begin after its events. The lag still counts those
+/// events, and a retry still finds them.
+pub async fn an_old_failure_does_not_lengthen_catch_ups(test: TestDb) -> Result<()> {
+    let bank = Bank::open(&test, Kind::Aggregate, &[1, 2, 3]).await?;
+    bank.append(1, &[4]).await?;
+    bank.trap(2, POISON);
+    bank.run_to_failure().await?;
+    bank.run().await?;
+    let of =
+        |name| format!("SELECT scanned_to FROM ev_checkpoint WHERE name = '{name}' AND part = ''");
+    let (old, settled) = (format!("projection:1:{}", bank.name()), "poison:settled");
+    let (settled, old) = (of(format!("{settled}:{old}")), of(old));
+    // A projector of 0.14 searches from this checkpoint, and must still find the aggregate.
+    assert_eq!(test.integer(&old).await?, 0);
+    assert_eq!((test.integer(&settled).await?, bank.status().await.active.lag), (4, 2));
+    bank.append(0, &[5]).await?;
+    bank.report.traps.lock().clear();
+    assert_eq!((bank.retry().await?, bank.status().await.active.lag), (1, 3));
+    bank.run().await?;
+    assert_eq!((bank.seen(1).await, bank.status().await.active.lag), (vec![1, 2, 3, 4, 5], 0));
+    Ok(())
+}
+
+/// A shutdown comes while the third event of a batch fails. The projector does not park that event,
+/// because its checkpoint would pass the first two, which it has not committed.
+pub async fn a_stop_parks_no_event_before_its_turn(test: TestDb) -> Result<()> {
+    thread_local!(static STOP: CancellationToken = CancellationToken::new());
+    let bank = Bank::open(&test, Kind::Stream, &[1, 2, 3, 4]).await?;
+    let stops = Trap::Always(|_| {
+        STOP.with(CancellationToken::cancel);
+        Err("poison".into())
+    });
+    let (store, report, options) = (bank.store.clone(), bank.report.clone(), bank.options.clone());
+    let projector = StreamProjector::new(store, report, options)?.park_after(1);
+    bank.trap(3, stops);
+    // On a thread of its own, the run and its handler have the same token.
+    let runtime = tokio::runtime::Handle::current();
+    let run = move || runtime.block_on(projector.run(&STOP.with(Clone::clone))).map(|()| projector);
+    let projector = tokio::task::spawn_blocking(run).await??;
+    bank.trap(3, POISON);
+    projector.run(&CancellationToken::new()).await?;
+    assert_eq!((bank.seen(1).await, bank.status().await.active.failed), (vec![1, 2, 4], 1));
+    Ok(())
 }
 
 /// The database refuses the effect of the third event in a batch. The first two are committed, and

@@ -15,6 +15,8 @@ use super::sync::{Goal, catch_up};
 use super::tx::{Event, TxRw};
 use crate::backoff::Backoff;
 use crate::clock::{from_micros, to_micros};
+use crate::feed::Position;
+use crate::log::{self, NewEvent};
 
 /// Most attempts of [`Conductor::sync_append`]. Their pauses add up to about half a minute.
 const ATTEMPTS_MAX: u32 = 64;
@@ -45,7 +47,8 @@ impl Conductor {
         let _processing = self.processing.lock().await;
         let appended = self.db.tx_rw(|tx| Box::pin(self.try_append(tx, event.clone()))).await;
         let (version, commits) = appended?;
-        self.note_committed(version);
+        let content = NewEvent { created_at: event.time, ..NewEvent::new(event.type_name, "") };
+        self.note_committed(Position::of(&log::Event { position: version, content }));
         for commit in commits {
             if let Err(error) = commit.await {
                 tracing::error!(%error, version, "a processor's commit failed; it will catch up");
@@ -93,7 +96,7 @@ impl Conductor {
                 match tx.is_unused() {
                     true => catch_up(&self.codec, processor, &mut &self.db.0, goal).await?,
                     false => catch_up(&self.codec, processor, tx, goal).await?,
-                }
+                };
                 applied = processor.plugin.apply(assumed, message).await;
             }
             commits.push(applied.map_err(|error| match error {

@@ -84,8 +84,22 @@ impl Codec {
 
     /// Decodes an event of a registered type.
     pub fn decode(&self, event: Event) -> Result<Message, Error> {
+        self.decode_for(None, event)
+    }
+
+    /// Decodes an event for a plug-in that names its types. An event of another type has no content.
+    pub(super) fn decode_for(
+        &self,
+        types: Option<&[&str]>,
+        event: Event,
+    ) -> Result<Message, Error> {
         let Event { version, type_name, payload, media_type, time, revision_vcs } = event;
-        let payload = self.registry.decode(&type_name, &media_type, payload.as_bytes())?;
+        let payload = match types.is_none_or(|types| types.contains(&&*type_name)) {
+            true => self.registry.decode(&type_name, &media_type, payload.as_bytes())?,
+            false => Payload::new(Unread),
+        };
         Ok(Message { version, type_name, time, revision_vcs, payload })
     }
 }
+
+struct Unread;

@@ -8,9 +8,10 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 
 use super::error::Error;
-use super::tx::{Reader as _, Tables, TxReadOnly, TxRw};
+use super::tx::{Tables, TxReadOnly, TxRw};
 use crate::db::transaction::{RETRY_FOR, resolve};
 use crate::db::{Database, DbError, Fate, Retries, WriteId};
+use crate::feed::SqlFeed;
 use crate::log::LogTable;
 
 /// A conductor's log in a database. Cheap to clone.
@@ -26,6 +27,11 @@ impl Db {
     /// Opens the log of one of several systems in a database.
     pub async fn open_named(db: Arc<dyn Database>, name: &str) -> Result<Db, Error> {
         Ok(Db(Tables { log: LogTable::open(&*db, "conductor", name).await?, db }))
+    }
+
+    /// Returns the log as a feed, for readers of any store.
+    pub fn feed(&self) -> SqlFeed {
+        SqlFeed::of(self.0.db.clone(), self.0.log.clone())
     }
 
     /// Runs `work` on one state of the database. After a lost connection, `work` runs again.
@@ -102,17 +108,18 @@ impl Listener for Db {
         on_ready: &mut (dyn FnMut() + Send),
         on_inserted: &mut (dyn FnMut(u64) -> Result<(), Error> + Send),
     ) -> Error {
-        let (watch, mut reported) = (self.0.db.watch(&self.0.log.topic()), None);
+        let (watch, feed, mut reported) = (self.0.db.watch(&self.0.log.topic()), self.feed(), None);
         loop {
             let seen = watch.version();
-            let version = match (&self.0).read_system_version().await {
-                Ok(version) => version,
-                Err(error) => return error,
+            let head = match feed.head_after(reported.unwrap_or_default()).await {
+                Ok(head) => head,
+                Err(error) => return error.into(),
             };
-            match reported.replace(version) {
+            match reported.replace(head) {
                 None => on_ready(),
                 Some(last) => {
-                    if let Err(error) = (last + 1..=version).try_for_each(&mut *on_inserted) {
+                    let mut new = last.number() + 1..=head.number();
+                    if let Err(error) = new.try_for_each(&mut *on_inserted) {
                         return error;
                     }
                 }

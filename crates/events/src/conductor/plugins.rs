@@ -44,6 +44,12 @@ pub trait StatefulProcessor: Send + Sync {
     /// Returns the version of the last committed event.
     async fn version(&self) -> Result<u64, BoxError>;
 
+    /// Returns the names of the types that the processor reads, or `None` for all. Events of other
+    /// types need not be registered: it gets them without their content, and only counts them.
+    fn event_types(&self) -> Option<&[&str]> {
+        None
+    }
+
     /// Returns the pauses after failures while the processor catches up.
     fn backoff(&self) -> Backoff {
         Backoff::default()
@@ -59,6 +65,12 @@ pub trait Reactor: Send + Sync {
     /// Handles the next event. After an error or a crash, the reactor gets the same event again.
     /// Until it returns, other reactors wait, and `tx` keeps any connection that it has used.
     async fn react(&self, event: &Message, tx: &mut TxReadOnly<'_>) -> Result<(), BoxError>;
+
+    /// Returns the names of the types that the reactor gets, or `None` for all. A reactor that names
+    /// its types also goes on while a stateful processor fails.
+    fn event_types(&self) -> Option<&[&str]> {
+        None
+    }
 
     /// Returns the pauses after failures.
     fn backoff(&self) -> Backoff {

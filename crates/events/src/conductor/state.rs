@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::Mutex;
 
@@ -10,9 +9,11 @@ use super::codec::Codec;
 use super::db::Db;
 use super::error::Error;
 use super::plugins::{Reactor, StatefulProcessor, StatelessProcessor};
-use super::tx::{Reader as _, Writer as _};
+use super::tx::Writer as _;
 use crate::backoff::{Backoff, Pacer};
+use crate::feed::Position;
 use crate::lease::LeaseOptions;
+use crate::log;
 
 /// The plug-ins of a conductor. Every instance of a system must have the same processors.
 #[derive(Clone, Default)]
@@ -63,7 +64,8 @@ pub struct Conductor {
     pub(super) processing: Mutex<()>,
     pub(super) syncing: Mutex<()>,
     pub(super) listening: Mutex<()>,
-    cached: AtomicU64,
+    /// The newest committed event that this instance has seen.
+    seen: parking_lot::Mutex<Position>,
 }
 
 impl Conductor {
@@ -94,7 +96,7 @@ impl Conductor {
             processing: Mutex::default(),
             syncing: Mutex::default(),
             listening: Mutex::default(),
-            cached: AtomicU64::new(0),
+            seen: Default::default(),
         })
     }
 
@@ -103,19 +105,35 @@ impl Conductor {
         &self.db
     }
 
-    /// Reads the log's version.
+    /// Reads the log's version. After a restore, stateful processors may have events that the log
+    /// has lost. This call, appends and syncs then fail with [`log::Error::BeyondHead`]: make a new
+    /// conductor, with processors that begin again.
     pub async fn version(&self) -> Result<u64, Error> {
-        let version = (&self.db.0).read_system_version().await?;
-        self.note_committed(version);
-        Ok(version)
+        let (feed, seen) = (self.db.feed(), *self.seen.lock());
+        let head = match feed.head_after(seen).await {
+            Err(log::Error::BeyondHead { .. }) if self.stateful.is_empty() => {
+                *self.seen.lock() = Position::START;
+                feed.head().await?
+            }
+            head => head?,
+        };
+        if feed.log() != self.db.0.log {
+            // The reactors' checkpoints have the old id in their names.
+            return Err(log::Error::Gone(feed.log().name).into());
+        }
+        self.note_committed(head);
+        Ok(head.number())
     }
 
     /// Returns the highest committed version that this instance has seen.
     pub fn version_cached(&self) -> u64 {
-        self.cached.load(Ordering::Relaxed)
+        self.seen.lock().number()
     }
 
-    pub(super) fn note_committed(&self, version: u64) {
-        self.cached.fetch_max(version, Ordering::Relaxed);
+    pub(super) fn note_committed(&self, position: Position) {
+        let mut seen = self.seen.lock();
+        if position.number() > seen.number() {
+            *seen = position;
+        }
     }
 }

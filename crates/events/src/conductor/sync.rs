@@ -4,7 +4,9 @@
 //! fence of its lease. No write lock is held while a reactor runs.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
+use async_trait::async_trait;
 use futures::future::join_all;
 use tokio::sync::MutexGuard;
 use tokio_util::sync::CancellationToken;
@@ -14,8 +16,10 @@ use super::error::Error;
 use super::plugins::{ApplyError, Reactor, StatefulProcessor};
 use super::state::{Conductor, Paced};
 use super::tx::{Event, Reader, projection};
-use crate::checkpoint::{self, Progress};
-use crate::lease::Lease;
+use crate::BoxError;
+use crate::consumer::{self, Consumer, Handler};
+use crate::db::Statement;
+use crate::log::{self, Filter};
 
 /// Events that a plug-in reads at once.
 const READ_AHEAD: usize = 32;
@@ -58,19 +62,29 @@ impl Conductor {
     ) -> Result<bool, Error> {
         let (goal, mut all) = (Goal { version: self.version().await?, stop }, Vec::new());
         for processor in &self.stateful {
-            all.push(async move { catch_up(&self.codec, processor, &mut &self.db.0, goal).await });
+            all.push(async move {
+                let position = catch_up(&self.codec, processor, &mut &self.db.0, goal).await?;
+                // Instances may share a processor's state, so it may be ahead of the goal.
+                let head = if position > goal.version { self.version().await? } else { position };
+                let lost = Error::from(log::Error::BeyondHead { position, head });
+                if position > head { Err(lost) } else { Ok(()) }
+            });
         }
-        join_all(all).await.into_iter().collect::<Result<(), _>>()?;
+        let processed = join_all(all).await.into_iter().collect::<Result<(), _>>();
         drop(processing);
-        // A failing reactor does not stop the others.
-        let mut all = Ok(true);
+        // A reactor that names no types may read the processors' state, so it waits for them.
+        let (are_current, mut all) = (processed.is_ok(), processed.map(|()| true));
         for reactor in &self.reactors {
-            let one = self.sync_reactor(reactor, goal).await;
-            all = all.and_then(|are_done| Ok(one? && are_done));
+            if are_current || reactor.plugin.event_types().is_some() {
+                // A failing reactor does not stop the others.
+                let one = self.sync_reactor(reactor, goal).await;
+                all = all.and_then(|are_done| Ok(one? && are_done));
+            }
         }
         all
     }
 
+    /// Returns false if another instance runs the reactor, or has moved its version.
     async fn sync_reactor(
         &self,
         reactor: &Paced<dyn Reactor>,
@@ -80,72 +94,82 @@ impl Conductor {
         if goal.ends_at(tables.read_projection_version(id).await?.unwrap_or(0)) {
             return Ok(true);
         }
-        let name = format!("conductor:{}:{id}", tables.log.id());
-        let Some(lease) = Lease::acquire(tables.db.clone(), &name, &self.reactor_lease).await?
-        else {
-            return Ok(false);
-        };
-        let reacted = self.react_up_to(reactor, &lease, goal).await;
-        if let Err(error) = lease.release().await {
-            tracing::debug!(%error, id, "a reactor's lease was not released; it will expire");
+        let (log, feed) = (&tables.log, Arc::new(self.db.feed()));
+        let (name, lease) = (format!("{}/{id}", log.name), format!("conductor:{}:{id}", log.id()));
+        let consumer =
+            Consumer::stored_as(feed, tables.db.clone(), &name, projection(log, id), &lease);
+        let mut consumer = consumer.lease(self.reactor_lease.clone()).events_per_commit(1);
+        if let Some(types) = reactor.plugin.event_types() {
+            // No event has the empty type, and a filter without types would match all.
+            consumer = consumer.filter(Filter::types(types.iter().copied().chain([""])));
         }
-        reacted
-    }
-
-    /// Returns false if the lease was lost, or another caller has moved the reactor's version.
-    async fn react_up_to(
-        &self,
-        reactor: &Paced<dyn Reactor>,
-        lease: &Lease,
-        goal: Goal<'_>,
-    ) -> Result<bool, Error> {
-        let (mut tables, id) = (&self.db.0, reactor.plugin.projection_id());
-        let checkpoint = projection(&tables.log, id);
-        let (mut done, mut ahead) = (checkpoint.load(&*tables.db).await?.position, VecDeque::new());
-        while !goal.ends_at(done) {
-            let event = self.codec.decode(next_event(&mut tables, &mut ahead, done).await?);
-            let event = &event.map_err(|why| Error::Reactor(id, why.into()))?;
-            reactor.pause().await;
-            if lease.loss().is_some() {
-                return Ok(false);
+        let (handler, stop) = (Reaction(self, reactor), goal.stop.cloned().unwrap_or_default());
+        reactor.pause().await;
+        match consumer.catch_up_to(goal.version, &handler, &stop).await {
+            Ok(is_done) => {
+                reactor.note_success();
+                Ok(is_done)
             }
-            let failed = move |why| Error::Reactor(id, why);
-            self.db
-                .tx_read_only(|tx| {
-                    Box::pin(async move { reactor.plugin.react(event, tx).await.map_err(failed) })
-                })
-                .await?;
-            reactor.note_success();
-            let to = Progress { position: event.version, state: None };
-            match checkpoint.save(&*tables.db, done, to, Some(lease.fence())).await {
-                Ok(()) => done = event.version,
-                Err(checkpoint::Error::Db(error)) => return Err(error.into()),
-                Err(checkpoint::Error::Moved | checkpoint::Error::Fenced) => return Ok(false),
-            }
+            Err(consumer::Error::Stopped(_, why)) => Err(match why.downcast::<TxFailed>() {
+                Ok(failed) => failed.0,
+                Err(why) => Error::Reactor(id, why),
+            }),
+            Err(consumer::Error::Log(error)) => Err(error.into()),
         }
-        Ok(true)
     }
 }
 
-/// Brings a stateful processor to its goal.
+/// A reactor as the handler of a consumer.
+struct Reaction<'a>(&'a Conductor, &'a Paced<dyn Reactor>);
+
+/// Error of a reactor, or a [`TxFailed`].
+struct Failed(BoxError);
+
+/// Error of the transaction around a reactor.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+struct TxFailed(Error);
+
+impl From<Error> for Failed {
+    fn from(error: Error) -> Failed {
+        Failed(TxFailed(error).into())
+    }
+}
+
+#[async_trait]
+impl Handler for Reaction<'_> {
+    async fn handle(&self, event: &log::Event, _: &mut Vec<Statement>) -> Result<(), BoxError> {
+        let Reaction(Conductor { db, codec, .. }, reactor) = *self;
+        let event = &codec.decode(Event::of(event))?;
+        let reacted = db.tx_read_only(|tx| {
+            Box::pin(async move { reactor.plugin.react(event, tx).await.map_err(Failed) })
+        });
+        reacted.await.map_err(|Failed(why)| why)?;
+        reactor.note_success();
+        Ok(())
+    }
+}
+
+/// Brings a stateful processor to its goal. Returns its version.
 pub(super) async fn catch_up(
     codec: &Codec,
     processor: &Paced<dyn StatefulProcessor>,
     log: &mut impl Reader,
     goal: Goal<'_>,
-) -> Result<(), Error> {
+) -> Result<u64, Error> {
     let (mut ahead, mut committed, mut refusals) = (VecDeque::new(), 0, 0);
     loop {
         processor.pause().await;
         let own = processor.plugin.version().await.map_err(Error::Stateful)?;
         if goal.ends_at(own) {
             processor.note_success();
-            return Ok(());
+            return Ok(own);
         }
         if own < committed || refusals == OUT_OF_SYNC_MAX {
             return Err(Error::Stateful(format!("a processor stays at version {own}").into()));
         }
-        let event = codec.decode(next_event(log, &mut ahead, own).await?);
+        let event = next_event(log, &mut ahead, own).await?;
+        let event = codec.decode_for(processor.plugin.event_types(), event);
         let event = event.map_err(|why| Error::Stateful(why.into()))?;
         match processor.plugin.apply(own, &event).await {
             Ok(commit) => {

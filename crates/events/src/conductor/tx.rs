@@ -46,17 +46,16 @@ impl Event {
         }
     }
 
-    fn from_row(row: Row) -> Result<Event, DbError> {
-        let log::Event { position, content } = log::Event::from_row(row)?;
-        let meta: serde_json::Value = serde_json::from_str(&content.meta).unwrap_or_default();
-        Ok(Event {
-            version: position,
-            type_name: content.kind,
-            payload: String::from_utf8_lossy(&content.payload).into_owned(),
-            media_type: content.media_type,
-            time: content.created_at,
+    pub(super) fn of(stored: &log::Event) -> Event {
+        let meta: serde_json::Value = serde_json::from_str(&stored.meta).unwrap_or_default();
+        Event {
+            version: stored.position,
+            type_name: stored.kind.clone(),
+            payload: String::from_utf8_lossy(&stored.payload).into_owned(),
+            media_type: stored.media_type.clone(),
+            time: stored.created_at,
             revision_vcs: meta["revision_vcs"].as_str().unwrap_or_default().to_owned(),
-        })
+        }
     }
 
     fn into_new(self) -> Result<NewEvent, log::Error> {
@@ -113,7 +112,7 @@ pub trait Reader: Send {
             let rows = self.read(query).await?;
             window.advance(&rows)?;
             for row in rows {
-                events.push(Event::from_row(row)?);
+                events.push(Event::of(&log::Event::from_row(row)?));
             }
         }
         Ok(events)

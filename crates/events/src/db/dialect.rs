@@ -21,6 +21,15 @@ impl Dialect {
         }
     }
 
+    /// Returns an expression for the database's time of day, in microseconds since 1970.
+    pub(crate) fn now(self) -> &'static str {
+        match self {
+            Dialect::Sqlite => "CAST(round(unixepoch('subsec') * 1000) AS INTEGER) * 1000",
+            Dialect::Postgres => "(extract(epoch FROM statement_timestamp()) * 1000000)::bigint",
+            Dialect::MariaDb => "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))",
+        }
+    }
+
     /// Returns the end of a SELECT that keeps the keys of its rows unchanged until the commit.
     pub(crate) fn key_lock(self) -> &'static str {
         match self {

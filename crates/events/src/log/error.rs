@@ -17,8 +17,8 @@ pub enum Error {
         /// Index of the condition in that append.
         condition: usize,
     },
-    /// The source has an event with this or a higher version.
-    #[error("{} {} has reached version {} already: read again", .0.kind, .0.id, .0.version.unwrap_or(0))]
+    /// The source has an event with this or a higher version, or is not at the expected one.
+    #[error("{} {} has reached version {} already, or has changed: read again", .0.kind, .0.id, .0.version.unwrap_or(0))]
     VersionTaken(Source),
     /// The log has an event with this id.
     #[error("the log has an event with the id {0} already")]
@@ -27,12 +27,13 @@ pub enum Error {
     #[error("the lease has another owner")]
     Fenced,
     /// The log's row is missing.
-    #[error("the log {0} is gone, perhaps by a restore of the database: open it again")]
+    #[error("there is no log {0}, or it is gone by a restore of the database: open it again")]
     Gone(String),
-    /// A follower is ahead of its log.
-    #[error("the log ends at {head}, before position {position}: was the database restored?")]
+    /// The log lacks the event at a reader's position, or has another event there now.
+    #[error("the log ends at {head}, {} position {position}: was the database restored?",
+        if head < position { "before" } else { "and has another event at" })]
     BeyondHead {
-        /// The follower's position.
+        /// The reader's position.
         position: u64,
         /// Number of the log's last event.
         head: u64,

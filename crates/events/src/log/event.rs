@@ -21,6 +21,7 @@ pub struct Source {
     pub id: String,
     /// Version of the entity after the event. An append fails unless it is higher than all earlier
     /// versions. So of two writers that have loaded the same version, only one succeeds.
+    /// `Log::append_to` also refuses a gap.
     pub version: Option<u64>,
 }
 
@@ -85,7 +86,7 @@ impl NewEvent {
         self.payload.len() + self.meta.len()
     }
 
-    pub(super) fn check(&self, bytes_max: usize) -> Result<(), String> {
+    pub(crate) fn check(&self, bytes_max: usize) -> Result<(), String> {
         check_name("an event's type", &self.kind, NAME_BYTES_MAX)?;
         self.id.iter().try_for_each(|id| check_name("an event's id", id, NAME_BYTES_MAX))?;
         if let Some(Source { kind, id, version }) = &self.source {
@@ -183,6 +184,16 @@ impl Filter {
         self
     }
 
+    /// Returns true if the filter selects this event.
+    pub fn matches(&self, event: &NewEvent) -> bool {
+        let is_source = |(kind, id): &(String, String)| {
+            event.source.as_ref().is_some_and(|it| it.kind == *kind && it.id == *id)
+        };
+        (self.types.is_empty() || self.types.contains(&event.kind))
+            && self.tags.iter().all(|tag| event.tags.contains(tag))
+            && self.source.as_ref().is_none_or(is_source)
+    }
+
     pub(crate) fn check(&self) -> Result<(), String> {
         check_count("types in the filter", self.types.len(), FILTER_TYPES_MAX)?;
         self.types.iter().try_for_each(|it| check_text("a type", it, NAME_BYTES_MAX))?;
@@ -196,7 +207,8 @@ impl Filter {
 pub enum Condition {
     /// The log's last event has this number. 0 means an empty log.
     Head(u64),
-    /// No event after a position matches a filter.
+    /// The log has reached a position, and no later event matches a filter. `Log::append_since`
+    /// also notices that a restored log has reached it again.
     NoneSince {
         /// The events that would change the writer's decision.
         filter: Filter,

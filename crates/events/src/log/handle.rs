@@ -9,6 +9,7 @@ use super::read::{Cursor, Follower};
 use super::table::LogTable;
 use crate::combine::{Combiner, Target};
 use crate::db::{Database, Fate, WriteId};
+use crate::feed::{Position, SqlFeed, follow};
 use crate::lease::Fence;
 use crate::limits::APPEND_EVENTS_MAX;
 
@@ -54,11 +55,44 @@ impl Log {
     ///
     /// To repeat an append after an unknown outcome, give its events ids, or use [`append_all`].
     pub async fn append(&self, events: Vec<NewEvent>) -> Result<u64, Error> {
-        // A version may be taken. That would make the appends of other callers run twice.
-        if events.iter().any(|event| event.source.as_ref().is_some_and(|it| it.version.is_some())) {
-            return self.append_if(events, Vec::new()).await;
+        self.combiner.write(events.into_iter().map(|event| (event, false)).collect()).await
+    }
+
+    /// Appends events to the stream of one source, if that is at exactly `expected_version`. A new
+    /// source is at 0. Gives the events their source, and the next versions.
+    pub async fn append_to(
+        &self,
+        kind: &str,
+        id: &str,
+        expected_version: u64,
+        events: Vec<NewEvent>,
+    ) -> Result<u64, Error> {
+        let numbered = |(event, count): (NewEvent, u64)| {
+            (event.source(kind, id, expected_version.saturating_add(count)), true)
+        };
+        self.combiner.write(events.into_iter().zip(1..).map(numbered).collect()).await
+    }
+
+    /// Appends events unless an event after a position matches one of the filters. Fails with
+    /// [`Error::BeyondHead`] if a restore has removed the event at that position.
+    pub async fn append_since(
+        &self,
+        events: Vec<NewEvent>,
+        any_of: &[Filter],
+        after: Position,
+    ) -> Result<u64, Error> {
+        let all = [Filter::default()];
+        let filters = if any_of.is_empty() { &all } else { any_of }.iter().cloned();
+        let only_if = filters.map(|filter| Condition::NoneSince { filter, after: after.number() });
+        let append = Append { log: &self.table, events, only_if: only_if.collect() };
+        let (mut plan, mut batch) = Plan::new(vec![append], None)?;
+        let conflict = Some(Error::Conflict { append: 0, condition: 0 });
+        plan.add(&mut batch, self.table.check_position(after), conflict);
+        let heads = plan.heads(self.db.write(&WriteId::random(), batch).await);
+        if matches!(heads, Err(Error::Conflict { .. })) {
+            self.feed().head_after(after).await?;
         }
-        self.combiner.write(events).await
+        Ok(heads?[0])
     }
 
     /// Appends events if all conditions hold. Returns the position of the last event.
@@ -92,7 +126,13 @@ impl Log {
 
     /// Follows the matching events after a position.
     pub fn follow(&self, after: u64, filter: Filter) -> Follower {
-        Follower::new(self.cursor(filter), after)
+        let any_of = Vec::from_iter((filter != Filter::default()).then_some(filter));
+        Follower(follow(self.feed(), Position::unmarked(after), any_of))
+    }
+
+    /// Returns the log as a feed, for readers of any store.
+    pub fn feed(&self) -> SqlFeed {
+        SqlFeed::of(self.db.clone(), self.table.clone())
     }
 
     fn cursor(&self, filter: Filter) -> Cursor {
@@ -107,13 +147,14 @@ struct Appender {
 }
 
 impl Target for Appender {
-    type Item = NewEvent;
+    /// An event, and whether it must have the next version of its source.
+    type Item = (NewEvent, bool);
     type Output = u64;
     type Error = Error;
 
     const ITEMS_MAX: usize = APPEND_EVENTS_MAX;
 
-    fn bytes(event: &NewEvent) -> usize {
+    fn bytes((event, _): &Self::Item) -> usize {
         event.bytes()
     }
 
@@ -121,11 +162,13 @@ impl Target for Appender {
         !matches!(error, Error::Db(error) if error.fate() != Fate::Reject)
     }
 
-    async fn commit(&self, appends: &[Vec<NewEvent>]) -> Result<Vec<u64>, Error> {
-        let all = Append { log: &self.table, events: appends.concat(), only_if: Vec::new() };
-        let mut later = all.events.len() as u64;
-        let head = append_all(&*self.db, &WriteId::random(), vec![all], None).await?[0];
-        let last_position = |events: &Vec<NewEvent>| {
+    async fn commit(&self, appends: &[Vec<Self::Item>]) -> Result<Vec<u64>, Error> {
+        let (events, exact): (Vec<_>, Vec<_>) = appends.iter().flatten().cloned().unzip();
+        let mut later = events.len() as u64;
+        let all = Append { log: &self.table, events, only_if: Vec::new() };
+        let (plan, batch) = Plan::with_exact(vec![all], None, &exact)?;
+        let head = plan.heads(self.db.write(&WriteId::random(), batch).await)?[0];
+        let last_position = |events: &Vec<Self::Item>| {
             later -= events.len() as u64;
             head - later
         };

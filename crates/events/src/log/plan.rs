@@ -8,6 +8,7 @@ use super::error::Error;
 use super::event::{Condition, NewEvent};
 use super::table::LogTable;
 use crate::db::{Batch, DbError, Done, Statement};
+use crate::feed::Position;
 use crate::lease::Fence;
 use crate::limits::{self, APPEND_EVENTS_MAX};
 
@@ -35,6 +36,15 @@ pub struct Plan {
 impl Plan {
     /// Checks the appends and builds their batch. Each log may occur once.
     pub fn new(appends: Vec<Append<'_>>, fence: Option<&Fence>) -> Result<(Plan, Batch), Error> {
+        Plan::with_exact(appends, fence, &[])
+    }
+
+    /// Like [`Plan::new`]. The events that are true in `exact` must have their sources' next versions.
+    pub(super) fn with_exact(
+        appends: Vec<Append<'_>>,
+        fence: Option<&Fence>,
+        exact: &[bool],
+    ) -> Result<(Plan, Batch), Error> {
         check(&appends).map_err(Error::Invalid)?;
         let mut appends: Vec<_> = appends.into_iter().enumerate().collect();
         appends.sort_by_key(|(_, append)| append.log.id());
@@ -44,7 +54,7 @@ impl Plan {
             plan.add(&mut batch, fence.check(append.log.dialect()), Some(Error::Fenced));
         }
         for (index, append) in appends {
-            plan.add_append(&mut batch, index, append);
+            plan.add_append(&mut batch, index, append, exact);
         }
         batch.check().map_err(|error| Error::Invalid(error.to_string()))?;
         Ok((plan, batch))
@@ -59,32 +69,36 @@ impl Plan {
         self.heads.iter().map(|index| Ok(Done::number(&done, *index)?)).collect()
     }
 
-    fn add(&mut self, batch: &mut Batch, statement: Statement, reason: Option<Error>) {
+    pub(super) fn add(&mut self, batch: &mut Batch, statement: Statement, reason: Option<Error>) {
         batch.statements.push(statement);
         self.reasons.push(reason);
     }
 
-    fn add_append(&mut self, batch: &mut Batch, index: usize, append: Append<'_>) {
+    fn add_append(&mut self, batch: &mut Batch, index: usize, append: Append<'_>, exact: &[bool]) {
         let (Append { log, events, only_if }, count) = (&append, append.events.len() as u64);
         let log = *log;
         self.add(batch, log.raise_head(count), Some(Error::Gone(log.name.clone())));
         for (condition, rule) in only_if.iter().enumerate() {
+            let conflict = Some(Error::Conflict { append: index, condition });
             let check = match rule {
                 Condition::Head(head) => log.check_head(head.saturating_add(count)),
-                Condition::NoneSince { filter, after } => log.check_none(filter, *after),
+                Condition::NoneSince { filter, after } => {
+                    let reached = log.check_position(Position::unmarked(*after));
+                    self.add(batch, reached, conflict.clone());
+                    log.check_none(filter, *after)
+                }
             };
-            self.add(batch, check, Some(Error::Conflict { append: index, condition }));
+            self.add(batch, check, conflict);
         }
         if !events.is_empty() {
             batch.topics.push(log.topic());
         }
+        let mut exact = exact.iter();
         for (event, later) in append.events.into_iter().zip((0..count).rev()) {
+            let is_next = exact.next() == Some(&true);
             if let Some(source) = event.source.as_ref().filter(|source| source.version.is_some()) {
-                self.add(
-                    batch,
-                    log.check_version("ev_event", source),
-                    Some(Error::VersionTaken(source.clone())),
-                );
+                let taken = Some(Error::VersionTaken(source.clone()));
+                self.add(batch, log.check_version(source, is_next), taken);
             }
             let mut duplicate = event.id.clone().map(Error::DuplicateEvent);
             for insert in log.insert(event, later) {

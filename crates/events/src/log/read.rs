@@ -9,7 +9,8 @@ use super::error::Error;
 use super::event::{Event, Filter};
 use super::pages::Pages;
 use super::table::{LogTable, Window};
-use crate::db::{Database, DbError, Watch};
+use crate::db::{Database, DbError};
+use crate::feed::Subscription;
 
 /// The matching events that a log had when the cursor was made.
 pub struct Cursor {
@@ -62,37 +63,12 @@ impl Cursor {
 }
 
 /// All matching events after a position, also those of the future.
-pub struct Follower {
-    cursor: Cursor,
-    watch: Watch,
-    /// Position up to which the cursor has selected events.
-    selected: u64,
-    /// Version of the watch before the head was last read.
-    seen: Option<u64>,
-}
+pub struct Follower(pub(super) Subscription);
 
 impl Follower {
-    pub(super) fn new(cursor: Cursor, after: u64) -> Follower {
-        let watch = cursor.db.watch(&cursor.log.topic());
-        Follower { cursor, watch, selected: after, seen: None }
-    }
-
-    /// Returns the next event, and waits for it if necessary. After an error, call again.
+    /// Returns the next event, and waits for it if necessary. After an error, call again. Only
+    /// [`Error::BeyondHead`] lasts: follow again from a position that the restore has kept.
     pub async fn next(&mut self) -> Result<Event, Error> {
-        loop {
-            if let Some(event) = self.cursor.next().await? {
-                return Ok(event);
-            }
-            if let Some(seen) = self.seen {
-                self.watch.changed(seen).await;
-            }
-            let seen = self.watch.version();
-            self.cursor.select(self.selected.saturating_add(1), u64::MAX, false).await?;
-            let (position, head) = (self.selected, self.cursor.head);
-            if head < position {
-                return Err(Error::BeyondHead { position, head });
-            }
-            (self.selected, self.seen) = (head, Some(seen));
-        }
+        self.0.next().await
     }
 }

@@ -6,30 +6,53 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use super::error::Error;
-use super::event::{Filter, NewEvent, Source};
+use super::event::{Event, Filter, NewEvent, Source};
 use crate::clock::to_micros;
 use crate::db::{Database, DbError, Dialect, Row, Statement, WriteId};
-use crate::limits::{self, NAME_BYTES_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX};
+use crate::feed::Position;
+use crate::limits::{
+    self, FIRST_PAGE_EVENTS, NAME_BYTES_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX,
+};
 use crate::schema;
 
 /// Highest number that SQL can compare.
 const POSITION_MAX: u64 = i64::MAX.cast_unsigned();
-
-/// Events of a cursor's first page. A server sends all of them, also if they are very large.
-const FIRST_PAGE_EVENTS: usize = 64;
 
 /// A log's rows in the tables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogTable {
     dialect: Dialect,
     id: i64,
+    pub(crate) kind: &'static str,
     pub(crate) name: String,
+    /// The table of its events.
+    pub(crate) events: String,
     pub(super) payload_bytes_max: usize,
 }
 
 impl LogTable {
+    /// Describes a log of the kind `log`.
+    pub(crate) fn new(dialect: Dialect, id: i64, name: &str) -> LogTable {
+        let (name, events) = (name.to_owned(), "ev_event".to_owned());
+        LogTable { dialect, id, kind: "log", name, events, payload_bytes_max: PAYLOAD_BYTES_MAX }
+    }
+
+    /// Describes a log that has not been looked up.
+    #[cfg(feature = "projections")]
+    pub(crate) fn unknown(dialect: Dialect, kind: &'static str, name: &str) -> LogTable {
+        LogTable { kind, ..LogTable::new(dialect, 0, name) }
+    }
+
+    pub(crate) fn in_table(self, events: String) -> LogTable {
+        LogTable { events, ..self }
+    }
+
     /// Finds or creates a log. `kind` keeps the names of the libraries apart.
-    pub(crate) async fn open(db: &dyn Database, kind: &str, name: &str) -> Result<LogTable, Error> {
+    pub(crate) async fn open(
+        db: &dyn Database,
+        kind: &'static str,
+        name: &str,
+    ) -> Result<LogTable, Error> {
         limits::check_name("the log's name", name, NAME_BYTES_MAX).map_err(Error::Invalid)?;
         schema::check(db).await?;
         if let Some(log) = LogTable::find(db, kind, name).await? {
@@ -43,13 +66,12 @@ impl LogTable {
 
     pub(crate) async fn find(
         db: &dyn Database,
-        kind: &str,
+        kind: &'static str,
         name: &str,
     ) -> Result<Option<LogTable>, DbError> {
         let find = Statement::new("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2");
         let Some(mut row) = db.read_one(find.bind(kind).bind(name)).await? else { return Ok(None) };
-        let (dialect, id, name) = (db.dialect(), row.take(0)?, name.to_owned());
-        Ok(Some(LogTable { dialect, id, name, payload_bytes_max: PAYLOAD_BYTES_MAX }))
+        Ok(Some(LogTable { kind, ..LogTable::new(db.dialect(), row.take(0)?, name) }))
     }
 
     /// Returns the log's id in `ev_log` and `ev_event`.
@@ -111,7 +133,7 @@ impl LogTable {
         [insert.bind(event.meta).bind(event.payload)].into_iter().chain(tags).collect()
     }
 
-    fn insert_tags(&self, event: &NewEvent, later: u64) -> Option<Statement> {
+    pub(crate) fn insert_tags(&self, event: &NewEvent, later: u64) -> Option<Statement> {
         let tags = BTreeSet::from_iter(&event.tags);
         tags.first()?;
         let mut insert = Statement::new("").bind(self.id).bind(later).bind(&event.kind);
@@ -124,23 +146,92 @@ impl LogTable {
         Some(insert)
     }
 
-    /// Returns a statement that is unmet if the source has reached this version.
-    pub(crate) fn check_version(&self, table: &str, source: &Source) -> Statement {
-        let hint = self.dialect.index_hint(&schema::index_name(table, "source"));
+    /// Makes a statement about the newest version of a source, which is `source_no` of `newest`.
+    fn of_version(&self, columns: &str, rest: &str, kind: &str, id: &str) -> Statement {
+        let (table, hint) = (&self.events, self.index_hint("source"));
         let sql = format!(
-            "SELECT 1 FROM (SELECT source_no FROM {table}{hint} WHERE log_id = ?1 AND \
+            "SELECT {columns} FROM (SELECT source_no FROM {table}{hint} WHERE log_id = ?1 AND \
              source_type = ?2 AND source_id = ?3 AND source_no IS NOT NULL ORDER BY seq DESC \
-             LIMIT 1) newest WHERE source_no >= ?4"
+             LIMIT 1) newest{rest}"
         );
-        let check = Statement::new(sql).bind(self.id).bind(&source.kind).bind(&source.id);
-        check.bind(source.version).expect(0)
+        Statement::new(sql).bind(self.id).bind(kind).bind(id)
+    }
+
+    /// Returns a query for the version of a source, which is 0 without events.
+    #[cfg(feature = "http")]
+    pub(crate) fn select_version(&self, kind: &str, id: &str) -> Statement {
+        self.of_version("COALESCE(MAX(source_no), 0)", "", kind, id)
+    }
+
+    /// Returns a statement that is unmet unless the source is at this version.
+    pub(crate) fn check_version_is(&self, kind: &str, id: &str, version: u64) -> Statement {
+        match version {
+            0 => self.of_version("1", " WHERE source_no > 0", kind, id).expect(0),
+            _ => self.of_version("1", " WHERE source_no = ?4", kind, id).bind(version).expect(1),
+        }
+    }
+
+    /// Returns a statement that is unmet if the source has reached its version. With `is_next`, it
+    /// is unmet unless the source is at the version before.
+    pub(crate) fn check_version(&self, source: &Source, is_next: bool) -> Statement {
+        let Source { kind, id, version } = source;
+        match version {
+            Some(version @ 1..) if is_next => self.check_version_is(kind, id, version - 1),
+            _ => self.of_version("1", " WHERE source_no >= ?4", kind, id).bind(*version).expect(0),
+        }
+    }
+
+    /// Returns a statement that is unmet if the log lacks the event at this position.
+    pub(crate) fn check_position(&self, at: Position) -> Statement {
+        if at.number() == 0 {
+            return self.select_head().expect(1);
+        }
+        let mut check = Statement::new("").bind(self.id).bind(at.number()).expect(1);
+        let time = at.time_bits().map(|bits| check.name_parameter(bits));
+        let time = time.map(|it| format!(" AND (created_at & {}) = {it}", u32::MAX));
+        let (table, time) = (&self.events, time.unwrap_or_default());
+        check.sql = format!("SELECT 1 FROM {table} WHERE log_id = ?1 AND seq = ?2{time}").into();
+        check
     }
 
     /// Returns a statement that is unmet if an event after a position matches `filter`.
-    pub(super) fn check_none(&self, filter: &Filter, after: u64) -> Statement {
-        let mut check = self.numbers(filter, after.saturating_add(1), POSITION_MAX, false);
-        check.sql.to_mut().push_str(" LIMIT 1");
+    pub(crate) fn check_none(&self, filter: &Filter, after: u64) -> Statement {
+        let mut check = self.of_range(after.saturating_add(1), POSITION_MAX);
+        check.sql = format!("{} LIMIT 1", self.numbers(&mut check, filter, false)).into();
         check.expect(0)
+    }
+
+    /// Returns a query for the event `after`, the next `limit` matching ones, and the last one if
+    /// there is room. The columns are [`Event::COLUMNS`] and the head, which is NULL if the log's id
+    /// is outdated. The payload of the event `after` is NULL.
+    pub(crate) fn select_after(
+        &self,
+        after: u64,
+        any_of: &[Filter],
+        limit: usize,
+        has_payloads: bool,
+    ) -> Statement {
+        let mut query = self.of_range(after, POSITION_MAX).bind(self.kind).bind(&self.name);
+        let head = "SELECT head FROM ev_log WHERE id = ?1 AND kind = ?4 AND name = ?5";
+        let mut terms = "seq BETWEEN ?2 AND ?3".to_owned();
+        if limit == 0 || !any_of.is_empty() {
+            let mut all = format!("SELECT ?2 AS seq UNION {head}");
+            for (at, filter) in any_of.iter().enumerate() {
+                let numbers = self.numbers(&mut query, filter, true);
+                let page = format!("{numbers} ORDER BY seq LIMIT {}", limit + 1);
+                all += &format!(" UNION SELECT seq FROM ({page}) f{at}");
+            }
+            // Only the list of numbers must choose the rows, so the range does not use the index.
+            terms = format!("seq + 0 BETWEEN ?2 AND ?3 AND {}", self.is_among(&all));
+        }
+        let (columns, table) = (Event::COLUMNS.trim_end_matches("payload"), &self.events);
+        let payload = if has_payloads { "CASE WHEN seq > ?2 THEN payload END" } else { "NULL" };
+        let sql = format!(
+            "SELECT {columns}{payload}, ({head}) FROM {table} WHERE log_id = ?1 AND {terms} \
+             ORDER BY seq LIMIT {}",
+            limit + 2
+        );
+        Statement { sql: sql.into(), bytes_max: PAGE_BYTES_MAX, ..query }
     }
 
     /// Returns a query for the position of the event with this id.
@@ -151,9 +242,9 @@ impl LogTable {
 
     /// Returns a query for the next page of a window. The first of `columns` must be `seq`.
     pub fn select(&self, columns: &str, filter: &Filter, window: &Window) -> Statement {
-        let mut query = self.numbers(filter, window.first, window.last, true);
+        let mut query = self.of_range(window.first, window.last);
         let order = if window.is_backward { "ORDER BY seq DESC" } else { "ORDER BY seq" };
-        let (numbers, limit) = (&query.sql, window.limit);
+        let (numbers, limit) = (self.numbers(&mut query, filter, true), window.limit);
         let page = format!("{numbers} {order} LIMIT {limit}");
         // The numbers come from an index alone. Only then are the rows of the page read.
         let rest = match self.dialect {
@@ -161,28 +252,46 @@ impl LogTable {
                 format!("log_id = ?1 AND seq BETWEEN ?2 AND ?3 {order} LIMIT {limit}")
             }
             Dialect::Sqlite if is_few_types(filter) => merge_types(query.params.len() - 3, window),
-            // An array is computed once, also if the table has no statistics yet.
-            Dialect::Postgres => format!("log_id = ?1 AND seq = ANY(ARRAY({page})) {order}"),
-            _ => format!("log_id = ?1 AND seq IN (SELECT seq FROM ({page}) p) {order}"),
+            _ => format!("log_id = ?1 AND {} {order}", self.is_among(&page)),
         };
         query.sql = format!("SELECT {columns} FROM ev_event WHERE {rest}").into();
         Statement { bytes_max: PAGE_BYTES_MAX, ..query }
     }
 
-    /// Returns a query for the numbers of the events from `first` to `last` that match `filter`.
-    fn numbers(&self, filter: &Filter, first: u64, last: u64, is_ordered: bool) -> Statement {
-        let (first, last) = (first.min(POSITION_MAX), last.min(POSITION_MAX));
-        let mut query = Statement::new("").bind(self.id).bind(first).bind(last);
-        let (table, index) = match filter {
-            _ if !filter.tags.is_empty() => ("ev_tag", is_ordered.then_some("ev_tag_seq")),
-            Filter { source: Some(_), .. } => ("ev_event", Some("ev_event_source")),
-            _ => ("ev_event", (!filter.types.is_empty()).then_some("ev_event_type")),
+    /// Returns the condition that `seq` is among the results of a query.
+    fn is_among(&self, numbers: &str) -> String {
+        match self.dialect {
+            // An array is computed once, also if the table has no statistics yet.
+            Dialect::Postgres => format!("seq = ANY(ARRAY({numbers}))"),
+            _ => format!("seq IN (SELECT seq FROM ({numbers}) p)"),
+        }
+    }
+
+    /// Returns the words after the table of events that choose its index `type` or `source`.
+    pub(crate) fn index_hint(&self, index: &str) -> String {
+        self.dialect.index_hint(&schema::index_name(&self.events, index))
+    }
+
+    /// Begins a query with the log's id as `?1`, and a range of numbers as `?2` and `?3`.
+    fn of_range(&self, first: u64, last: u64) -> Statement {
+        Statement::new("").bind(self.id).bind(first.min(POSITION_MAX)).bind(last.min(POSITION_MAX))
+    }
+
+    /// Returns SQL for the numbers in the range of `query` that match `filter`.
+    fn numbers(&self, query: &mut Statement, filter: &Filter, is_ordered: bool) -> String {
+        let events = self.events.as_str();
+        let (table, hint) = match filter {
+            _ if !filter.tags.is_empty() => {
+                ("ev_tag", is_ordered.then(|| self.dialect.index_hint("ev_tag_seq")))
+            }
+            Filter { source: Some(_), .. } => (events, Some(self.index_hint("source"))),
+            _ => (events, (!filter.types.is_empty()).then(|| self.index_hint("type"))),
         };
-        let hint = index.map(|index| self.dialect.index_hint(index)).unwrap_or_default();
+        let hint = hint.unwrap_or_default();
         let mut terms = vec!["log_id = ?1 AND seq BETWEEN ?2 AND ?3".to_owned()];
         // OFFSET keeps PostgreSQL from making a join that reads the whole table for each row.
         let end = if self.dialect == Dialect::Postgres { " OFFSET 0" } else { "" };
-        let also = |table, term: &str| {
+        let also = |table: &str, term: &str| {
             format!(
                 "EXISTS (SELECT 1 FROM {table} WHERE log_id = ?1 AND seq = n.seq AND {term}{end})"
             )
@@ -199,10 +308,9 @@ impl LogTable {
         if let Some((kind, id)) = &filter.source {
             let (kind, id) = (query.name_parameter(kind), query.name_parameter(id));
             let term = format!("source_type = {kind} AND source_id = {id}");
-            terms.push(if filter.tags.is_empty() { term } else { also("ev_event", &term) });
+            terms.push(if filter.tags.is_empty() { term } else { also(events, &term) });
         }
-        query.sql = format!("SELECT seq FROM {table} n{hint} WHERE {}", terms.join(" AND ")).into();
-        query
+        format!("SELECT seq FROM {table} n{hint} WHERE {}", terms.join(" AND "))
     }
 }
 

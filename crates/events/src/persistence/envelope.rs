@@ -5,6 +5,7 @@
 use bytes::Bytes;
 
 use crate::limits::{NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, check_name, check_size, check_text};
+use crate::log::NewEvent;
 
 /// Size limit of an encoded envelope without its data.
 const HEADER_BYTES_MAX: usize = 64 << 10;
@@ -103,6 +104,23 @@ impl Envelope {
         check_size("the data", self.data.len(), PAYLOAD_BYTES_MAX)?;
         let header_bytes = prost::Message::encoded_len(self) - self.data.len();
         check_size("the envelope without its data", header_bytes, HEADER_BYTES_MAX)
+    }
+
+    /// Makes the data of a stored envelope the event's payload, and its other fields the metadata.
+    /// A damaged envelope stays as it is.
+    pub(crate) fn unpack(event: &mut NewEvent) {
+        let Ok(it) = <Envelope as prost::Message>::decode(event.payload.clone()) else { return };
+        let identity = |it: &Identity| serde_json::json!({ "name": it.name, "key": it.key });
+        let meta = serde_json::json!({
+            "causation_id": it.causation_id,
+            "correlation_id": it.correlation_id,
+            "created_at": it.created_at,
+            "description": it.description,
+            "source_application": identity(&it.source_application),
+            "source_handler": identity(&it.source_handler),
+            "source_site": it.source_site.as_ref().map(identity),
+        });
+        (event.meta, event.media_type, event.payload) = (meta.to_string(), it.media_type, it.data);
     }
 
     /// Returns true for a message that a process has scheduled for itself.

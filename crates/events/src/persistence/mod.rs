@@ -52,8 +52,8 @@ pub use envelope::{Envelope, Identity};
 pub use error::Error;
 pub use memory::MemoryProvider;
 pub use operation::{
-    Operation, OperationVisitor, RemoveProcessInstance, RemoveQueueMessage, SaveAggregateMetaData,
-    SaveEvent, SaveOffset, SaveProcessInstance, SaveQueueMessage,
+    AsyncOperationVisitor, Operation, OperationVisitor, RemoveProcessInstance, RemoveQueueMessage,
+    SaveAggregateMetaData, SaveEvent, SaveOffset, SaveProcessInstance, SaveQueueMessage,
 };
 pub use set::DataStoreSet;
 pub use sql::SqlProvider;

@@ -75,7 +75,28 @@ macro_rules! operations {
             )*
         }
 
+        /// Like [`OperationVisitor`], for a provider whose methods wait for I/O.
+        pub trait AsyncOperationVisitor {
+            /// Error that ends the visit of a batch.
+            type Error;
+            $(
+                #[doc = concat!("Handles a [`", stringify!($name), "`].")]
+                fn $visit(&mut self, operation: &$name)
+                -> impl Future<Output = Result<(), Self::Error>> + Send;
+            )*
+        }
+
         impl Operation {
+            /// Like [`Operation::accept`], for a visitor that waits.
+            pub async fn accept_async<V: AsyncOperationVisitor>(
+                &self,
+                visitor: &mut V,
+            ) -> Result<(), V::Error> {
+                match self {
+                    $(Operation::$name(operation) => visitor.$visit(operation).await,)*
+                }
+            }
+
             /// Calls the visitor's method for this kind of operation.
             pub fn accept<V: OperationVisitor>(&self, visitor: &mut V) -> Result<(), V::Error> {
                 match self {

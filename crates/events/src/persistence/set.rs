@@ -20,11 +20,17 @@ impl DataStoreSet {
         DataStoreSet { provider, stores: Mutex::default() }
     }
 
-    /// Returns an application's store, and opens it at the first call.
+    /// Returns an application's store, and opens it at the first call. Opens it again after it has
+    /// lost its lock.
     pub async fn get(&self, application_key: &str) -> Result<Arc<dyn DataStore>, Error> {
         let mut stores = self.stores.lock().await;
-        if let Some(store) = stores.get(application_key) {
+        if let Some(store) = stores.get(application_key).filter(|store| store.is_usable()) {
             return Ok(store.clone());
+        }
+        if let Some(lost) = stores.remove(application_key)
+            && let Err(error) = lost.close().await
+        {
+            tracing::warn!(%error, application_key, "a data store is opened again");
         }
         let store = self.provider.open(application_key).await?;
         stores.insert(application_key.to_owned(), store.clone());

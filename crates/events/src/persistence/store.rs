@@ -32,6 +32,12 @@ pub trait DataStore:
     /// Waits for running batches, and releases the lock. Later batches and a second call fail with
     /// [`Error::DataStoreClosed`]. If the lock was lost, the first call returns the reason.
     async fn close(&self) -> Result<(), Error>;
+
+    /// Returns false if all later batches will fail, because the store is closed or has lost its
+    /// lock.
+    fn is_usable(&self) -> bool {
+        true
+    }
 }
 
 /// Commits batches.

@@ -1,11 +1,13 @@
-//! What an operator does with projections. `quire projections` has the same commands.
+//! What an operator does with projections and reactors. `quire projections` has the same commands.
 //!
 //! This module never runs a handler. It records a request and wakes the listeners. The application's
 //! projectors do the work, now or at their next run.
 
 use super::error::Error;
-use super::registration::Registration;
-use crate::db::{Database, DbError, ReadLevel, Row};
+use super::reactors::{self, Reactor};
+use super::registration::{self, Registration};
+use crate::db::{Batch, Database, DbError, ReadLevel, Row, Statement, WriteId};
+use crate::poison::{self, IS_NOT_PASSED, Poison, Poisons, State};
 use crate::schema;
 
 /// Most failures that [`failures`] returns.
@@ -37,7 +39,7 @@ pub struct Generation {
     pub position: u64,
     /// Events that it has not looked at yet.
     pub lag: u64,
-    /// Failed aggregates. For a projection of the whole stream: 1 if its last attempt has failed.
+    /// Aggregates that have failed or wait at an event, or 1 for such a stream, and parked events.
     pub failed: u64,
 }
 
@@ -64,14 +66,149 @@ pub async fn list(db: &dyn Database) -> Result<Vec<Status>, Error> {
     Ok(all)
 }
 
-/// Returns the state of one projection.
-pub async fn status(db: &dyn Database, name: &str) -> Result<Status, Error> {
-    describe(db, load(db, name).await?).await
+/// Returns the state of all consumers and conductors' reactors, by name. A conductor's reactor has
+/// the name `LOG/ID`.
+pub async fn list_reactors(db: &dyn Database) -> Result<Vec<Status>, Error> {
+    schema::check(db).await?;
+    let mut all = Vec::new();
+    for reactor in reactors::all(db).await? {
+        all.push(describe_reactor(db, reactor).await?);
+    }
+    all.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(all)
 }
 
-/// Returns the first 1,000 failures of each generation of a projection.
+/// Returns the state of one projection or reactor.
+pub async fn status(db: &dyn Database, name: &str) -> Result<Status, Error> {
+    match Consumer::find(db, name).await? {
+        Consumer::Projection(projection) => describe(db, projection).await,
+        Consumer::Reactor(reactor) => describe_reactor(db, reactor).await,
+    }
+}
+
+/// Returns the events that have stopped a projection or a reactor, or are parked or skipped: the
+/// first 1,000 of each state and generation.
+pub async fn poison(db: &dyn Database, name: &str) -> Result<Vec<Poison>, Error> {
+    Consumer::find(db, name).await?.poison(db, None).await
+}
+
+/// Has a stopped or parked event tried again.
+pub async fn retry_event(db: &dyn Database, name: &str, position: u64) -> Result<(), Error> {
+    let consumer = Consumer::find(db, name).await?;
+    let mut statements = Vec::new();
+    for (poisons, event) in consumer.open_events(db, name, position).await? {
+        let due = "UPDATE ev_checkpoint SET locked = 1 WHERE name = ?1 AND part = ?2";
+        statements.push(match event.state {
+            State::Parked => poisons.row(&event).bind(due.to_owned()),
+            _ => resume(&poisons, &event),
+        });
+    }
+    consumer.request(db, statements).await
+}
+
+/// Lets a projection or a reactor do without a stopped or parked event, in all later generations too.
+pub async fn skip(db: &dyn Database, name: &str, position: u64, why: &str) -> Result<(), Error> {
+    let consumer = Consumer::find(db, name).await?;
+    let mut statements = Vec::new();
+    for (poisons, event) in consumer.open_events(db, name, position).await? {
+        statements.push(match event.state {
+            State::Parked => poisons.delete(&event).expect(1),
+            _ => resume(&poisons, &event),
+        });
+        let error = format!("{why} ({})", event.error);
+        statements.extend(poisons.save(&Poison { state: State::Skipped, error, ..event }, false));
+    }
+    consumer.request(db, statements).await
+}
+
+/// Returns the statement that clears the failure of the checkpoint that an event has stopped.
+fn resume(poisons: &Poisons, event: &Poison) -> Statement {
+    let sql = "UPDATE ev_checkpoint SET failed = NULL WHERE name = ?1 AND part = ?2";
+    Statement::new(sql).bind(&poisons.copy).bind(&event.part)
+}
+
+enum Consumer {
+    Projection(Registration),
+    Reactor(Reactor),
+}
+
+impl Consumer {
+    async fn find(db: &dyn Database, name: &str) -> Result<Consumer, Error> {
+        schema::check(db).await?;
+        if let Some(projection) = Registration::find(db, name).await? {
+            return Ok(Consumer::Projection(projection));
+        }
+        let reactor = reactors::all(db).await?.into_iter().find(|it| it.name == name);
+        reactor.map(Consumer::Reactor).ok_or_else(|| registration::unknown(name))
+    }
+
+    fn generations(&self) -> Vec<Poisons> {
+        match self {
+            Consumer::Reactor(reactor) => vec![reactor.poisons.clone()],
+            Consumer::Projection(it) => [it.active, it.building]
+                .iter()
+                .filter(|n| **n > 0)
+                .map(|n| it.poisons(*n))
+                .collect(),
+        }
+    }
+
+    async fn poison(&self, db: &dyn Database, position: Option<u64>) -> Result<Vec<Poison>, Error> {
+        let (generations, mut all) = (self.generations(), Vec::new());
+        let skipped = generations[0].list(db, State::Skipped, position).await?;
+        for poisons in &generations {
+            all.extend(poisons.list(db, State::Stopped, position).await?);
+            all.extend(poisons.list(db, State::Parked, position).await?);
+        }
+        // The row of a stop stays until the consumer has passed the event.
+        all.retain(|event| !skipped.iter().any(|it| it.position == event.position));
+        all.extend(skipped);
+        Ok(all)
+    }
+
+    /// Returns an event once for each generation that it has stopped or that has parked it.
+    async fn open_events(
+        &self,
+        db: &dyn Database,
+        name: &str,
+        position: u64,
+    ) -> Result<Vec<(Poisons, Poison)>, Error> {
+        let of_generation = |event: Poison| {
+            let poisons =
+                self.generations().into_iter().find(|it| it.generation == event.generation);
+            poisons.filter(|_| event.state != State::Skipped).map(|poisons| (poisons, event))
+        };
+        let all = Vec::from_iter(
+            self.poison(db, Some(position)).await?.into_iter().filter_map(of_generation),
+        );
+        let why = || format!("the event {position} is neither stopped nor parked in {name}");
+        if all.is_empty() { Err(Error::Invalid(why())) } else { Ok(all) }
+    }
+
+    /// Commits a change, and wakes the consumer.
+    async fn request(&self, db: &dyn Database, statements: Vec<Statement>) -> Result<(), Error> {
+        let written = match self {
+            Consumer::Projection(projection) => projection.request(db, statements).await.map(drop),
+            Consumer::Reactor(_) => {
+                let batch = Batch { statements, topics: vec![poison::TOPIC.to_owned()] };
+                db.write(&WriteId::random(), batch).await.map(drop)
+            }
+        };
+        match written {
+            Err(DbError::Unmet { .. }) => {
+                Err(Error::Invalid("the event has just been handled".into()))
+            }
+            written => Ok(written?),
+        }
+    }
+}
+
+/// Returns the first 1,000 failures of each generation of a projection. A reactor has none.
 pub async fn failures(db: &dyn Database, name: &str) -> Result<Vec<Failure>, Error> {
-    let (projection, mut all) = (load(db, name).await?, Vec::new());
+    let Consumer::Projection(projection) = Consumer::find(db, name).await? else {
+        return Ok(Vec::new());
+    };
+    let mut all = Vec::new();
     for generation in [projection.active, projection.building] {
         let sql = format!(
             "SELECT part, position, failed FROM ev_checkpoint WHERE name = ?1 AND part >= ?2 AND \
@@ -117,8 +254,12 @@ pub async fn rebuild(db: &dyn Database, name: &str) -> Result<u64, Error> {
 }
 
 async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
-    schema::check(db).await?;
-    Registration::load(db, name).await
+    match Consumer::find(db, name).await? {
+        Consumer::Projection(projection) => Ok(projection),
+        Consumer::Reactor(_) => Err(Error::Invalid(format!(
+            "{name} is a reactor: it has no generations, and is retried by the number of an event"
+        ))),
+    }
 }
 
 async fn load_rebuildable(db: &dyn Database, name: &str) -> Result<Registration, Error> {
@@ -161,6 +302,26 @@ async fn generation(
         "SELECT MAX(position), COUNT(failed) FROM ev_checkpoint WHERE name = ?1 AND part >= ?2";
     let row = db.read_one(of.checkpoint(number, "").bind(sql.to_owned())).await?;
     let mut row = row.unwrap_or(Row(Vec::new()));
-    let (position, failed) = (row.take::<Option<u64>>(0)?.unwrap_or(0), row.take(1)?);
+    let (position, failed): (u64, u64) = (row.take::<Option<u64>>(0)?.unwrap_or(0), row.take(1)?);
+    let failed = failed + count_poison(db, &of.poisons(number)).await?;
     Ok(Generation { number, position, failed, lag: of.lag(db, number).await? })
+}
+
+async fn describe_reactor(db: &dyn Database, reactor: Reactor) -> Result<Status, Error> {
+    let Reactor { name, stream, head, position, poisons } = reactor;
+    let (lag, failed) = (head.saturating_sub(position), count_poison(db, &poisons).await?);
+    let active = Generation { number: 1, position, lag, failed };
+    Ok(Status { name, stream, aggregate_type: None, head, active, building: None })
+}
+
+/// Counts parked events, and stopped ones that wait for an operator and have failed no checkpoint.
+async fn count_poison(db: &dyn Database, poisons: &Poisons) -> Result<u64, DbError> {
+    let sql = format!(
+        "SELECT COUNT(*) FROM ev_checkpoint p WHERE name IN (?1, ?3) AND (name = ?3 OR locked = 0 \
+         AND {IS_NOT_PASSED} AND NOT EXISTS (SELECT 1 FROM ev_checkpoint c WHERE \
+         c.name = ?2 AND c.part = p.part AND c.failed IS NOT NULL))"
+    );
+    let query = Statement::new(sql).bind(poisons.name(State::Stopped)).bind(&poisons.copy);
+    let row = db.read_one(query.bind(poisons.name(State::Parked))).await?;
+    row.map_or(Ok(0), |mut row| row.take(0))
 }

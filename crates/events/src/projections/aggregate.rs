@@ -101,7 +101,7 @@ impl<A: AggregateRoot> Repository<A> {
     /// same root is safe, also after an unknown outcome.
     pub async fn save(&self, root: &mut Root<A>) -> Result<(), Error> {
         while let Some(first) = root.pending.first() {
-            match self.store.append_to(&self.stream, &root.pending).await {
+            match self.store.append_next(&self.stream, &root.pending).await {
                 Ok(()) => root.pending.clear(),
                 Err(Error::DuplicateMessage(id)) if id == first.uuid && self.has(first).await? => {
                     root.pending.remove(0);

@@ -115,6 +115,15 @@ impl Error {
             _ => false,
         }
     }
+
+    /// Returns the cause of a handler's or a payload's error, without the words around it.
+    pub(super) fn reason(&self) -> &(dyn std::error::Error + Send + Sync + 'static) {
+        match self {
+            Error::ProjectionHandler(cause) => &**cause,
+            Error::Payload(cause) => cause,
+            other => other,
+        }
+    }
 }
 
 /// Repeats a call for as long as its errors are temporary.

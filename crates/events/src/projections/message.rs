@@ -10,12 +10,14 @@ use std::time::SystemTime;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::error::Error;
 use super::metadata::{Matcher, Metadata, Operator};
 use crate::db::WriteId;
 use crate::limits::{KEY_BYTES_MAX, check_name};
-use crate::payload::Payload;
+use crate::log::{Event, Source};
+use crate::payload::{Payload, Registry};
 
 pub(super) const AGGREGATE_TYPE: &str = "_aggregate_type";
 pub(super) const AGGREGATE_ID: &str = "_aggregate_id";
@@ -87,6 +89,30 @@ impl Message {
     /// Returns the content if it has the type `T`.
     pub fn get<T: Any>(&self) -> Option<&T> {
         self.payload.get()
+    }
+
+    /// Returns the type and the id of the event's source, such as its aggregate.
+    pub fn source(&self) -> Option<(&str, &str)> {
+        self.metadata.value(AGGREGATE_TYPE).as_str().zip(self.metadata.value(AGGREGATE_ID).as_str())
+    }
+
+    /// Decodes an event of any store. An id that is no UUID gives one by its hash, and is in the
+    /// metadata as `_event_id`.
+    pub(super) fn of_event(registry: &Registry, event: &Event) -> Result<Message, Error> {
+        let payload = registry.decode(&event.kind, &event.media_type, &event.payload)?;
+        let mut map: serde_json::Map<_, _> = serde_json::from_str(&event.meta).unwrap_or_default();
+        if let Some(Source { kind, id, version }) = event.source.clone() {
+            map.insert(AGGREGATE_TYPE.to_owned(), kind.into());
+            map.insert(AGGREGATE_ID.to_owned(), id.into());
+            map.extend(version.map(|version| (AGGREGATE_VERSION.to_owned(), version.into())));
+        }
+        let uuid = event.id.as_deref().and_then(|id| id.parse().ok()).unwrap_or_else(|| {
+            map.extend(event.id.clone().map(|id| ("_event_id".to_owned(), id.into())));
+            let id =
+                event.id.clone().unwrap_or_else(|| crate::feed::Position::of(event).to_string());
+            uuid::Builder::from_custom_bytes(xxh3_128(id.as_bytes()).to_be_bytes()).into_uuid()
+        });
+        Ok(Message { uuid, created_at: event.created_at, payload, metadata: Metadata::of(map) })
     }
 
     /// Checks the message for an append. Returns its aggregate, if it has one.

@@ -19,6 +19,10 @@ const CONSTRAINTS_MAX: usize = 100;
 pub struct Metadata(Arc<Map<String, Value>>);
 
 impl Metadata {
+    pub(super) fn of(map: Map<String, Value>) -> Metadata {
+        Metadata(Arc::new(map))
+    }
+
     /// Returns a copy in which `key` has this value.
     #[must_use]
     pub fn with(&self, key: impl Into<String>, value: impl Into<Value>) -> Metadata {

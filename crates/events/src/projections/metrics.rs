@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::message::ProjectionNotification;
+use crate::poison::Poison;
 
 /// Receives measurements. Each method does nothing by default, and must not block.
 #[allow(unused_variables, reason = "the names document the methods")]
@@ -28,6 +29,9 @@ pub trait Metrics: Send + Sync {
 
     /// A projection has this many events left to look at.
     fn lag(&self, projection: &str, events: u64) {}
+
+    /// An event could not be decoded or handled.
+    fn poison(&self, projection: &str, event: &Poison) {}
 }
 
 /// Measures nothing.

@@ -8,7 +8,7 @@
 //! | `query` | handlers of events: queries and projections |
 //! | `notify` | listeners, queues of notifications, and their workers |
 //! | `projector` | runs projections, and stores their state |
-//! | [`admin`] | status, retry, reset and rebuild, for operators |
+//! | [`admin`] | status, retry, skip, reset and rebuild, for operators |
 //! | `metrics` | measurements |
 //!
 //! *Invariant*: a projection's position, its state and its handlers' statements are committed in one
@@ -23,6 +23,7 @@ mod metrics;
 mod notify;
 mod projector;
 mod query;
+mod reactors;
 mod registration;
 mod store;
 

@@ -3,7 +3,6 @@
 //!
 //! *Invariant*: a handler's panic is an error like any other.
 
-use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -19,6 +18,7 @@ use super::store::ReadOnlyEventStore;
 use crate::BoxError;
 use crate::db::{Statement, Value};
 use crate::payload::Registry;
+use crate::poison::cause_of;
 
 /// State of a query or a projection. Every type with `Default` and serde's traits has this, as JSON.
 pub trait ProjectionStateSerialization: Sized + Send + Sync {
@@ -109,7 +109,7 @@ pub trait Projection: Query {
     /// Returns the name under which the state is stored.
     fn name(&self) -> &str;
 
-    /// Returns the name of the stream.
+    /// Returns the name of the stream. A projector on a feed does not ask.
     #[expect(clippy::wrong_self_convention, reason = "the name is goengine's")]
     fn from_stream(&self) -> &str;
 
@@ -146,14 +146,6 @@ pub(super) async fn handle<Q: Query>(
     let handled = AssertUnwindSafe(query.handle(state, message, effects)).catch_unwind().await;
     handled.unwrap_or_else(|panic| Err(cause_of(panic))).map_err(Error::ProjectionHandler)?;
     Ok(true)
-}
-
-fn cause_of(panic: Box<dyn Any + Send>) -> BoxError {
-    let text = panic.downcast_ref::<&str>().copied();
-    if let Some(text) = text.or(panic.downcast_ref::<String>().map(String::as_str)) {
-        return text.into();
-    }
-    panic.downcast().map_or_else(|_| "unknown panic: (not a text or an error)".into(), |it| *it)
 }
 
 /// Runs a query on a stream, and keeps its state between runs.

@@ -12,6 +12,7 @@ use super::error::Error;
 use super::message::ProjectionNotification;
 use crate::checkpoint::Checkpoint;
 use crate::db::{Batch, Database, DbError, Dialect, ReadLevel, Row, Statement, WriteId};
+use crate::poison::{Poisons, State};
 use crate::schema;
 
 /// Events that one query for aggregates with news looks at.
@@ -40,6 +41,10 @@ pub(super) fn requests(log_id: i64) -> Checkpoint {
     Checkpoint::new("projection requests", log_id.to_string())
 }
 
+pub(super) fn unknown(name: &str) -> Error {
+    Error::Invalid(format!("there is no projection {name}"))
+}
+
 const SELECT: &str = "SELECT p.name, log_id, events, aggregate_type, can_rebuild, generation, \
                       building, oldest, l.name, head FROM ev_projection p JOIN ev_log l ON id = log_id";
 
@@ -49,10 +54,13 @@ impl Registration {
         db.read(ReadLevel::Linearizable, query).await?.into_iter().map(Self::from_row).collect()
     }
 
-    pub(super) async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
+    pub(super) async fn find(db: &dyn Database, name: &str) -> Result<Option<Registration>, Error> {
         let query = Statement::new(format!("{SELECT} WHERE p.name = ?1")).bind(name);
-        let unknown = || Error::Invalid(format!("there is no projection {name}"));
-        Registration::from_row(db.read_one(query).await?.ok_or_else(unknown)?)
+        db.read_one(query).await?.map(Registration::from_row).transpose()
+    }
+
+    pub(super) async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
+        Registration::find(db, name).await?.ok_or_else(|| unknown(name))
     }
 
     fn from_row(mut row: Row) -> Result<Registration, Error> {
@@ -72,6 +80,12 @@ impl Registration {
 
     pub(super) fn checkpoint(&self, generation: u64, part: &str) -> Checkpoint {
         Checkpoint::new(format!("projection:{generation}:{}", self.name), part)
+    }
+
+    pub(super) fn poisons(&self, generation: u64) -> Poisons {
+        // No generation has the number 0.
+        let [consumer, copy] = [0, generation].map(|it| self.checkpoint(it, "").name);
+        Poisons { consumer, copy, generation }
     }
 
     /// Returns a statement that is unmet if the generation is outdated. An operator's change then
@@ -94,21 +108,48 @@ impl Registration {
     pub(super) async fn request(
         &self,
         db: &dyn Database,
-        change: Statement,
+        change: impl Into<Batch>,
     ) -> Result<u64, DbError> {
         let counter = requests(self.log_id);
         let raise =
             "UPDATE ev_checkpoint SET position = position + 1 WHERE name = ?1 AND part = ?2";
-        let statements = vec![change, counter.create(db.dialect()), counter.bind(raise.to_owned())];
+        let mut statements = change.into().statements;
+        statements.extend([counter.create(db.dialect()), counter.bind(raise.to_owned())]);
         let batch = Batch { statements, topics: vec![format!("log:{}", self.log_id)] };
         Ok(db.write(&WriteId::random(), batch).await?.first().map_or(0, |done| done.rows))
     }
 
-    /// Returns the number up to which a generation has looked at all events.
+    /// Returns the number up to which a generation has looked at all events, except for those of
+    /// aggregates that [`Registration::stopped`] finds.
     pub(super) async fn settled(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
-        let sql = "SELECT scanned_to FROM ev_checkpoint WHERE name = ?1 AND part = ?2";
-        let row = db.read_one(self.checkpoint(generation, "").bind(sql.to_owned())).await?;
+        let sql = "SELECT scanned_to FROM ev_checkpoint WHERE name IN (?1, ?3) AND part = ?2 \
+                   ORDER BY scanned_to DESC";
+        let query = self.checkpoint(generation, "").bind(sql.to_owned());
+        let row = db.read_one(query.bind(self.settled_past_stops(generation).name)).await?;
         row.map_or(Ok(0), |mut row| row.take(0))
+    }
+
+    /// Returns the checkpoint that goes on past stopped aggregates. The one of the whole stream must
+    /// wait for them, because a projector of 0.14 does not look for their rows.
+    pub(super) fn settled_past_stops(&self, generation: u64) -> Checkpoint {
+        Checkpoint::new(format!("poison:settled:{}", self.poisons(generation).copy), "")
+    }
+
+    /// Returns the statements that note that all aggregates have looked at their events up to `no`,
+    /// or are stopped.
+    pub(super) fn settle(&self, dialect: Dialect, generation: u64, no: u64) -> Vec<Statement> {
+        let sql = "UPDATE ev_checkpoint SET scanned_to = ?3 WHERE name = ?1 AND part = ?2 AND scanned_to < ?3";
+        // MySQL lets an UPDATE read its own table only through a derived one.
+        let no_stops =
+            "NOT EXISTS (SELECT 1 FROM (SELECT part FROM ev_checkpoint WHERE name = ?4 LIMIT 1) s)";
+        let (past, all) = (self.settled_past_stops(generation), self.checkpoint(generation, ""));
+        let stops = self.poisons(generation).name(State::Stopped);
+        vec![
+            past.create(dialect),
+            past.bind(sql.to_owned()).bind(no),
+            all.create(dialect),
+            all.bind(format!("{sql} AND {no_stops}")).bind(no).bind(stops),
+        ]
     }
 
     /// Splits the numbers after `settled` into ranges for [`Registration::behind`].
@@ -126,21 +167,80 @@ impl Registration {
     ) -> Result<Vec<Behind>, DbError> {
         // The inner query keeps every engine on the primary key.
         let sql = format!(
-            "SELECT source_id, MAX(seq), COUNT(*), COUNT(failed) FROM (SELECT seq, source_type, \
-             source_id FROM {} WHERE log_id = ?1 AND seq BETWEEN ?2 AND ?3 LIMIT {SCANNED_AT_ONCE}) e \
-             LEFT JOIN ev_checkpoint c ON name = ?4 AND part = source_id \
-             WHERE source_type = ?5 AND seq > COALESCE(scanned_to, 0) GROUP BY source_id ORDER BY 2",
+            "SELECT source_id, MAX(seq), COUNT(*), COUNT(c.failed), COUNT(p.part) FROM (SELECT seq, \
+             source_type, source_id FROM {} WHERE log_id = ?1 AND seq BETWEEN ?2 AND ?3 \
+             LIMIT {SCANNED_AT_ONCE}) e LEFT JOIN ev_checkpoint c ON c.name = ?4 AND c.part = source_id \
+             LEFT JOIN ev_checkpoint p ON p.name = ?6 AND p.part = source_id \
+             AND p.position > COALESCE(c.scanned_to, 0) WHERE source_type = ?5 AND source_id <> '' \
+             AND seq > COALESCE(c.scanned_to, 0) GROUP BY source_id ORDER BY 2",
             self.table
         );
         let query = Statement::new(sql).bind(self.log_id).bind(*range.start()).bind(*range.end());
-        let query =
-            query.bind(self.checkpoint(generation, "").name).bind(self.aggregate_type.clone());
-        let behind = |mut row: Row| {
-            let notification =
-                ProjectionNotification { aggregate_id: row.take(0)?, no: row.take(1)? };
-            Ok(Behind { notification, events: row.take(2)?, has_failed: row.take::<u64>(3)? > 0 })
-        };
-        db.read(ReadLevel::Linearizable, query).await?.into_iter().map(behind).collect()
+        let poisons = self.poisons(generation);
+        let query = query.bind(&poisons.copy).bind(self.aggregate_type.clone());
+        let rows =
+            db.read(ReadLevel::Linearizable, query.bind(poisons.name(State::Stopped))).await?;
+        rows.into_iter().map(Behind::from_row).collect()
+    }
+
+    /// Returns the next aggregates after the id `after` that an event has stopped, with the count
+    /// of their events up to `settled`. One that has caught up since has a notification for 0.
+    pub(super) async fn stopped(
+        &self,
+        db: &dyn Database,
+        generation: u64,
+        settled: u64,
+        after: &str,
+    ) -> Result<Vec<Behind>, DbError> {
+        let hint = db.dialect().index_hint(&schema::index_name(&self.table, "source"));
+        let left = format!(
+            "FROM {}{hint} WHERE log_id = ?1 AND source_type = ?2 AND source_id = p.part \
+             AND seq > COALESCE(c.scanned_to, 0)",
+            self.table
+        );
+        let sql = format!(
+            "SELECT p.part, (SELECT COALESCE(MAX(seq), 0) {left}), \
+             (SELECT COUNT(*) {left} AND seq <= ?3), CASE WHEN c.failed IS NULL THEN 0 ELSE 1 END, \
+             p.position FROM ev_checkpoint p LEFT JOIN ev_checkpoint c ON c.name = ?4 AND \
+             c.part = p.part WHERE p.name = ?5 AND p.part > ?6 ORDER BY p.part LIMIT {SCANNED_AT_ONCE}"
+        );
+        let query = Statement::new(sql).bind(self.log_id).bind(self.aggregate_type.clone());
+        let poisons = self.poisons(generation);
+        let query = query.bind(settled).bind(&poisons.copy).bind(poisons.name(State::Stopped));
+        let rows = db.read(ReadLevel::Linearizable, query.bind(after)).await?;
+        rows.into_iter().map(Behind::from_row).collect()
+    }
+
+    /// Returns the aggregates that [`Registration::behind`] does not find after `settled`, and that
+    /// have work: they were stopped, or an operator retries one of their parked events.
+    pub(super) async fn resumed(
+        &self,
+        db: &dyn Database,
+        generation: u64,
+        settled: u64,
+    ) -> Result<Vec<ProjectionNotification>, DbError> {
+        let (poisons, mut after) = (self.poisons(generation), String::new());
+        // No checkpoint has reached the number after the head, so the attempt takes place.
+        let of_parked = |aggregate_id| ProjectionNotification { no: self.head + 1, aggregate_id };
+        let due = poisons.orders(db).await?.due.into_iter();
+        let mut all = Vec::from_iter(due.map(|poison| of_parked(poison.part)));
+        loop {
+            let some = self.stopped(db, generation, settled, &after).await?;
+            let Some(last) = some.last() else { return Ok(all) };
+            after.clone_from(&last.notification.aggregate_id);
+            for Behind { notification, events, has_failed, stop } in some {
+                if notification.no == 0 {
+                    let row =
+                        Checkpoint::new(poisons.name(State::Stopped), notification.aggregate_id);
+                    let sql =
+                        "DELETE FROM ev_checkpoint WHERE name = ?1 AND part = ?2 AND position = ?3";
+                    db.write(&WriteId::random(), row.bind(sql.to_owned()).bind(stop).into())
+                        .await?;
+                } else if events > 0 && !has_failed {
+                    all.push(notification);
+                }
+            }
+        }
     }
 
     /// Returns true if the stream has an aggregate of the projection's type with this id.
@@ -173,7 +273,13 @@ impl Registration {
             lag +=
                 self.behind(db, generation, range).await?.iter().map(|it| it.events).sum::<u64>();
         }
-        Ok(lag)
+        let mut after = String::new();
+        loop {
+            let some = self.stopped(db, generation, settled, &after).await?;
+            let Some(last) = some.last() else { return Ok(lag) };
+            after.clone_from(&last.notification.aggregate_id);
+            lag += some.iter().map(|it| it.events).sum::<u64>();
+        }
     }
 }
 
@@ -182,4 +288,14 @@ pub(super) struct Behind {
     pub(super) notification: ProjectionNotification,
     pub(super) events: u64,
     pub(super) has_failed: bool,
+    /// Above 0 if an event has stopped it. [`Registration::stopped`] gives the event's number.
+    pub(super) stop: u64,
+}
+
+impl Behind {
+    fn from_row(mut row: Row) -> Result<Behind, DbError> {
+        let notification = ProjectionNotification { aggregate_id: row.take(0)?, no: row.take(1)? };
+        let has_failed = row.take::<u64>(3)? > 0;
+        Ok(Behind { notification, events: row.take(2)?, has_failed, stop: row.take(4)? })
+    }
 }

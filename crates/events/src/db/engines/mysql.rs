@@ -129,7 +129,7 @@ fn connect_error(error: Error) -> DbError {
 
 /// Returns true for a trigger of the crate's schema. Those only guard against accidents.
 fn is_guard(sql: &str) -> bool {
-    sql.starts_with("CREATE TRIGGER IF NOT EXISTS ev_") && sql.contains("'events are append-only'")
+    sql.starts_with("CREATE TRIGGER IF NOT EXISTS ev_") && sql.contains("'events are append-only")
 }
 
 /// Runs a statement, and calls `each` with its rows. Returns the number of changed rows.

@@ -11,6 +11,7 @@ use super::store::Store;
 use super::writer::Writer;
 use crate::combine::Combiner;
 use crate::db::{self, Database, DbError, PoolOptions};
+use crate::feed::{Kind, SqlFeed};
 use crate::lease::LeaseOptions;
 use crate::log::LogTable;
 use crate::persistence::batch::check_application_key;
@@ -55,6 +56,11 @@ impl SqlProvider {
         &self.db
     }
 
+    /// Returns an application's events as a feed. It needs no lock, so any process may read it.
+    pub async fn feed(&self, application_key: &str) -> Result<SqlFeed, Error> {
+        Ok(SqlFeed::open(self.db.clone(), Kind::DataStore, application_key).await?)
+    }
+
     async fn compatible_driver(&self) -> Result<Arc<dyn Driver>, DbError> {
         let dialect = self.db.dialect();
         let driver = self.driver.clone().unwrap_or_else(|| Arc::new(dialect));
@@ -75,9 +81,11 @@ impl Provider for SqlProvider {
         let log = LogTable::open(&*db, "persistence", application_key).await?;
         let lease = driver.acquire_lock(db.clone(), application_key, &self.lock).await?;
         let lease = lease.ok_or(Error::DataStoreLocked)?;
+        lease.outlast_outages();
         let sql = Planner { driver, dialect: db.dialect(), app: application_key.to_owned(), log };
         let (sql, fence) = (Arc::new(sql), lease.fence().clone());
-        let combiner = Combiner::spawn(Writer { db: db.clone(), sql: sql.clone(), fence });
+        let written = self.driver.is_none().then(Default::default);
+        let combiner = Combiner::spawn(Writer { db: db.clone(), sql: sql.clone(), fence, written });
         Ok(Arc::new(Store { db, sql, combiner, lease: RwLock::new(Some(lease)) }))
     }
 }

@@ -9,7 +9,7 @@ use super::plan::Planner;
 use super::writer::Writer;
 use crate::combine::Combiner;
 use crate::db::{self, Database, DbError, ReadLevel};
-use crate::lease::Lease;
+use crate::lease::{Lease, Loss};
 use crate::log::{Filter, Pages, Window};
 use crate::payload::Packet;
 use crate::persistence::batch::Batch;
@@ -38,6 +38,10 @@ impl DataStore for Store {
         let released = lease.release().await;
         loss.map_or(released.map_err(Error::Db), |loss| Err(loss.into()))
     }
+
+    fn is_usable(&self) -> bool {
+        self.lease.try_read().is_ok_and(|it| it.as_ref().is_some_and(|it| it.loss().is_none()))
+    }
 }
 
 #[async_trait]
@@ -55,6 +59,7 @@ impl Persister for Store {
         }
         match self.combiner.write(batch.0).await {
             Err(Error::LockExpired) => Err(lease.note_fenced().into()),
+            Err(Error::LockNotRenewed(why)) => Err(lease.lose(Loss::RenewalFailed(why)).into()),
             result => result,
         }
     }

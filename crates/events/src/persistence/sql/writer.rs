@@ -1,10 +1,12 @@
 //! Commits the batches of one data store, several in one transaction if they wait together.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::plan::Planner;
 use crate::combine::Target;
-use crate::db::{Batch, Database, Done, Fate, WriteId};
+use crate::db::{Batch, Database, DbError, Done, Fate, WriteId};
+use crate::feed::Position;
 use crate::lease::Fence;
 use crate::limits::BATCH_OPERATIONS_MAX;
 use crate::persistence::batch::content_bytes;
@@ -16,6 +18,9 @@ pub(super) struct Writer {
     pub(super) db: Arc<dyn Database>,
     pub(super) sql: Arc<Planner>,
     pub(super) fence: Fence,
+    /// Number of the last event that this store has written. A backup may have the fence without
+    /// that event. `None` with an application's driver, which may keep its events elsewhere.
+    pub(super) written: Option<AtomicU64>,
 }
 
 impl Target for Writer {
@@ -32,7 +37,7 @@ impl Target for Writer {
     fn is_refusal(error: &Error) -> bool {
         match error {
             Error::Db(error) => error.fate() == Fate::Reject,
-            other => *other != Error::LockExpired,
+            other => !matches!(other, Error::LockExpired | Error::LockNotRenewed(_)),
         }
     }
 
@@ -41,7 +46,13 @@ impl Target for Writer {
         let operations = batches.iter().flatten();
         let events = operations.clone().filter_map(event_id).count() as u64;
         let mut batch = Batch::from(self.fence.check(*dialect));
+        let written = self.written.as_ref().map_or(0, |it| it.load(Ordering::Relaxed));
+        batch
+            .statements
+            .extend((written > 0).then(|| log.check_position(Position::unmarked(written))));
+        let checks = batch.statements.len();
         if events > 0 {
+            batch.topics.push(log.topic());
             // The log is locked before any other row. Two batches with events then cannot deadlock.
             batch.statements.push(driver.update_next_offset(log, events));
             batch.statements.push(driver.select_next_event_offset(log));
@@ -55,11 +66,15 @@ impl Target for Writer {
         let done = self.db.write(&WriteId::random(), batch).await.map_err(|error| {
             match error.statement().map(|index| (index, causes.get(index).copied().flatten())) {
                 Some((0, _)) => Error::LockExpired,
+                Some((1, _)) if written > 0 => Error::LockNotRenewed(DbError::Refused(
+                    "the database was restored to an earlier state: open the store again".into(),
+                )),
                 Some((_, Some(operation))) => Error::caused_by(operation),
                 _ => Error::Db(error),
             }
         })?;
-        let next = if events == 0 { 0 } else { Done::number(&done, 2)? };
+        let next = if events == 0 { 0 } else { Done::number(&done, checks + 1)? };
+        self.written.iter().for_each(|it| _ = it.fetch_max(next, Ordering::Relaxed));
         let mut offsets = next.saturating_sub(events)..next;
         let result = |operations: &Vec<Operation>| {
             let ids = operations.iter().filter_map(event_id).cloned();

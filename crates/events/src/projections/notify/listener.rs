@@ -1,7 +1,8 @@
 //! Listeners report the new events of a stream.
 //!
 //! *Invariant*: a listener compares the stream's head with the last one that it has reported. So an
-//! outage of the database delays notifications, but loses none.
+//! outage of the database delays notifications, but loses none. After a restore it asks for a
+//! full catch-up.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,12 +12,12 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
 
-use crate::db::{ReadLevel, Statement};
-use crate::limits::PAGE_EVENTS_MAX;
+use crate::feed::{Feed as _, Position, SqlFeed};
+use crate::log;
 use crate::projections::error::{Error, outlast};
 use crate::projections::message::ProjectionNotification;
 use crate::projections::registration::requests;
-use crate::projections::store::{SqlEventStore, Stream};
+use crate::projections::store::SqlEventStore;
 
 /// Passes a notification on. `None` asks for a full catch-up.
 pub type ProjectionTrigger = Arc<
@@ -35,13 +36,12 @@ pub trait Listener: Send + Sync {
 /// triggers `None` again after an operator's request.
 #[derive(Clone)]
 pub struct StreamListener {
-    store: SqlEventStore,
-    stream: String,
+    feed: SqlFeed,
     poll_every: Option<Duration>,
 }
 
 /// The head of a stream, and the count of operators' requests for its projections.
-type Reported = (u64, u64);
+type Reported = (Position, u64);
 
 impl StreamListener {
     /// Uses the database's watch: the leader's report on a cluster, LISTEN on PostgreSQL.
@@ -49,7 +49,12 @@ impl StreamListener {
         if stream.is_empty() {
             return Err(Error::InvalidArgument("streamName"));
         }
-        Ok(StreamListener { store, stream: stream.to_owned(), poll_every: None })
+        Ok(StreamListener::on(store.feed_unchecked(stream)?))
+    }
+
+    /// Like [`StreamListener::watching`], for a store of any kind.
+    pub fn on(feed: SqlFeed) -> StreamListener {
+        StreamListener { feed, poll_every: None }
     }
 
     /// Reads the stream's head at an interval, for example behind a proxy that breaks LISTEN.
@@ -63,31 +68,22 @@ impl StreamListener {
     /// Returns the next notifications, and what is reported after them.
     async fn news(
         &self,
-        stream: &Stream,
         reported: Option<Reported>,
     ) -> Result<(Reported, Vec<Option<ProjectionNotification>>), Error> {
-        let (db, id) = (&self.store.db, stream.log.id());
-        let sql = "SELECT head, (SELECT position FROM ev_checkpoint WHERE name = ?1 AND part = ?2) \
-                   FROM ev_log WHERE id = ?3";
-        let row = db.read_one(requests(id).bind(sql.to_owned()).bind(id)).await?;
-        let mut row = row.ok_or_else(|| Error::UnknownStream(self.stream.clone()))?;
-        let (head, asked): Reported = (row.take(0)?, row.take::<Option<u64>>(1)?.unwrap_or(0));
-        let Some((last, _)) = reported.filter(|(last, seen)| *last <= head && *seen == asked)
-        else {
-            return Ok(((head, asked), vec![None]));
+        let asked = requests(self.feed.log().id()).load(&*self.feed.db).await?.position;
+        let page = match reported.filter(|(_, seen)| *seen == asked) {
+            Some((last, _)) => match self.feed.outline(last).await {
+                Err(log::Error::BeyondHead { .. }) => None,
+                page => Some(page?),
+            },
+            None => None,
         };
-        let (end, mut newest) = (head.min(last + PAGE_EVENTS_MAX as u64), BTreeMap::new());
-        if end > last {
-            let table = &stream.table;
-            let sql = format!(
-                "SELECT seq, source_id FROM {table} WHERE log_id = ?1 AND seq BETWEEN ?2 AND ?3 \
-                 ORDER BY seq"
-            );
-            let query = Statement::new(sql).bind(id).bind(last + 1).bind(end);
-            for mut row in db.read(ReadLevel::Linearizable, query).await? {
-                newest.insert(row.take::<Option<String>>(1)?.unwrap_or_default(), row.take(0)?);
-            }
-        }
+        let Some(page) = page else { return Ok(((self.feed.head().await?, asked), vec![None])) };
+        let of_source = |event: log::Event| {
+            (event.content.source.map(|source| source.id).unwrap_or_default(), event.position)
+        };
+        let (end, newest) =
+            (page.next, BTreeMap::from_iter(page.events.into_iter().map(of_source)));
         let notification = |(aggregate_id, no)| ProjectionNotification { no, aggregate_id };
         let mut news: Vec<_> = newest.into_iter().map(notification).collect();
         news.sort_by_key(|notification| notification.no);
@@ -98,12 +94,16 @@ impl StreamListener {
 #[async_trait]
 impl Listener for StreamListener {
     async fn listen(&self, trigger: ProjectionTrigger) -> Result<(), Error> {
-        let stream = outlast(|| self.store.stream(&self.stream)).await?;
-        let watch = self.poll_every.is_none().then(|| self.store.db.watch(&stream.log.topic()));
+        let find = || async {
+            crate::schema::check(&*self.feed.db).await?;
+            Ok(self.feed.find().await?)
+        };
+        outlast(find).await?;
+        let watch = self.poll_every.is_none().then(|| self.feed.watch());
         let mut reported = None;
         loop {
             let seen = watch.as_ref().map(|watch| (watch, watch.version()));
-            let (now, news) = outlast(|| self.news(&stream, reported)).await?;
+            let (now, news) = outlast(|| self.news(reported)).await?;
             reported = Some(now);
             match (news.is_empty(), seen) {
                 (true, Some((watch, seen))) => watch.changed(seen).await,

@@ -8,6 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::{Core, Outcome};
 use super::options::ProjectorOptions;
+use crate::feed::SqlFeed;
+use crate::payload::Registry;
 use crate::projections::error::Error;
 use crate::projections::message::{AggregateId, ProjectionNotification};
 use crate::projections::notify::{
@@ -46,7 +48,28 @@ impl<P: Projection> AggregateProjector<P> {
         projection: P,
         options: ProjectorOptions,
     ) -> Result<AggregateProjector<P>, Error> {
-        let core = Core::new(store, projection, Some(aggregate_type), options)?;
+        AggregateProjector::with(Core::new(store, projection, Some(aggregate_type), options)?)
+    }
+
+    /// Makes a projector for a store of any kind. Each source of the type `aggregate_type` is an
+    /// aggregate, unless its id is empty. It reads only the types that the projection handles.
+    pub fn on(
+        feed: SqlFeed,
+        registry: Registry,
+        aggregate_type: &str,
+        projection: P,
+        options: ProjectorOptions,
+    ) -> Result<AggregateProjector<P>, Error> {
+        AggregateProjector::with(Core::on(
+            feed,
+            registry,
+            projection,
+            Some(aggregate_type),
+            options,
+        )?)
+    }
+
+    fn with(core: Arc<Core<P>>) -> Result<AggregateProjector<P>, Error> {
         let ProjectorOptions { workers, queue, metrics, retry_delay, .. } = core.options.clone();
         let queue =
             queue.unwrap_or_else(|| Arc::new(NotificationQueue::new(QUEUE_BUFFER, retry_delay)));
@@ -54,6 +77,18 @@ impl<P: Projection> AggregateProjector<P> {
             core,
             processor: ProjectionNotificationProcessor::new(workers, queue, metrics)?,
         })
+    }
+
+    /// Parks an event after so many failed attempts, and goes on. Later events then overtake it.
+    #[must_use]
+    pub fn park_after(self, attempts: u32) -> AggregateProjector<P> {
+        self.core.park_after.store(attempts.max(1), Ordering::Relaxed);
+        self
+    }
+
+    /// Like [`AggregateProjector::state`], for an id that need not be a UUID.
+    pub async fn state_of(&self, id: &str) -> Result<(P::State, u64), Error> {
+        self.core.state(id).await
     }
 
     /// Returns an aggregate's committed state, and the number of its last handled event.
@@ -75,7 +110,7 @@ impl<P: Projection> AggregateProjector<P> {
             return Ok(());
         };
         self.core.storage.create_projection().await?;
-        self.core.tend(stop).await?;
+        let tended = self.core.tend(stop).await;
         let (run, handler) = self.begin(stop);
         let mut workers = self.processor.start(handler);
         workers.trigger()(None).await?;
@@ -85,7 +120,7 @@ impl<P: Projection> AggregateProjector<P> {
         if idle.transpose()?.is_some() {
             self.lag().await?;
         }
-        run.fatal.lock().take().or(run.error.lock().take()).map_or(Ok(()), Err)
+        run.fatal.lock().take().or(run.error.lock().take()).map_or(tended, Err)
     }
 
     /// Catches up, and then follows the stream until `stop`. An aggregate's errors are logged.
@@ -179,13 +214,18 @@ impl<P: Projection> Run<P> {
 
     /// Queues a notification for each aggregate that is behind, and has not failed.
     async fn reconcile(&self, queue: &ProjectionTrigger) -> Result<(), Error> {
-        let (projection, db) = (self.core.storage.registration().await?, &**self.core.storage.db());
+        let (projection, db) = (self.core.storage.registered().await?, &**self.core.storage.db());
         projection.check_positions(db).await?;
         self.reconciled.store(projection.head, Ordering::SeqCst);
         let (active, mut settled, mut is_current) = (projection.active, None, true);
-        for range in projection.ranges(projection.settled(db, active).await?) {
+        let head = self.core.storage.check_head(&projection).await?;
+        let from = projection.settled(db, active).await?;
+        for notification in projection.resumed(db, active, from).await? {
+            queue(Some(notification)).await?;
+        }
+        for range in projection.ranges(from) {
             for behind in projection.behind(db, active, range.clone()).await? {
-                is_current = false;
+                is_current &= behind.stop > 0;
                 if !behind.has_failed {
                     queue(Some(behind.notification)).await?;
                 }
@@ -193,7 +233,7 @@ impl<P: Projection> Run<P> {
             settled = if is_current { Some(*range.end()) } else { settled };
         }
         match settled {
-            Some(no) => self.core.settle(&projection, active, no).await,
+            Some(no) => self.core.settle(&projection, active, no, head).await,
             None => Ok(()),
         }
     }

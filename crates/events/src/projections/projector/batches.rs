@@ -3,33 +3,40 @@
 //! A failed handler may have changed the state halfway. So its batch is dropped, and its events are
 //! repeated from the stored state. If the database refuses effects, each event gets its own commit.
 //!
-//! *Invariant*: when a handler's error is returned, all events before the failing one are committed.
+//! *Invariant*: when an event's failure is returned, all events before the failing one are committed.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures::TryStreamExt as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::options::{EventStreamLoader, ProjectorOptions};
+use super::load::{Item, Source, Wanted};
+use super::options::ProjectorOptions;
 use super::storage::{ProjectionRawState, ProjectorTransaction};
-use crate::limits::{BATCH_OPERATIONS_MAX, PAGE_BYTES_MAX};
+use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
 use crate::payload::Registry;
+use crate::poison::{Orders, Poison};
 use crate::projections::error::Error;
-use crate::projections::message::{Message, ProjectionNotification};
+use crate::projections::message::Message;
 use crate::projections::query::{Effects, Projection, ProjectionStateSerialization, handle};
-
-/// Time after which a batch is committed.
-const BATCH_TIME_MAX: Duration = Duration::from_millis(50);
 
 /// The handling of one notification.
 pub(super) struct Job<'a, P> {
     pub(super) projection: &'a P,
-    pub(super) registry: &'a Registry,
-    pub(super) loader: &'a EventStreamLoader,
+    pub(super) registry: &'a Arc<Registry>,
+    pub(super) source: &'a Source,
     pub(super) options: &'a ProjectorOptions,
-    pub(super) notification: Option<&'a ProjectionNotification>,
+    pub(super) wanted: Wanted<'a>,
     pub(super) stop: &'a CancellationToken,
+}
+
+/// An event that cannot be decoded or handled.
+pub(super) struct Failure {
+    pub(super) no: u64,
+    pub(super) kind: String,
+    pub(super) error: Error,
 }
 
 /// The work since the last commit.
@@ -38,6 +45,8 @@ struct Pending<S> {
     effects: Effects,
     position: u64,
     scanned_to: u64,
+    /// Type of the last event.
+    kind: String,
     /// Events that were looked at, and those among them that the handler has got.
     events: usize,
     calls: usize,
@@ -49,43 +58,94 @@ struct Pending<S> {
 struct Care {
     /// Events up to this number get a commit each.
     singly_to: u64,
-    /// The pass ends before this number, with this error. Its handler is not called twice.
-    failed: Option<(u64, Error)>,
+    /// The pass ends before this event. Its handler is not called twice.
+    failed: Option<Failure>,
 }
 
 impl<P: Projection> Job<'_, P> {
-    pub(super) async fn run(&self, tx: &mut ProjectorTransaction<'_>) -> Result<(), Error> {
+    pub(super) async fn run(
+        &self,
+        tx: &mut ProjectorTransaction<'_>,
+        orders: &Orders,
+    ) -> Result<Option<Failure>, Error> {
+        for poison in &orders.due {
+            if poison.part == tx.checkpoint.part {
+                self.retry(tx, poison).await?;
+            }
+        }
         let mut care = Care::default();
-        while !self.pass(tx, &mut care).await? {}
-        care.failed.map_or(Ok(()), |(_, error)| Err(error))
+        while !self.pass(tx, &orders.skipped, &mut care).await? {}
+        Ok(care.failed)
+    }
+
+    /// Gives a parked event to the handler again. The checkpoint stays.
+    async fn retry(&self, tx: &mut ProjectorTransaction<'_>, poison: &Poison) -> Result<(), Error> {
+        let (poisons, no) = (tx.poisons(), poison.position);
+        let wanted = Wanted { after: no.saturating_sub(1), last: no, ..self.wanted };
+        let item = self.source.load(self.registry, wanted).await?.try_next().await?;
+        let mut pending = Pending::<P::State>::after(tx)?;
+        pending.effects.push(poisons.delete(poison).expect(1));
+        let error = match item.filter(|item| item.no == no).and_then(|it| it.message).transpose() {
+            Err(error) => error,
+            Ok(message) => {
+                let (stored, mut care) = (tx.stored.clone(), Care::default());
+                match self.step(tx, &mut pending, message.as_ref(), no).await {
+                    Err(error @ Error::ProjectionHandler(_)) => error,
+                    stepped => {
+                        stepped?;
+                        pending.position = pending.position.max(stored.position);
+                        pending.scanned_to = stored.scanned_to;
+                        self.commit(tx, &mut pending, &mut care).await?;
+                        let Some(failure) = care.failed else { return Ok(()) };
+                        failure.error
+                    }
+                }
+            }
+        };
+        tx.note(vec![poisons.park_again(poison, error.reason())]).await
     }
 
     /// Handles events from the stored state on. Returns false if a batch must be repeated.
     async fn pass(
         &self,
         tx: &mut ProjectorTransaction<'_>,
+        skipped: &BTreeSet<u64>,
         care: &mut Care,
     ) -> Result<bool, Error> {
         let mut pending = Pending::<P::State>::after(tx)?;
-        let mut events = (self.loader)(self.notification, pending.scanned_to).await?;
+        let wanted = Wanted { after: pending.scanned_to, ..self.wanted };
+        let mut events = self.source.load(self.registry, wanted).await?;
         let ended = loop {
-            let (message, no) = match events.try_next().await {
+            let Item { no, kind, message } = match events.try_next().await {
                 Ok(Some(next)) => next,
                 ended => break ended.map(drop),
             };
-            if self.stop.is_cancelled() || care.failed.as_ref().is_some_and(|(at, _)| no >= *at) {
+            if care.failed.as_ref().is_some_and(|it| no >= it.no) {
+                break Ok(());
+            }
+            if self.stop.is_cancelled() {
+                // The events before the failing one are not all done, so it must not be parked.
+                care.failed = None;
                 break Ok(());
             }
             if no <= pending.scanned_to {
                 continue;
             }
-            if let Err(error) = self.step(tx, &mut pending, &message, no).await {
-                if pending.events == 0 || !matches!(error, Error::ProjectionHandler(_)) {
-                    return Err(error);
+            let message = match message.filter(|_| !skipped.contains(&no)).transpose() {
+                Ok(message) => message,
+                Err(error) => {
+                    care.failed = Some(Failure { no, kind, error });
+                    break Ok(());
                 }
-                care.failed = Some((no, error));
-                return Ok(false);
+            };
+            match self.step(tx, &mut pending, message.as_ref(), no).await {
+                Err(error @ Error::ProjectionHandler(_)) => {
+                    care.failed = Some(Failure { no, kind, error });
+                    return Ok(pending.events == 0);
+                }
+                stepped => stepped?,
             }
+            pending.kind = kind;
             if (no <= care.singly_to || self.is_full(&pending))
                 && !self.commit(tx, &mut pending, care).await?
             {
@@ -99,7 +159,7 @@ impl<P: Projection> Job<'_, P> {
         &self,
         tx: &mut ProjectorTransaction<'_>,
         pending: &mut Pending<P::State>,
-        message: &Message,
+        message: Option<&Message>,
         no: u64,
     ) -> Result<(), Error> {
         if tx.is_lost() {
@@ -107,7 +167,9 @@ impl<P: Projection> Job<'_, P> {
         }
         tx.acquire_state().await?;
         let Pending { state, effects, .. } = pending;
-        if handle(self.projection, self.registry, state, (message, no), effects).await? {
+        if let Some(message) = message
+            && handle(self.projection, self.registry, state, (message, no), effects).await?
+        {
             (pending.position, pending.calls) = (no, pending.calls + 1);
             tx.is_uncommitted = true;
         }
@@ -123,7 +185,7 @@ impl<P: Projection> Job<'_, P> {
             || pending.begun.elapsed() >= BATCH_TIME_MAX
     }
 
-    /// Returns false if the database has refused the effects, and it is unknown of which event.
+    /// Returns false if the database has refused the effects.
     async fn commit(
         &self,
         tx: &mut ProjectorTransaction<'_>,
@@ -145,6 +207,10 @@ impl<P: Projection> Job<'_, P> {
                 care.singly_to = scanned_to;
                 return Ok(false);
             }
+            Err(error @ Error::ProjectionHandler(_)) => {
+                care.failed = Some(Failure { no: scanned_to, kind: pending.kind.clone(), error });
+                return Ok(false);
+            }
             committed => committed?,
         }
         (pending.events, pending.calls, pending.begun) = (0, 0, Instant::now());
@@ -161,6 +227,7 @@ impl<S: ProjectionStateSerialization> Pending<S> {
             effects: Effects::new(tx.generation),
             position: *position,
             scanned_to: *scanned_to,
+            kind: String::new(),
             events: 0,
             calls: 0,
             begun: Instant::now(),

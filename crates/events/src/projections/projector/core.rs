@@ -3,20 +3,21 @@
 //! *Invariant*: a new generation becomes active only after it has caught up without a failure.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use futures::{StreamExt as _, stream};
 use tokio::sync::{Mutex, Notify};
 use tokio_util::sync::CancellationToken;
 
-use super::batches::Job;
-use super::options::{
-    EventStreamLoader, ProjectionErrorAction, ProjectorOptions,
-    aggregate_projection_event_stream_loader, stream_projection_event_stream_loader,
-};
-use super::storage::{ProjectorStorage, ProjectorTransaction};
+use super::batches::{Failure, Job};
+use super::load::{Source, Wanted};
+use super::options::{ProjectionErrorAction, ProjectorOptions};
+use super::storage::{ProjectionRawState, ProjectorStorage, ProjectorTransaction};
 use crate::backoff::Backoff;
 use crate::db::{DbError, Dialect, Statement, WriteId};
+use crate::feed::SqlFeed;
+use crate::payload::Registry;
+use crate::poison::{self, Attempt, State};
 use crate::projections::error::{Error, outlast};
 use crate::projections::message::ProjectionNotification;
 use crate::projections::notify::delay_or_default;
@@ -37,7 +38,7 @@ pub(super) enum Outcome {
     Done,
     /// The callback has chosen to ignore a handler's error.
     Ignored,
-    /// The callback has chosen to retry.
+    /// The callback has chosen to retry, or an event is parked or will be.
     Retry,
     /// Another projector has the lease, or the database cannot be reached.
     Later,
@@ -49,7 +50,10 @@ pub(super) struct Core<P> {
     projection: P,
     pub(super) storage: ProjectorStorage,
     pub(super) options: ProjectorOptions,
-    loader: EventStreamLoader,
+    registry: Arc<Registry>,
+    source: Source,
+    /// Attempts after which an event is parked, or 0.
+    pub(super) park_after: AtomicU32,
     /// Held during a run.
     pub(super) running: Mutex<()>,
     /// Says that an operator may have asked for a reset or a rebuild.
@@ -65,25 +69,45 @@ impl<P: Projection> Core<P> {
         store: SqlEventStore,
         projection: P,
         aggregate_type: Option<&str>,
-        mut options: ProjectorOptions,
+        options: ProjectorOptions,
     ) -> Result<Arc<Core<P>>, Error> {
         let storage = ProjectorStorage::new(store.clone(), &projection, aggregate_type, &options)?;
-        check_handlers(&projection, &store.registry)?;
+        let (registry, stream) = (store.registry.clone(), projection.from_stream().to_owned());
+        Core::with(storage, registry, Source::Store(store, stream), projection, options)
+    }
+
+    pub(super) fn on(
+        feed: SqlFeed,
+        registry: Registry,
+        projection: P,
+        aggregate_type: Option<&str>,
+        options: ProjectorOptions,
+    ) -> Result<Arc<Core<P>>, Error> {
+        let storage = ProjectorStorage::on(feed.clone(), &projection, aggregate_type, &options)?;
+        let types = projection.handled().iter().map(|name| (*name).to_owned()).collect();
+        Core::with(storage, Arc::new(registry), Source::Feed(feed, types), projection, options)
+    }
+
+    fn with(
+        storage: ProjectorStorage,
+        registry: Arc<Registry>,
+        source: Source,
+        projection: P,
+        mut options: ProjectorOptions,
+    ) -> Result<Arc<Core<P>>, Error> {
+        check_handlers(&projection, &registry)?;
         if options.events_per_commit == 0 {
             return Err(Error::InvalidArgument("eventsPerCommit"));
         }
         options.retry_delay = delay_or_default(options.retry_delay);
-        let (store, stream) = (Arc::new(store), projection.from_stream());
-        let loader = options.loader.clone().unwrap_or_else(|| match aggregate_type {
-            Some(kind) => aggregate_projection_event_stream_loader(store, stream, kind),
-            None => stream_projection_event_stream_loader(store, stream),
-        });
         let (running, asked) = (Mutex::default(), Notify::new());
         Ok(Arc::new(Core {
             projection,
             storage,
+            registry,
+            source: options.loader.clone().map_or(source, Source::Loader),
             options,
-            loader,
+            park_after: 0.into(),
             running,
             asked,
             attempted: 1.into(),
@@ -139,7 +163,7 @@ impl<P: Projection> Core<P> {
         if stop.is_cancelled() {
             return Ok(Outcome::Ignored);
         }
-        let current = self.storage.registration().await?;
+        let current = self.storage.registered().await?;
         if building.is_some_and(|it| it != current.building) {
             return Ok(Outcome::Ignored);
         }
@@ -148,48 +172,80 @@ impl<P: Projection> Core<P> {
             current.active
         });
         let mut tx = self.storage.acquire_in(generation, current, notification).await?;
-        let Core { projection, loader, options, storage, .. } = self;
-        let job = Job {
-            projection,
-            registry: &storage.store.registry,
-            loader,
-            options,
-            notification,
-            stop,
-        };
-        let outcome = match job.run(&mut tx).await {
-            Ok(()) => Ok(Outcome::Done),
-            Err(error) if error.is_temporary() => Err(error),
-            Err(error) => self.resolve(&mut tx, error, notification).await,
-        };
+        let outcome = self.work(&mut tx, notification, stop).await;
         if building.is_some() && matches!(outcome, Ok(Outcome::Ignored)) {
             self.is_interrupted.store(true, Ordering::SeqCst);
         }
         if let Err(error) = tx.close().await {
-            tracing::warn!(%error, projection = storage.name, "a projection's lock was not released");
+            tracing::warn!(%error, projection = self.storage.name, "a projection's lock was not released");
         }
         outcome
     }
 
-    /// Decides what follows an error that another attempt would meet again.
+    async fn work(
+        &self,
+        tx: &mut ProjectorTransaction<'_>,
+        notification: Option<&ProjectionNotification>,
+        stop: &CancellationToken,
+    ) -> Result<Outcome, Error> {
+        let Core { projection, registry, source, options, storage, .. } = self;
+        let aggregate_type = storage.aggregate_type.as_deref();
+        let wanted = Wanted { notification, aggregate_type, after: 0, last: tx.projection.head };
+        let orders = tx.poisons().orders(&**storage.db()).await?;
+        match (Job { projection, registry, source, options, wanted, stop }).run(tx, &orders).await?
+        {
+            None => Ok(Outcome::Done),
+            Some(failure) => self.resolve(tx, failure, notification).await,
+        }
+    }
+
+    /// Records an event that has failed, and decides what follows.
     async fn resolve(
         &self,
         tx: &mut ProjectorTransaction<'_>,
-        error: Error,
+        Failure { no, kind, error }: Failure,
         notification: Option<&ProjectionNotification>,
     ) -> Result<Outcome, Error> {
-        // An unknown payload is no failure of the projection: a newer program may handle it.
-        let Error::ProjectionHandler(cause) = &error else { return Err(error) };
-        match (self.options.on_error)(cause, notification) {
-            ProjectionErrorAction::Retry => Ok(Outcome::Retry),
-            ProjectionErrorAction::IgnoreError => Ok(Outcome::Ignored),
-            ProjectionErrorAction::Fail => {
-                tracing::error!(%cause, projection = self.storage.name, ?notification,
-                    "a handler has failed: fix it, and run `quire projections retry`");
-                tx.persist_failure(&cause.to_string()).await?;
-                Ok(Outcome::Failed(error))
-            }
+        let (poisons, park_after) = (tx.poisons(), self.park_after.load(Ordering::Relaxed));
+        let part = &tx.checkpoint.part;
+        let attempt = Attempt { part, position: no, kind: &kind, error: error.reason() };
+        let (poison, will_park) = poisons.judge(&**self.storage.db(), attempt, park_after).await?;
+        let is_undecoded = !matches!(error, Error::ProjectionHandler(_));
+        let action = match &error {
+            _ if will_park || poison.state == State::Parked => Some(ProjectionErrorAction::Retry),
+            Error::ProjectionHandler(cause) => Some((self.options.on_error)(cause, notification)),
+            // An unknown payload is no failure of the projection: a newer program may handle it.
+            _ => None,
+        };
+        let is_due = action.is_some_and(|it| it != ProjectionErrorAction::Fail);
+        if poison.state == State::Parked {
+            let past = ProjectionRawState { scanned_to: no, ..tx.stored.clone() };
+            tx.commit_state(past, poisons.save(&poison, false)).await?;
+        } else if action == Some(ProjectionErrorAction::Fail) {
+            tracing::error!(
+                cause = poison.error,
+                projection = self.storage.name,
+                ?notification,
+                "a handler has failed: fix it, and run `quire projections retry`"
+            );
+            tx.fail(&poison.error, poisons.save(&poison, false)).await?;
+        } else {
+            tx.note(poisons.save(&poison, is_due)).await?;
         }
+        poison::report(&self.storage.name, &poison, is_undecoded);
+        self.options.metrics.poison(&self.storage.name, &poison);
+        match action {
+            Some(ProjectionErrorAction::Retry) => Ok(Outcome::Retry),
+            Some(ProjectionErrorAction::IgnoreError) => Ok(Outcome::Ignored),
+            Some(ProjectionErrorAction::Fail) => Ok(Outcome::Failed(error)),
+            None => Err(error),
+        }
+    }
+
+    /// True for an error at which a projector on a feed waits for an operator.
+    pub(super) fn waits_at(&self, error: &Error) -> bool {
+        matches!(self.source, Source::Feed(..))
+            && matches!(error, Error::ProjectionHandler(_) | Error::Payload(_))
     }
 
     /// Repeats attempts until one asks for no retry. Waiting for a lease has no limit.
@@ -247,7 +303,7 @@ impl<P: Projection> Core<P> {
 
     /// Finishes a rebuild, and removes outdated generations.
     pub(super) async fn tend(&self, stop: &CancellationToken) -> Result<(), Error> {
-        let before = self.storage.registration().await?;
+        let before = self.storage.registered().await?;
         let is_built = before.building != 0 && self.build(before.building, stop).await?;
         if is_built {
             let swap = before.set_generations(before.building, 0);
@@ -287,6 +343,7 @@ impl<P: Projection> Core<P> {
         stop: &CancellationToken,
     ) -> Result<bool, Error> {
         let (db, mut is_complete) = (&**self.storage.db(), true);
+        let head = self.storage.check_head(projection).await?;
         for range in projection.ranges(projection.settled(db, generation).await?) {
             let behind = projection.behind(db, generation, range.clone()).await?;
             let mut attempts = Vec::new();
@@ -307,25 +364,29 @@ impl<P: Projection> Core<P> {
                 return Ok(false);
             }
             if is_complete {
-                self.settle(projection, generation, *range.end()).await?;
+                self.settle(projection, generation, *range.end(), head.clone()).await?;
             }
         }
         Ok(is_complete)
     }
 
     /// Notes that all aggregates have looked at their events up to `no`. Later searches begin there.
+    /// `head` comes from [`ProjectorStorage::check_head`], before the search.
     pub(super) async fn settle(
         &self,
         of: &Registration,
         generation: u64,
         no: u64,
+        head: Statement,
     ) -> Result<(), Error> {
-        let (db, checkpoint) = (self.storage.db(), of.checkpoint(generation, ""));
-        let sql = "UPDATE ev_checkpoint SET scanned_to = ?3 WHERE name = ?1 AND part = ?2 AND scanned_to < ?3";
-        let (wanted, update) =
-            (of.check_wanted(db.dialect(), generation), checkpoint.bind(sql.into()).bind(no));
-        let batch = vec![wanted, checkpoint.create(db.dialect()), update];
-        ignore_unmet(0, db.write(&WriteId::random(), batch.into()).await)
+        let db = self.storage.db();
+        let mut batch = vec![of.check_wanted(db.dialect(), generation), head];
+        batch.extend(of.settle(db.dialect(), generation, no));
+        match db.write(&WriteId::random(), batch.into()).await {
+            // An operator has replaced the generation, or restored the database.
+            Ok(_) | Err(DbError::Unmet { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Deletes the rows of an outdated generation.
@@ -345,7 +406,10 @@ impl<P: Projection> Core<P> {
             .iter()
             .any(|it| it.rows > 0)
         {}
-        let mut effects = Effects::new(generation);
+        let (mut effects, poisons) = (Effects::new(generation), of.poisons(generation));
+        let forget = Statement::new("DELETE FROM ev_checkpoint WHERE name IN (?1, ?2, ?3)");
+        let forget = forget.bind(of.settled_past_stops(generation).name);
+        effects.push(forget.bind(poisons.name(State::Stopped)).bind(poisons.name(State::Parked)));
         self.projection.remove_generation(&mut effects);
         // This statement comes last, because the active generation's commits wait for its row.
         let (claim, last) = (

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `options` | settings, loaders of events, and the actions after an error |
 //! | `storage` | the lease and the checkpoint of a stream or an aggregate |
+//! | `load` | reads the events from a feed, a store or a loader |
 //! | `batches` | gives events to the handler, and commits them in batches |
 //! | `core` | one notification from the lock to its outcome; rebuilds |
 //! | `stream`, `aggregate` | the two projectors |
@@ -11,6 +12,7 @@
 mod aggregate;
 mod batches;
 mod core;
+mod load;
 mod options;
 mod storage;
 mod stream;

@@ -53,7 +53,7 @@ fn loader(
     })
 }
 
-/// What a projector does after a handler's error. No action skips the event.
+/// What a projector does after a handler's error. No action skips the event: see `park_after`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectionErrorAction {
     /// A stream projector returns the error. An aggregate stops until an operator retries it.
@@ -86,7 +86,8 @@ pub struct ProjectorOptions {
     pub lease: LeaseOptions,
     /// Most events of one commit. With 1, a handler sees all earlier effects. Default: 1,000.
     pub events_per_commit: usize,
-    /// Replaces the default loader.
+    /// Replaces the default loader. An event that it cannot decode is not recorded, and so cannot be
+    /// parked or skipped.
     pub loader: Option<EventStreamLoader>,
     /// Receives measurements.
     pub metrics: Arc<dyn Metrics>,

@@ -3,6 +3,7 @@
 //! *Invariant*: every write to a checkpoint checks the lease's fence, the generation, and the
 //! position that the writer has read.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +13,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::options::ProjectorOptions;
 use crate::checkpoint::Checkpoint;
-use crate::db::{Database, DbError, Statement, WriteId};
+use crate::db::{Database, DbError, Fate, Statement, WriteId};
+use crate::feed::SqlFeed;
 use crate::lease::Lease;
 use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, check_name};
+use crate::poison::{self, Poisons};
 use crate::projections::error::Error;
 use crate::projections::message::ProjectionNotification;
 use crate::projections::query::Projection;
@@ -26,9 +29,6 @@ const LEASES: usize = 64;
 
 /// Longest wait for another worker of this process.
 const TURN_WAIT_MAX: Duration = Duration::from_millis(50);
-
-/// Characters of an error's text that are stored.
-const FAILURE_CHARS_MAX: usize = 1000;
 
 const DIED: &str = "a projector ended while it had the lock field set: check its effects";
 
@@ -45,10 +45,11 @@ pub struct ProjectionRawState {
 
 /// The stored state of one projection.
 pub struct ProjectorStorage {
-    pub(super) store: SqlEventStore,
+    feed: SqlFeed,
     pub(super) name: String,
-    stream: String,
-    aggregate_type: Option<String>,
+    pub(super) aggregate_type: Option<String>,
+    /// True if only UUIDs are ids of aggregates, as in an event store.
+    needs_uuids: bool,
     can_rebuild: bool,
     options: ProjectorOptions,
     /// The workers of this process wait for each other here, instead of failing at the lease. A
@@ -59,9 +60,9 @@ pub struct ProjectorStorage {
 /// The right to move one checkpoint. After a drop without `close`, its lease must expire first.
 pub struct ProjectorTransaction<'a> {
     storage: &'a ProjectorStorage,
-    projection: Registration,
+    pub(super) projection: Registration,
     pub(super) generation: u64,
-    checkpoint: Checkpoint,
+    pub(super) checkpoint: Checkpoint,
     lease: Lease,
     pub(super) stored: ProjectionRawState,
     /// True if this transaction may have set the lock field.
@@ -69,6 +70,10 @@ pub struct ProjectorTransaction<'a> {
     /// True between a handler's success and its commit. A close then leaves the lock field set.
     pub(super) is_uncommitted: bool,
     _turn: MutexGuard<'a, ()>,
+}
+
+fn check(what: &'static str, name: &str, bytes_max: usize) -> Result<(), Error> {
+    check_name(what, name, bytes_max).map_err(|_| Error::InvalidArgument(what))
 }
 
 impl ProjectorStorage {
@@ -79,15 +84,25 @@ impl ProjectorStorage {
         aggregate_type: Option<&str>,
         options: &ProjectorOptions,
     ) -> Result<ProjectorStorage, Error> {
-        let check =
-            |what, name, max| check_name(what, name, max).map_err(|_| Error::InvalidArgument(what));
         check("projectionName", projection.name(), KEY_BYTES_MAX)?;
         check("streamName", projection.from_stream(), NAME_BYTES_MAX)?;
+        let feed = store.feed_unchecked(projection.from_stream())?;
+        let storage = ProjectorStorage::on(feed, projection, aggregate_type, options)?;
+        Ok(ProjectorStorage { needs_uuids: true, ..storage })
+    }
+
+    pub(super) fn on(
+        feed: SqlFeed,
+        projection: &impl Projection,
+        aggregate_type: Option<&str>,
+        options: &ProjectorOptions,
+    ) -> Result<ProjectorStorage, Error> {
+        check("projectionName", projection.name(), KEY_BYTES_MAX)?;
         aggregate_type.map(|kind| check("aggregateType", kind, KEY_BYTES_MAX)).transpose()?;
         Ok(ProjectorStorage {
-            store,
+            feed,
             name: projection.name().to_owned(),
-            stream: projection.from_stream().to_owned(),
+            needs_uuids: false,
             aggregate_type: aggregate_type.map(str::to_owned),
             can_rebuild: projection.can_rebuild(),
             options: options.clone(),
@@ -96,21 +111,21 @@ impl ProjectorStorage {
     }
 
     pub(super) fn db(&self) -> &Arc<dyn Database> {
-        &self.store.db
+        &self.feed.db
     }
 
     /// Registers the projection, unless it exists.
     pub async fn create_projection(&self) -> Result<(), Error> {
-        let (stream, db) = (self.store.stream(&self.stream).await?, self.db());
+        crate::schema::check(&**self.db()).await?;
+        let (stream, db) = (self.feed.find().await?, self.db());
         let insert = "INSERT INTO ev_projection(name, log_id, events, aggregate_type) VALUES(?1, ?2, ?3, ?4)";
         let insert = Statement::new(db.dialect().unless_present(insert, "name")).bind(&self.name);
         let insert =
-            insert.bind(stream.log.id()).bind(&stream.table).bind(self.aggregate_type.clone());
+            insert.bind(stream.id()).bind(&stream.events).bind(self.aggregate_type.clone());
         let update = "UPDATE ev_projection SET can_rebuild = ?2 WHERE name = ?1 AND log_id = ?3 \
                       AND COALESCE(aggregate_type, '') = ?4";
         let update = Statement::new(update).bind(&self.name).bind(i64::from(self.can_rebuild));
-        let update =
-            update.bind(stream.log.id()).bind(self.aggregate_type.clone().unwrap_or_default());
+        let update = update.bind(stream.id()).bind(self.aggregate_type.clone().unwrap_or_default());
         match db.write(&WriteId::random(), vec![insert, update.expect(1)].into()).await {
             Err(DbError::Unmet { .. }) => Err(Error::Invalid(format!(
                 "the projection {} exists for another stream or type: choose another name",
@@ -137,8 +152,10 @@ impl ProjectorStorage {
     /// not failed. Projectors do the same piece by piece, with bounded memory.
     pub async fn load_out_of_sync(&self) -> Result<Vec<ProjectionNotification>, Error> {
         let (projection, db) = (self.registration().await?, &**self.db());
-        let mut newest = std::collections::BTreeMap::new();
-        for range in projection.ranges(projection.settled(db, projection.active).await?) {
+        let settled = projection.settled(db, projection.active).await?;
+        let resumed = projection.resumed(db, projection.active, settled).await?.into_iter();
+        let mut newest = BTreeMap::from_iter(resumed.map(|it| (it.aggregate_id.clone(), it)));
+        for range in projection.ranges(settled) {
             let behind = projection.behind(db, projection.active, range).await?.into_iter();
             let notifications = behind.filter(|it| !it.has_failed).map(|it| it.notification);
             newest.extend(notifications.map(|it| (it.aggregate_id.clone(), it)));
@@ -164,6 +181,27 @@ impl ProjectorStorage {
         Registration::load(&**self.db(), &self.name).await
     }
 
+    /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the row.
+    pub(super) async fn registered(&self) -> Result<Registration, Error> {
+        if let Some(found) = Registration::find(&**self.db(), &self.name).await? {
+            return Ok(found);
+        }
+        self.create_projection().await?;
+        self.registration().await
+    }
+
+    /// Returns a statement that is unmet after a restore has lost the projection's head.
+    pub(super) async fn check_head(&self, of: &Registration) -> Result<Statement, Error> {
+        match self.feed.position(of.head).await {
+            Err(crate::log::Error::BeyondHead { .. }) => Err(Error::ProjectionFailedToLock),
+            head => Ok(self.feed.log().check_position(head?)),
+        }
+    }
+
+    fn is_id(&self, id: &str) -> bool {
+        if self.needs_uuids { id.parse::<uuid::Uuid>().is_ok() } else { !id.is_empty() }
+    }
+
     pub(super) async fn acquire_in(
         &self,
         generation: u64,
@@ -172,9 +210,7 @@ impl ProjectorStorage {
     ) -> Result<ProjectorTransaction<'_>, Error> {
         let part = match (&self.aggregate_type, notification) {
             (None, _) => "",
-            (Some(_), Some(it)) if it.aggregate_id.parse::<uuid::Uuid>().is_ok() => {
-                &it.aggregate_id
-            }
+            (Some(_), Some(it)) if self.is_id(&it.aggregate_id) => &it.aggregate_id,
             (Some(_), _) => return Err(Error::NoProjectionRequired),
         };
         let slot = (xxh3_64(part.as_bytes()) % LEASES as u64) as usize;
@@ -294,8 +330,21 @@ impl ProjectorTransaction<'_> {
 
     /// Records a failure. An aggregate then stops until an operator retries it.
     pub async fn persist_failure(&mut self, error: &str) -> Result<(), Error> {
-        let text: String = error.chars().filter(|it| *it != '\0').take(FAILURE_CHARS_MAX).collect();
-        self.write(self.update("failed = ?4").bind(text), Vec::new()).await
+        self.fail(error, Vec::new()).await
+    }
+
+    /// Like [`ProjectorTransaction::persist_failure`], with further statements.
+    pub(super) async fn fail(&self, error: &str, also: Vec<Statement>) -> Result<(), Error> {
+        self.write(self.update("failed = ?4").bind(poison::storable(error)), also).await
+    }
+
+    /// Runs statements under the fence, and leaves the checkpoint as it is.
+    pub(super) async fn note(&self, statements: Vec<Statement>) -> Result<(), Error> {
+        self.write(self.update("position = position"), statements).await
+    }
+
+    pub(super) fn poisons(&self) -> Poisons {
+        self.projection.poisons(self.generation)
     }
 
     /// Clears the lock field, and releases the lease.
@@ -359,13 +408,9 @@ impl ProjectorTransaction<'_> {
         };
         Err(match error {
             DbError::Unmet { statement } if statement < own => Error::ProjectionFailedToLock,
-            DbError::Unmet { .. } => {
-                Error::ProjectionHandler("a statement changed another number of rows".into())
+            error if has_effects && error.fate() == Fate::Reject => {
+                Error::ProjectionHandler(poison::refusal(error))
             }
-            DbError::Duplicate { .. } => {
-                Error::ProjectionHandler("a statement repeats a unique value".into())
-            }
-            DbError::Refused(_) if has_effects => Error::ProjectionHandler(error.into()),
             error => error.into(),
         })
     }

@@ -7,6 +7,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::{Core, Outcome};
 use super::options::ProjectorOptions;
+use crate::feed::SqlFeed;
+use crate::payload::Registry;
 use crate::projections::error::Error;
 use crate::projections::message::ProjectionNotification;
 use crate::projections::notify::{Listener, ProjectionTrigger};
@@ -24,6 +26,24 @@ impl<P: Projection> StreamProjector<P> {
         options: ProjectorOptions,
     ) -> Result<Self, Error> {
         Core::new(store, projection, None, options).map(StreamProjector)
+    }
+
+    /// Makes a projector for a store of any kind. It reads only the types that the projection
+    /// handles. While it listens, an event that fails makes it wait for an operator.
+    pub fn on(
+        feed: SqlFeed,
+        registry: Registry,
+        projection: P,
+        options: ProjectorOptions,
+    ) -> Result<Self, Error> {
+        Core::on(feed, registry, projection, None, options).map(StreamProjector)
+    }
+
+    /// Parks an event after so many failed attempts, and goes on. Later events then overtake it.
+    #[must_use]
+    pub fn park_after(self, attempts: u32) -> Self {
+        self.0.park_after.store(attempts.max(1), Ordering::Relaxed);
+        self
     }
 
     /// Returns the committed state, and the number of the last handled event.
@@ -44,8 +64,8 @@ impl<P: Projection> StreamProjector<P> {
         };
         self.0.storage.create_projection().await?;
         // A rebuild comes first, because it may be the repair of a generation that fails.
-        self.0.tend(stop).await?;
-        process(&self.0, None, stop).await
+        let tended = self.0.tend(stop).await;
+        process(&self.0, None, stop).await.and(tended)
     }
 
     /// Catches up, and then follows the stream until `stop`, or until an event fails.
@@ -73,11 +93,13 @@ impl<P: Projection> StreamProjector<P> {
             ended.unwrap_or(Ok(()))
         };
         let work = async {
-            let (_stop_all, mut catch_ups) = (stop.clone().drop_guard(), 0);
+            let (_stop_all, mut catch_ups, mut goes_on) = (stop.clone().drop_guard(), 0, true);
             while stop.run_until_cancelled(due.changed()).await.is_some() {
                 let now = due.borrow_and_update().clone();
                 let is_catch_up = std::mem::replace(&mut catch_ups, now.catch_ups) != now.catch_ups;
-                self.follow(now.newest.filter(|_| !is_catch_up), stop).await?;
+                if goes_on || is_catch_up {
+                    goes_on = self.follow(now.newest.filter(|_| !is_catch_up), stop).await?;
+                }
             }
             Ok(())
         };
@@ -85,12 +107,17 @@ impl<P: Projection> StreamProjector<P> {
         worked.and(listened)
     }
 
+    /// Returns false if the projection waits for an operator's request.
     async fn follow(
         &self,
         notification: Option<ProjectionNotification>,
         stop: &CancellationToken,
-    ) -> Result<(), Error> {
-        let Err(error) = process(&self.0, notification.as_ref(), stop).await else { return Ok(()) };
+    ) -> Result<bool, Error> {
+        let error = match process(&self.0, notification.as_ref(), stop).await {
+            Ok(()) => return Ok(true),
+            Err(error) if self.0.waits_at(&error) => return Ok(false),
+            Err(error) => error,
+        };
         // A swap or a reset since the attempt began has replaced the generation that has failed.
         let failed = self.0.attempted.load(Ordering::SeqCst);
         if self
@@ -101,7 +128,7 @@ impl<P: Projection> StreamProjector<P> {
             .is_ok_and(|it| it.building != 0 || it.active != failed)
         {
             tracing::warn!(%error, "a projection has stopped, and waits for its new generation");
-            return Ok(());
+            return Ok(true);
         }
         Err(error)
     }

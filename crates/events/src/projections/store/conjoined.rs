@@ -11,6 +11,7 @@ use super::sql::SqlEventStore;
 use super::traits::{EventStore, EventStream, ReadOnlyEventStore};
 use crate::BoxError;
 use crate::db::{Batch, DbError, Tx, transaction};
+use crate::log::LogTable;
 use crate::projections::error::Error;
 use crate::projections::message::Message;
 use crate::projections::metadata::Matcher;
@@ -93,11 +94,25 @@ impl EventStore for ConjoinedEventStore {
     }
 
     async fn append_to(&self, stream: &str, messages: &[Message]) -> Result<(), Error> {
-        let stream = self.store.stream(stream).await?;
+        self.store.with_stream(stream, |log| self.append(log, messages, false)).await
+    }
+
+    async fn append_next(&self, stream: &str, messages: &[Message]) -> Result<(), Error> {
+        self.store.with_stream(stream, |log| self.append(log, messages, true)).await
+    }
+}
+
+impl ConjoinedEventStore {
+    async fn append(
+        &self,
+        stream: LogTable,
+        messages: &[Message],
+        is_next: bool,
+    ) -> Result<(), Error> {
         if messages.is_empty() {
             return Ok(());
         }
-        let (batch, owners) = self.store.plan(&stream, messages)?;
+        let (batch, owners) = self.store.plan(&stream, messages, is_next)?;
         let attempt = transaction(&*self.store.db, |mut tx| {
             let batch = batch.clone();
             async move { (self.try_append(&mut tx, batch, messages).await, tx) }

@@ -18,6 +18,5 @@ mod traits;
 pub use conjoined::{ConjoinedEventStore, ConjoinedHandler};
 pub use memory::MemoryEventStore;
 pub use sql::SqlEventStore;
-pub(super) use sql::Stream;
 pub use strategy::{MessageFactory, PersistenceStrategy, SharedTable, TablePerStream};
 pub use traits::{EventStore, EventStream, ReadOnlyEventStore};

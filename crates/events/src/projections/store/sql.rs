@@ -3,16 +3,19 @@
 //! *Invariant*: a loaded stream holds two pages in memory, and no connection between two pages.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::{StreamExt as _, stream};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use uuid::Uuid;
 
 use super::strategy::{PersistenceStrategy, SharedTable};
 use super::traits::{EventStore, EventStream, ReadOnlyEventStore, check_append, check_stream_name};
 use crate::db::{Access, Batch, Database, DbError, Dialect, Row, Statement, Tx, WriteId};
+use crate::feed::SqlFeed;
 use crate::limits::PAGE_BYTES_MAX;
 use crate::log::{LogTable, Pages, Source, Window};
 use crate::payload::Registry;
@@ -27,14 +30,11 @@ pub struct SqlEventStore {
     pub(in crate::projections) db: Arc<dyn Database>,
     pub(in crate::projections) registry: Arc<Registry>,
     strategy: Arc<dyn PersistenceStrategy>,
-    streams: Arc<Mutex<BTreeMap<String, Arc<Stream>>>>,
+    streams: Arc<Mutex<BTreeMap<String, LogTable>>>,
 }
 
-/// The place of a stream's messages.
-pub(in crate::projections) struct Stream {
-    pub(in crate::projections) log: LogTable,
-    pub(in crate::projections) table: String,
-}
+/// Number and type of a stored message, and the message or the reason why it cannot be decoded.
+type Stored = (u64, String, Result<Message, Error>);
 
 impl SqlEventStore {
     /// Makes a store that keeps its streams in the shared table, without views.
@@ -55,8 +55,41 @@ impl SqlEventStore {
 
     /// Returns the number of a stream's last message, or 0.
     pub async fn last_number(&self, stream: &str) -> Result<u64, Error> {
-        let log = &self.stream(stream).await?.log;
-        Ok(log.head_from_row(self.db.read_one(log.select_head()).await?)?)
+        let head = |log: LogTable| async move {
+            Ok(log.head_from_row(self.db.read_one(log.select_head()).await?)?)
+        };
+        self.with_stream(stream, head).await
+    }
+
+    /// Returns a stream as a feed, for readers of any store.
+    pub async fn feed(&self, stream: &str) -> Result<SqlFeed, Error> {
+        Ok(SqlFeed::of(self.db.clone(), self.find(stream).await?))
+    }
+
+    /// Like [`SqlEventStore::feed`], but does not look the stream up.
+    pub(in crate::projections) fn feed_unchecked(&self, stream: &str) -> Result<SqlFeed, Error> {
+        let log = LogTable::unknown(self.db.dialect(), self.kind(), stream);
+        Ok(SqlFeed::of(self.db.clone(), self.in_its_table(log)?))
+    }
+
+    /// Loads the matching messages with these numbers. One that cannot be decoded ends nothing.
+    pub(in crate::projections) async fn load_each(
+        &self,
+        name: &str,
+        numbers: RangeInclusive<u64>,
+        count: usize,
+        matcher: &Matcher,
+    ) -> Result<BoxStream<'static, Result<Stored, Error>>, Error> {
+        matcher.check()?;
+        let last = self.last_number(name).await?.min(*numbers.end());
+        let (store, stream, matcher) = (self.clone(), self.stream(name).await?, matcher.clone());
+        let mut pages = Pages::new(self.db.clone(), move |it| store.select(&stream, &matcher, it));
+        pages.begin(Window::new(*numbers.start()..=last, false), count);
+        let next = |(store, mut pages): (SqlEventStore, Pages)| async move {
+            let Some(row) = pages.next().await? else { return Ok(None) };
+            Ok(Some((store.decode(row)?, (store, pages))))
+        };
+        Ok(stream::try_unfold((self.clone(), pages), next).boxed())
     }
 
     /// Loads like [`ReadOnlyEventStore::load`], but within a transaction, and into memory.
@@ -77,7 +110,8 @@ impl SqlEventStore {
             let rows = tx.read(self.select(&stream, matcher, &window)).await?;
             window.advance(&rows)?;
             for row in rows {
-                messages.push(self.decode(row)?);
+                let (no, _, message) = self.decode(row)?;
+                messages.push((message?, no));
             }
         }
         Ok(messages)
@@ -88,26 +122,60 @@ impl SqlEventStore {
         if self.strategy.has_own_table() { "stream table" } else { "stream" }
     }
 
-    pub(in crate::projections) async fn stream(&self, name: &str) -> Result<Arc<Stream>, Error> {
-        if let Some(known) = self.streams.lock().get(name) {
-            return Ok(known.clone());
+    fn in_its_table(&self, log: LogTable) -> Result<LogTable, Error> {
+        if !self.strategy.has_own_table() {
+            return Ok(log);
         }
-        check_stream_name(name)?;
-        schema::check(&*self.db).await?;
-        let log = LogTable::find(&*self.db, self.kind(), name).await?;
-        let log = log.ok_or_else(|| Error::UnknownStream(name.to_owned()))?;
-        let table = match self.strategy.has_own_table() {
-            true => self.strategy.generate_table_name(name)?,
-            false => "ev_event".to_owned(),
-        };
-        let stream = Arc::new(Stream { log, table });
-        self.streams.lock().insert(name.to_owned(), stream.clone());
-        Ok(stream)
+        let table = self.strategy.generate_table_name(&log.name)?;
+        Ok(log.in_table(table))
     }
 
-    fn select(&self, stream: &Stream, matcher: &Matcher, window: &Window) -> Statement {
-        let (dialect, table) = (self.db.dialect(), &stream.table);
-        let mut query = Statement::new("").bind(stream.log.id());
+    /// Looks a stream up, and remembers it.
+    async fn find(&self, name: &str) -> Result<LogTable, Error> {
+        check_stream_name(name)?;
+        self.streams.lock().remove(name);
+        schema::check(&*self.db).await?;
+        let log = LogTable::find(&*self.db, self.kind(), name).await?;
+        let log = self.in_its_table(log.ok_or_else(|| Error::UnknownStream(name.to_owned()))?)?;
+        self.streams.lock().insert(name.to_owned(), log.clone());
+        Ok(log)
+    }
+
+    async fn stream(&self, name: &str) -> Result<LogTable, Error> {
+        let known = self.streams.lock().get(name).cloned();
+        if let Some(log) = known { Ok(log) } else { self.find(name).await }
+    }
+
+    /// Calls `work` with a stream. Looks it up again if a restore has removed it, or changed its id.
+    pub(super) async fn with_stream<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        name: &str,
+        work: impl Fn(LogTable) -> F,
+    ) -> Result<T, Error> {
+        match work(self.stream(name).await?).await {
+            Err(Error::UnknownStream(_)) => {}
+            result => return result,
+        }
+        work(self.find(name).await?).await
+    }
+
+    async fn append(
+        &self,
+        log: LogTable,
+        messages: &[Message],
+        is_next: bool,
+    ) -> Result<(), Error> {
+        if messages.is_empty() {
+            return Ok(());
+        }
+        let (batch, owners) = self.plan(&log, messages, is_next)?;
+        let Err(error) = self.db.write(&WriteId::random(), batch).await else { return Ok(()) };
+        Err(self.explain(&log, messages, &owners, error).await)
+    }
+
+    fn select(&self, stream: &LogTable, matcher: &Matcher, window: &Window) -> Statement {
+        let (dialect, table) = (self.db.dialect(), &stream.events);
+        let mut query = Statement::new("").bind(stream.id());
         let mut terms = self.strategy.prepare_search(dialect, matcher, &mut query);
         terms.push(window.sql(&mut query));
         let names = |key| {
@@ -115,30 +183,31 @@ impl SqlEventStore {
             all.any(|it| it.field == key && it.operator == Operator::Equals && it.value.is_string())
         };
         let hint = match names(AGGREGATE_TYPE) && names(AGGREGATE_ID) {
-            true => dialect.index_hint(&schema::index_name(table, "source")),
+            true => stream.index_hint("source"),
             false => String::new(),
         };
         let (columns, terms) = (self.strategy.event_column_names().join(", "), terms.join(" AND "));
         query.sql =
-            format!("SELECT seq, {columns} FROM {table}{hint} WHERE log_id = ?1 AND {terms}")
+            format!("SELECT seq, type, {columns} FROM {table}{hint} WHERE log_id = ?1 AND {terms}")
                 .into();
         Statement { bytes_max: PAGE_BYTES_MAX, ..query }
     }
 
-    fn decode(&self, mut row: Row) -> Result<(Message, u64), Error> {
-        let no = row.take(0)?;
-        row.0.remove(0);
-        Ok((self.strategy.create_message(&self.registry, row)?, no))
+    fn decode(&self, mut row: Row) -> Result<Stored, Error> {
+        let (no, kind) = (row.take(0)?, row.take(1)?);
+        row.0.drain(..2);
+        Ok((no, kind, self.strategy.create_message(&self.registry, row)))
     }
 
     /// Returns the batch of an append. For each statement, also returns the index of its message.
     pub(super) fn plan(
         &self,
-        stream: &Stream,
+        stream: &LogTable,
         messages: &[Message],
+        is_next: bool,
     ) -> Result<(Batch, Vec<Option<usize>>), Error> {
         check_append(messages)?;
-        let (Stream { log, table }, count) = (stream, messages.len() as u64);
+        let (log, table, count) = (stream, &stream.events, messages.len() as u64);
         let columns = self.strategy.insert_column_names();
         let values: String = (0..columns.len()).map(|at| format!(", ?{}", at + 3)).collect();
         let sql = format!(
@@ -150,7 +219,7 @@ impl SqlEventStore {
         for ((index, message), later) in messages.iter().enumerate().zip((0..count).rev()) {
             statements.extend(message.check()?.map(|it| {
                 let (kind, id) = (it.aggregate_type.to_owned(), it.aggregate_id.to_string());
-                log.check_version(table, &Source { kind, id, version: Some(it.version) })
+                log.check_version(&Source { kind, id, version: Some(it.version) }, is_next)
             }));
             let mut insert = Statement::new(sql.clone()).bind(log.id()).bind(later);
             insert.params.extend(self.strategy.prepare_data(&self.registry, message)?);
@@ -163,14 +232,14 @@ impl SqlEventStore {
     /// Names the reason why the batch of an append has failed. `owners` is from its plan.
     pub(super) async fn explain(
         &self,
-        stream: &Stream,
+        stream: &LogTable,
         messages: &[Message],
         owners: &[Option<usize>],
         error: DbError,
     ) -> Error {
         let message = match error.statement().and_then(|index| owners.get(index)) {
             Some(Some(index)) => &messages[*index],
-            Some(None) => return Error::UnknownStream(stream.log.name.clone()),
+            Some(None) => return Error::UnknownStream(stream.name.clone()),
             None => return error.into(),
         };
         match (error, message.check()) {
@@ -187,9 +256,9 @@ impl SqlEventStore {
         }
     }
 
-    async fn has(&self, stream: &Stream, id: Uuid) -> Result<bool, DbError> {
-        let sql = format!("SELECT 1 FROM {} WHERE log_id = ?1 AND event_id = ?2", stream.table);
-        let query = Statement::new(sql).bind(stream.log.id()).bind(id.to_string());
+    async fn has(&self, stream: &LogTable, id: Uuid) -> Result<bool, DbError> {
+        let sql = format!("SELECT 1 FROM {} WHERE log_id = ?1 AND event_id = ?2", stream.events);
+        let query = Statement::new(sql).bind(stream.id()).bind(id.to_string());
         Ok(self.db.read_one(query).await?.is_some())
     }
 
@@ -223,7 +292,7 @@ impl SqlEventStore {
 #[async_trait]
 impl ReadOnlyEventStore for SqlEventStore {
     async fn has_stream(&self, stream: &str) -> Result<bool, Error> {
-        match self.stream(stream).await {
+        match self.find(stream).await {
             Err(Error::UnknownStream(_) | Error::InvalidArgument(_)) => Ok(false),
             found => found.map(|_| true),
         }
@@ -236,16 +305,13 @@ impl ReadOnlyEventStore for SqlEventStore {
         count: Option<usize>,
         matcher: &Matcher,
     ) -> Result<EventStream, Error> {
-        matcher.check()?;
-        let window = Window::new(from..=self.last_number(name).await?, false);
-        let (store, stream, matcher) = (self.clone(), self.stream(name).await?, matcher.clone());
-        let mut pages = Pages::new(self.db.clone(), move |it| store.select(&stream, &matcher, it));
-        pages.begin(window, count.unwrap_or(usize::MAX));
-        let next = |(store, mut pages): (SqlEventStore, Pages)| async move {
-            let Some(row) = pages.next().await? else { return Ok(None) };
-            Ok(Some((store.decode(row)?, (store, pages))))
+        let all =
+            self.load_each(name, from..=u64::MAX, count.unwrap_or(usize::MAX), matcher).await?;
+        let next = |mut all: BoxStream<'static, Result<Stored, Error>>| async move {
+            let Some((no, _, message)) = all.try_next().await? else { return Ok(None) };
+            Ok(Some(((message?, no), all)))
         };
-        Ok(stream::try_unfold((self.clone(), pages), next).boxed())
+        Ok(stream::try_unfold(all, next).boxed())
     }
 }
 
@@ -284,12 +350,10 @@ impl EventStore for SqlEventStore {
     }
 
     async fn append_to(&self, name: &str, messages: &[Message]) -> Result<(), Error> {
-        let stream = self.stream(name).await?;
-        if messages.is_empty() {
-            return Ok(());
-        }
-        let (batch, owners) = self.plan(&stream, messages)?;
-        let Err(error) = self.db.write(&WriteId::random(), batch).await else { return Ok(()) };
-        Err(self.explain(&stream, messages, &owners, error).await)
+        self.with_stream(name, |log| self.append(log, messages, false)).await
+    }
+
+    async fn append_next(&self, name: &str, messages: &[Message]) -> Result<(), Error> {
+        self.with_stream(name, |log| self.append(log, messages, true)).await
     }
 }

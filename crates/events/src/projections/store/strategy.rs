@@ -15,9 +15,6 @@ use crate::projections::message::Message;
 use crate::projections::metadata::Matcher;
 use crate::schema;
 
-/// Length of a table's name. PostgreSQL cuts the longer names of its indices at 63 bytes.
-const TABLE_NAME_BYTES_MAX: usize = 50;
-
 /// Decides how streams are stored. Override methods to add columns of your own.
 pub trait PersistenceStrategy: MessageFactory + Send + Sync + 'static {
     /// Returns true if each stream has its own table. Otherwise all are in `ev_event`.
@@ -29,11 +26,7 @@ pub trait PersistenceStrategy: MessageFactory + Send + Sync + 'static {
     /// Returns the name of a stream's table or view: `events_`, and the stream's name in lower case
     /// with only letters, digits and inner underscores.
     fn generate_table_name(&self, stream: &str) -> Result<String, Error> {
-        let mut name = stream.to_ascii_lowercase();
-        name.retain(|it| it.is_ascii_alphanumeric() || it == '_');
-        let table = format!("events_{}", name.trim_end_matches('_'));
-        let is_valid = table != "events_" && table.len() <= TABLE_NAME_BYTES_MAX;
-        if is_valid { Ok(table) } else { Err(Error::InvalidArgument("streamName")) }
+        schema::stream_table(stream).ok_or(Error::InvalidArgument("streamName"))
     }
 
     /// Returns the columns that [`MessageFactory::create_message`] reads.

@@ -36,6 +36,12 @@ pub trait EventStore: ReadOnlyEventStore {
 
     /// Appends up to 500 messages: all, or none. The versions of each aggregate must increase.
     async fn append_to(&self, stream: &str, messages: &[Message]) -> Result<(), Error>;
+
+    /// Like [`EventStore::append_to`], but each version must be the next of its aggregate. So an
+    /// aggregate that was loaded before a restore cannot be saved. The default allows a gap.
+    async fn append_next(&self, stream: &str, messages: &[Message]) -> Result<(), Error> {
+        self.append_to(stream, messages).await
+    }
 }
 
 pub(super) fn check_stream_name(stream: &str) -> Result<(), Error> {

@@ -1,0 +1,213 @@
+//! A consumer's work under one lease.
+//!
+//! *Invariant*: when an event stops the consumer, all events before it are committed.
+
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use tokio::time::Instant;
+
+use super::{CancellationToken, Consumer, Error, Handler};
+use crate::BoxError;
+use crate::db::{DbError, Fate, Statement, Value, WriteId};
+use crate::feed::{PageSize, Position};
+use crate::lease::Lease;
+use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
+use crate::log::Event;
+use crate::poison::{self, Attempt, Poison, State};
+
+/// Reason why a turn ends early.
+pub(super) enum End {
+    /// The lease is lost, or the checkpoint was moved.
+    Replaced,
+    /// An event has failed, and is parked if it fails more often.
+    Again,
+    Failed(Error),
+}
+
+impl<E: Into<Error>> From<E> for End {
+    fn from(error: E) -> End {
+        End::Failed(error.into())
+    }
+}
+
+pub(super) struct Turn<'a> {
+    pub(super) consumer: &'a Consumer,
+    pub(super) handler: &'a dyn Handler,
+    pub(super) lease: &'a Lease,
+    pub(super) stop: &'a CancellationToken,
+    /// The committed position.
+    pub(super) at: Position,
+}
+
+/// Handled events with their effects, before the commit.
+#[derive(Default)]
+struct Pending<'a> {
+    events: Vec<(&'a Event, Vec<Statement>)>,
+    statements: usize,
+    bytes: usize,
+    time: Duration,
+}
+
+impl Turn<'_> {
+    /// Handles the events up to the number `last`. `looked` is the end of a page from before the lease.
+    pub(super) async fn run(mut self, last: u64, looked: Position) -> Result<(), End> {
+        let Consumer { feed, db, any_of, poisons, .. } = self.consumer;
+        self.at = self.consumer.position().await?;
+        let (orders, mut size) = (poisons.orders(&**db).await?, PageSize::default());
+        for poison in &orders.due {
+            self.retry(poison).await?;
+        }
+        while self.at.number() < last && !self.stop.is_cancelled() {
+            let page = feed.read(self.at, any_of, size.0).await?;
+            size.note(&page);
+            let events = page.events.iter().take_while(|event| event.position <= last);
+            let end = match events.clone().last() {
+                _ if page.next.number() <= last => page.next,
+                Some(event) => Position::of(event),
+                // The read fails if a restore has come before the lease.
+                None => feed.read(looked, any_of, 1).await.map(|_| looked)?,
+            };
+            let wanted = events.filter(|event| !orders.skipped.contains(&event.position));
+            self.handle_all(wanted.collect()).await?;
+            if (self.at.number() + 1..=last).contains(&end.number()) && !self.stop.is_cancelled() {
+                self.commit(end, Vec::new()).await?.map_err(|_| End::Replaced)?;
+            }
+            if page.next.number() >= last.min(page.head) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn handle_all(&mut self, events: Vec<&Event>) -> Result<(), End> {
+        let mut pending = Pending::default();
+        for event in events {
+            if self.stop.is_cancelled() {
+                break;
+            }
+            let begun = Instant::now();
+            match self.handle(event).await? {
+                Ok(effects) => pending.add(event, effects, begun.elapsed()),
+                Err(why) => {
+                    self.commit_all(std::mem::take(&mut pending)).await?;
+                    self.fail(event, why).await?;
+                }
+            }
+            if pending.is_full(self.consumer.events_per_commit) {
+                self.commit_all(std::mem::take(&mut pending)).await?;
+            }
+        }
+        self.commit_all(pending).await
+    }
+
+    /// Returns the effects of an event, or the handler's error.
+    async fn handle(&self, event: &Event) -> Result<Result<Vec<Statement>, BoxError>, End> {
+        if self.lease.loss().is_some() {
+            return Err(End::Replaced);
+        }
+        let mut effects = Vec::new();
+        let handled =
+            AssertUnwindSafe(self.handler.handle(event, &mut effects)).catch_unwind().await;
+        Ok(handled.unwrap_or_else(|panic| Err(poison::cause_of(panic))).map(|()| effects))
+    }
+
+    /// Commits events together. If the database refuses that, each gets its own commit.
+    async fn commit_all(&mut self, Pending { events, .. }: Pending<'_>) -> Result<(), End> {
+        if let [_, .., (last, _)] = events[..] {
+            let all = events.iter().flat_map(|(_, effects)| effects.clone()).collect();
+            if self.commit(Position::of(last), all).await?.is_ok() {
+                return Ok(());
+            }
+        }
+        for (event, effects) in events {
+            if let Err(why) = self.commit(Position::of(event), effects).await? {
+                self.fail(event, why).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves the checkpoint, and runs `effects`. The inner error says why those were refused.
+    async fn commit(
+        &mut self,
+        to: Position,
+        effects: Vec<Statement>,
+    ) -> Result<Result<(), BoxError>, End> {
+        let written = self.write(self.consumer.save(self.at, to)?, effects).await?;
+        Ok(written.map(|()| self.at = to))
+    }
+
+    async fn write(
+        &self,
+        own: Vec<Statement>,
+        effects: Vec<Statement>,
+    ) -> Result<Result<(), BoxError>, End> {
+        let (db, count, has_effects) = (&self.consumer.db, 1 + own.len(), !effects.is_empty());
+        let fence = self.lease.fence().check(db.dialect());
+        let statements = Vec::from_iter([fence].into_iter().chain(own).chain(effects));
+        match db.write(&WriteId::random(), statements.into()).await {
+            Ok(_) => Ok(Ok(())),
+            Err(DbError::Unmet { statement }) if statement < count => Err(End::Replaced),
+            Err(error) if has_effects && error.fate() == Fate::Reject => {
+                Ok(Err(poison::refusal(error)))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Records an event that has failed. Succeeds if it is parked.
+    async fn fail(&mut self, event: &Event, why: BoxError) -> Result<(), End> {
+        let Consumer { db, name, poisons, park_after, .. } = self.consumer;
+        let attempt =
+            Attempt { part: "", position: event.position, kind: &event.kind, error: &*why };
+        let (poison, will_park) = poisons.judge(&**db, attempt, *park_after).await?;
+        let is_parked = poison.state == State::Parked;
+        let to = if is_parked { Position::of(event) } else { self.at };
+        let own = [self.consumer.save(self.at, to)?, poisons.save(&poison, will_park)].concat();
+        self.write(own, Vec::new()).await?.map_err(|_| End::Replaced)?;
+        self.at = to;
+        poison::report(name, &poison, poison::is_undecoded(&*why));
+        match (is_parked, will_park) {
+            (true, _) => Ok(()),
+            (_, true) => Err(End::Again),
+            _ => Err(Error::Stopped(event.position, why).into()),
+        }
+    }
+
+    /// Gives a parked event to the handler again. The checkpoint stays.
+    async fn retry(&self, poison: &Poison) -> Result<(), End> {
+        let Consumer { feed, poisons, .. } = self.consumer;
+        // This read fails if a restore has given the event's number to another event.
+        feed.read(self.at, &[], 1).await?;
+        let page = feed.read(Position::unmarked(poison.position.saturating_sub(1)), &[], 1).await?;
+        let handled = match page.events.first() {
+            Some(event) => self.handle(event).await?,
+            None => Err("the feed has no such event".into()),
+        };
+        let written = match handled {
+            Ok(effects) => self.write(vec![poisons.delete(poison).expect(1)], effects).await?,
+            Err(why) => Err(why),
+        };
+        let Err(why) = written else { return Ok(()) };
+        let again = poisons.park_again(poison, &*why);
+        self.write(vec![again], Vec::new()).await?.map_err(|_| End::Replaced)
+    }
+}
+
+impl<'a> Pending<'a> {
+    fn add(&mut self, event: &'a Event, effects: Vec<Statement>, took: Duration) {
+        self.statements += effects.len();
+        self.bytes += effects.iter().flat_map(|it| &it.params).map(Value::bytes).sum::<usize>();
+        self.time += took;
+        self.events.push((event, effects));
+    }
+
+    fn is_full(&self, events_max: usize) -> bool {
+        self.events.len() >= events_max
+            || self.statements >= BATCH_OPERATIONS_MAX
+            || self.bytes >= PAGE_BYTES_MAX
+            || self.time >= BATCH_TIME_MAX
+    }
+}

@@ -1,0 +1,174 @@
+//! `/db/DB/checkpoints/NAME`.
+//!
+//! *Invariant*: the client's SQL is committed only together with a move of the checkpoint to a
+//! higher position. So that SQL takes effect once.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quire_base::sql;
+use serde::Deserialize;
+use serde_json::Value as Json;
+use serde_json::value::RawValue;
+
+use super::refusal::{CONDITION_FAILED, Refusal};
+use super::url::Options;
+use super::{json, logs};
+use crate::checkpoint::{Checkpoint, Progress};
+use crate::db::{Database, DbError, Statement, Value, WriteId};
+use crate::feed::{Kind, Position, SqlFeed};
+use crate::lease::Fence;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SaveBody {
+    from: Json,
+    to: Json,
+    state: Option<Box<RawValue>>,
+    fence: Option<String>,
+    sql: Option<Vec<StatementBody>>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StatementBody {
+    sql: String,
+    args: Option<Vec<Json>>,
+    changes: Option<u64>,
+}
+
+impl StatementBody {
+    fn into_statement(self) -> Result<Statement, Refusal> {
+        let wrong = |why: &str| Refusal::new(400, "SQL_INPUT_ERROR", why);
+        sql::check_script(&self.sql).map_err(|why| wrong(&why))?;
+        if self.sql.contains('\0') {
+            // SQLite would run only the text before it.
+            return Err(wrong("a statement cannot hold a NUL"));
+        }
+        if sql::control(&self.sql).is_some() {
+            return Err(wrong("a request is one transaction: leave out BEGIN and COMMIT"));
+        }
+        let (args, wanted) = (self.args.unwrap_or_default(), sql::parameters(&self.sql));
+        if args.len() != wanted {
+            let why = format!("a statement has {wanted} parameters and {} values", args.len());
+            return Err(Refusal::new(400, "ARGS_INVALID", why));
+        }
+        let Some(params) = args.into_iter().map(value).collect::<Option<Vec<_>>>() else {
+            let why = "a value is null, true, false, a number of 64 bits, a string, or \
+                       {\"base64\":\"..\"}";
+            return Err(Refusal::new(400, "ARGS_INVALID", why));
+        };
+        Ok(Statement { params, expect: self.changes, ..Statement::new(self.sql) })
+    }
+}
+
+fn value(arg: Json) -> Option<Value> {
+    match arg {
+        Json::Null => Some(Value::Null),
+        Json::Bool(flag) => Some(Value::Integer(flag.into())),
+        Json::Number(number) if number.is_f64() => number.as_f64().map(Value::Real),
+        Json::Number(number) => number.as_i64().map(Value::Integer),
+        Json::String(text) => Some(Value::Text(text)),
+        Json::Object(object) if object.len() == 1 => {
+            json::from_base64(object.get("base64")?.as_str()?).map(Value::from)
+        }
+        _ => None,
+    }
+}
+
+/// A checkpoint, and the log of its position if the client has named that log.
+pub(super) struct Place {
+    checkpoint: Checkpoint,
+    kind: Kind,
+    log: Option<String>,
+}
+
+impl Place {
+    pub(super) fn parse(name: String, options: Options<'_>) -> Result<Place, Refusal> {
+        let checkpoint = Checkpoint::new(name, options.one("part")?.unwrap_or_default());
+        Ok(Place { checkpoint, kind: options.kind()?, log: options.one("log")? })
+    }
+
+    /// Checks that the tables exist. Returns the log's feed.
+    async fn open(&self, db: &Arc<dyn Database>) -> Result<Option<SqlFeed>, Refusal> {
+        logs::require_tables(&**db).await?;
+        let Some(log) = &self.log else { return Ok(None) };
+        logs::open_feed(db.clone(), self.kind, log).await.map(Some)
+    }
+
+    pub(super) async fn load(self, db: Arc<dyn Database>) -> Result<String, Refusal> {
+        let feed = self.open(&db).await?;
+        let Progress { position, state } = self.checkpoint.load(&*db).await?;
+        let position = match feed {
+            Some(feed) => feed.position(position).await?,
+            None => Position::unmarked(position),
+        };
+        let state = json::bytes_field("state", state.as_deref().unwrap_or(b"null"), true);
+        Ok(format!(r#"{{"position":"{position}",{state}}}"#))
+    }
+
+    pub(super) async fn remove(self, db: &dyn Database, id: &WriteId) -> Result<String, Refusal> {
+        logs::require_tables(db).await?;
+        let delete = "DELETE FROM ev_checkpoint WHERE name = ?1 AND part = ?2";
+        db.write(id, self.checkpoint.bind(delete.to_owned()).into()).await?;
+        Ok(json::EMPTY.to_owned())
+    }
+}
+
+pub(super) struct Save {
+    place: Place,
+    from: u64,
+    to: Position,
+    state: Option<Bytes>,
+    fence: Option<Fence>,
+    effects: Vec<Statement>,
+}
+
+impl Save {
+    pub(super) fn parse(place: Place, body: &[u8]) -> Result<Save, Refusal> {
+        let body: SaveBody = json::parse(body)?;
+        let (from, to) = (json::position(&body.from)?.number(), json::position(&body.to)?);
+        let effects = body.sql.into_iter().flatten().map(StatementBody::into_statement);
+        let effects = effects.collect::<Result<Vec<_>, _>>()?;
+        if !effects.is_empty() && to.number() <= from {
+            return Err(Refusal::bad(
+                "with sql, to must be above from, or the SQL could run twice",
+            ));
+        }
+        let state = body.state.map(|state| Bytes::copy_from_slice(state.get().as_bytes()));
+        let fence = body.fence.map(|token| token.parse::<Fence>()).transpose()?;
+        Ok(Save { place, from, to, state, fence, effects })
+    }
+
+    pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
+        let Save { place, from, to, state, fence, effects } = self;
+        let feed = place.open(&db).await?;
+        let mut statements = Vec::new();
+        if let Some(feed) = &feed {
+            statements.push(feed.check(to).await?);
+        }
+        statements.extend(fence.map(|fence| fence.check(db.dialect())));
+        let (checks, progress) = (statements.len(), Progress { position: to.number(), state });
+        statements.extend(place.checkpoint.statements(db.dialect(), from, progress)?);
+        let own_statements = statements.len();
+        statements.extend(effects);
+        let failed = match db.write(id, statements.into()).await {
+            Ok(_) => return Ok(json::EMPTY.to_owned()),
+            Err(DbError::Unmet { statement }) => statement,
+            Err(error) => return Err(Refusal { own_statements, ..Refusal::from(error) }),
+        };
+        Err(match feed {
+            Some(feed) if failed == 0 => Refusal::rewound(to.number(), feed.head().await?.number()),
+            _ if failed < checks => Refusal::fenced(),
+            _ if failed < own_statements => {
+                let why = format!("the checkpoint is not at position {from}: read it again");
+                Refusal::new(409, "CHECKPOINT_MOVED", why)
+            }
+            _ => {
+                let number = failed - own_statements + 1;
+                let why = format!("statement {number} has another number of changes than expected");
+                Refusal::new(409, CONDITION_FAILED, why)
+            }
+        })
+    }
+}

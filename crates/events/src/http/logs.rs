@@ -1,0 +1,77 @@
+//! Finds, lists and creates logs.
+//!
+//! *Invariant*: no request updates tables that exist. They may belong to a schema gate.
+
+use std::sync::Arc;
+
+use super::json::quote;
+use super::refusal::{NO_LOG, Refusal};
+use crate::db::{Database, DbError, ReadLevel, Statement, WriteId};
+use crate::feed::{self, Kind, LogInfo, SqlFeed};
+use crate::log::{self, LogTable};
+use crate::schema;
+
+const FIND: &str = "SELECT id FROM ev_log WHERE kind = 'log' AND name = ?1 \
+    AND (SELECT max(readable_from) FROM ev_schema) <= ?2";
+
+const CREATE: &str = "INSERT INTO ev_log(kind, name) VALUES('log', ?1) ON CONFLICT DO NOTHING";
+
+/// Looks for a log without asking a quorum. It may miss the log, or return an outdated id.
+pub(super) async fn find_quickly(
+    db: &dyn Database,
+    name: &str,
+) -> Result<Option<LogTable>, DbError> {
+    let find = Statement::new(FIND).bind(name).bind(schema::VERSION);
+    let row = match db.read(ReadLevel::Local, find).await {
+        Err(DbError::Refused(why)) if why.contains("no such table") => None,
+        rows => rows?.pop(),
+    };
+    Ok(row.and_then(|row| row.first_integer()).map(|id| LogTable::new(db.dialect(), id, name)))
+}
+
+pub(super) async fn find(db: &dyn Database, name: &str) -> Result<LogTable, Refusal> {
+    if schema::version(db).await? == 0 {
+        return Err(Refusal::no_log(name));
+    }
+    LogTable::find(db, "log", name).await?.ok_or_else(|| Refusal::no_log(name))
+}
+
+pub(super) async fn open_feed(
+    db: Arc<dyn Database>,
+    kind: Kind,
+    name: &str,
+) -> Result<SqlFeed, Refusal> {
+    if schema::version(&*db).await? == 0 {
+        return Err(Refusal::no_log(name));
+    }
+    SqlFeed::open(db, kind, name).await.map_err(|error| match error {
+        // A log of another kind has the name.
+        log::Error::Invalid(why) => Refusal::new(404, NO_LOG, why),
+        other => other.into(),
+    })
+}
+
+pub(super) async fn require_tables(db: &dyn Database) -> Result<(), Refusal> {
+    if schema::version(db).await? == 0 {
+        let why = "the database has no tables for events: PUT /db/DB/logs/NAME creates them";
+        return Err(Refusal::new(404, "NO_TABLES", why));
+    }
+    Ok(())
+}
+
+pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
+    let logs = feed::list(db).await?;
+    let json = |log: &LogInfo| {
+        format!(r#"{{"kind":"{}","name":{},"head":{}}}"#, log.kind, quote(&log.name), log.head)
+    };
+    Ok(format!(r#"{{"logs":[{}]}}"#, logs.iter().map(json).collect::<Vec<_>>().join(",")))
+}
+
+/// Creates a log, and the tables if they are missing. Returns true if the log is new.
+pub(super) async fn create(db: &dyn Database, name: &str) -> Result<bool, Refusal> {
+    let is_empty = schema::version(db).await? == 0;
+    let mut statements = if is_empty { schema::creation(db.dialect()) } else { Vec::new() };
+    statements.push(Statement::new(CREATE).bind(name));
+    let done = db.write(&WriteId::random(), statements.into()).await?;
+    Ok(done.last().is_some_and(|done| done.rows == 1))
+}

@@ -1,0 +1,144 @@
+//! `GET /db/DB/logs/NAME`: one page of events, or all of them as server-sent events.
+//!
+//! *Invariant*: each server-sent event has an id. A client that continues after that id gets each
+//! later event once.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+
+use super::json::{self, event_json};
+use super::logs;
+use super::refusal::Refusal;
+use super::url::Options;
+use crate::db::Database;
+use crate::feed::{Feed as _, Kind, Position, SqlFeed};
+use crate::limits::PAGE_EVENTS_MAX;
+use crate::log::Filter;
+
+/// Events of a page without the option `limit`.
+const LIMIT: usize = 100;
+
+pub(super) struct Read {
+    kind: Kind,
+    log: String,
+    /// `None` means the head.
+    after: Option<Position>,
+    limit: usize,
+    any_of: Vec<Filter>,
+}
+
+impl Read {
+    pub(super) fn parse(
+        log: String,
+        options: Options<'_>,
+        last_id: Option<&str>,
+    ) -> Result<Read, Refusal> {
+        // Replacements of EventSource that cannot set a header send the option `lastEventId`.
+        let (as_option, after) = (options.one("lastEventId")?, options.one("after")?);
+        let last_id =
+            [last_id, as_option.as_deref()].into_iter().flatten().find(|it| !it.is_empty());
+        let after = match last_id.or(after.as_deref()) {
+            None => Some(Position::START),
+            Some("now") => None,
+            Some(text) => Some(text.parse::<Position>()?),
+        };
+        let limit = match options.one("limit")?.map(|limit| limit.parse::<usize>()) {
+            None => LIMIT,
+            Some(Ok(limit @ 1..)) => limit,
+            Some(_) => return Err(Refusal::bad("the option limit must be a number above 0")),
+        };
+        Ok(Read { kind: options.kind()?, log, after, limit, any_of: filters(options)? })
+    }
+
+    /// Returns the feed, and the position after which to read.
+    async fn open(&self, db: Arc<dyn Database>) -> Result<(SqlFeed, Position), Refusal> {
+        let feed = logs::open_feed(db, self.kind, &self.log).await?;
+        let after = match self.after {
+            Some(after) => after,
+            None => feed.head().await?,
+        };
+        Ok((feed, after))
+    }
+
+    pub(super) async fn page(self, db: Arc<dyn Database>) -> Result<String, Refusal> {
+        let (feed, after) = self.open(db).await?;
+        let page = feed.read(after, &self.any_of, self.limit).await?;
+        let mut json = r#"{"events":["#.to_owned();
+        for (index, event) in page.events.into_iter().enumerate() {
+            json.extend((index > 0).then_some(','));
+            json += &event_json(&event);
+        }
+        Ok(json + &format!(r#"],"next":"{}","head":{}}}"#, page.next, page.head))
+    }
+
+    pub(super) async fn follow(self, db: Arc<dyn Database>) -> Result<Follower, Refusal> {
+        let (feed, mut sent) = self.open(db).await?;
+        if sent.number() > 0 && sent == Position::unmarked(sent.number()) {
+            sent = feed.position(sent.number()).await?;
+        }
+        Ok(Follower { feed, any_of: self.any_of, sent, head: None, has_caught_up: false })
+    }
+}
+
+fn filters(options: Options<'_>) -> Result<Vec<Filter>, Refusal> {
+    let source = match (options.one("source_type")?, options.one("source_id")?) {
+        (Some(kind), Some(id)) => Some((kind, id)),
+        (None, None) => None,
+        _ => return Err(Refusal::bad("give both source_type and source_id")),
+    };
+    let filter = Filter { types: options.all("type")?, tags: options.all("tag")?, source };
+    filter.check().map_err(Refusal::bad)?;
+    match options.one("query")? {
+        None => Ok(vec![filter]),
+        Some(query) if filter == Filter::default() => json::filters(json::parse(query.as_bytes())?),
+        Some(_) => Err(Refusal::bad("with the option query, put types, tags and source into it")),
+    }
+}
+
+/// Writes the events of a log as server-sent events. The caller waits for commits.
+pub struct Follower {
+    feed: SqlFeed,
+    any_of: Vec<Filter>,
+    /// The last id that was written.
+    sent: Position,
+    /// The head at the last read.
+    head: Option<u64>,
+    has_caught_up: bool,
+}
+
+impl Follower {
+    /// Reads one page, and returns the text to send. The text is empty if nothing is new.
+    pub fn read(&mut self) -> BoxFuture<'_, Result<String, Refusal>> {
+        Box::pin(async move {
+            let page = self.feed.read(self.sent, &self.any_of, PAGE_EVENTS_MAX).await?;
+            let mut text = String::new();
+            if self.head.replace(page.head).is_none() {
+                text += "retry: 500\n";
+                text += &self.named("ready");
+            }
+            for event in page.events {
+                self.sent = Position::of(&event);
+                text += &format!("id: {}\ndata: {}\n\n", self.sent, event_json(&event));
+            }
+            if page.next.number() > self.sent.number() {
+                self.sent = page.next;
+                text += &self.named("progress");
+            }
+            if self.is_at_head() && !self.has_caught_up {
+                self.has_caught_up = true;
+                text += &self.named("caught-up");
+            }
+            Ok(text)
+        })
+    }
+
+    /// Returns true if the last read has reached the end of the log.
+    pub fn is_at_head(&self) -> bool {
+        self.head.is_some_and(|head| head <= self.sent.number())
+    }
+
+    fn named(&self, name: &str) -> String {
+        format!("event: {name}\nid: {}\ndata: {{}}\n\n", self.sent)
+    }
+}

@@ -1,0 +1,103 @@
+//! Errors, with their statuses and codes.
+
+use crate::db::DbError;
+use crate::log;
+
+pub(super) const NO_LOG: &str = "NO_LOG";
+pub(super) const CONDITION_FAILED: &str = "CONDITION_FAILED";
+
+/// The reason why a request has failed. Except with status 504, the request has kept nothing.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct Refusal {
+    /// The HTTP status.
+    pub status: u16,
+    /// Name of the reason, such as `WRONG_VERSION`.
+    pub code: &'static str,
+    /// The reason, for people.
+    pub message: String,
+    /// The database's error, if that error is the whole reason. The node knows more about it.
+    pub cause: Option<DbError>,
+    /// One more field of the JSON.
+    pub(super) detail: Option<(&'static str, u64)>,
+    /// Statements of the failed batch before those of the client.
+    pub(super) own_statements: usize,
+}
+
+impl Refusal {
+    pub(super) fn new(status: u16, code: &'static str, message: impl Into<String>) -> Refusal {
+        let message = message.into();
+        Refusal { status, code, message, cause: None, detail: None, own_statements: 0 }
+    }
+
+    pub(super) fn bad(message: impl Into<String>) -> Refusal {
+        Refusal::new(400, "BAD_REQUEST", message)
+    }
+
+    pub(super) fn fenced() -> Refusal {
+        Refusal::new(409, "FENCED", "the lease has ended, or has another owner")
+    }
+
+    pub(super) fn no_log(name: &str) -> Refusal {
+        let why = format!("there is no log {name}: create it with PUT /db/DB/logs/NAME");
+        Refusal::new(404, NO_LOG, why)
+    }
+
+    pub(super) fn rewound(position: u64, head: u64) -> Refusal {
+        let why = format!(
+            "the log does not have the event at position {position}, and ends at {head}: \
+             was the database restored?"
+        );
+        Refusal { detail: Some(("head", head)), ..Refusal::new(410, "REWOUND", why) }
+    }
+
+    /// Returns the body of the answer.
+    pub fn json(&self) -> String {
+        let mut json = serde_json::json!({ "code": self.code, "message": self.message });
+        if let Some((name, number)) = self.detail {
+            json[name] = number.into();
+        }
+        json.to_string()
+    }
+
+    /// Takes the node's message about [`Refusal::cause`]. Returns it with the number that the
+    /// failed statement has in the request. The client does not know the other statements.
+    pub fn renumber(&self, message: &str) -> String {
+        let parts = message.strip_prefix("statement ");
+        let Some((number, why)) = parts.and_then(|it| it.split_once(" of the batch: ")) else {
+            return message.to_owned();
+        };
+        match number.parse::<usize>() {
+            Ok(number) if (1..number).contains(&self.own_statements) => {
+                format!("statement {}: {why}", number - self.own_statements)
+            }
+            _ => why.to_owned(),
+        }
+    }
+}
+
+impl From<DbError> for Refusal {
+    fn from(error: DbError) -> Refusal {
+        let (status, code) = match error {
+            DbError::Unmet { .. } => (409, CONDITION_FAILED),
+            DbError::Duplicate { .. } => (409, "SQLITE_CONSTRAINT"),
+            DbError::OutcomeUnknown(_) => (504, "OUTCOME_UNKNOWN"),
+            DbError::Busy(_) => (503, "SQLITE_BUSY"),
+            DbError::Lost(_) => (503, "UNAVAILABLE"),
+            DbError::Refused(_) => (400, "REFUSED"),
+        };
+        let plain = Refusal::new(status, code, error.to_string());
+        Refusal { cause: Some(error), ..plain }
+    }
+}
+
+impl From<log::Error> for Refusal {
+    fn from(error: log::Error) -> Refusal {
+        match error {
+            log::Error::Db(error) => error.into(),
+            log::Error::Gone(name) => Refusal::no_log(&name),
+            log::Error::BeyondHead { position, head } => Refusal::rewound(position, head),
+            other => Refusal::bad(other.to_string()),
+        }
+    }
+}
