@@ -17,6 +17,7 @@ use quire_client::{Client, ImportTarget};
 use super::backup::{LAYOUT, Selection, cluster_name};
 use choice::Candidates;
 use quire_cli::data::database::{ClusterArgs, granted_on, look_up};
+use quire_cli::data::erasures::{Erasures, RepeatArgs};
 use quire_cli::data::import::{UNCHANGED, unless_interrupted, upload};
 use quire_cli::process::{CommandError, say};
 
@@ -35,11 +36,18 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     no_check: bool,
     #[command(flatten)]
+    repeat: RepeatArgs,
+    #[command(flatten)]
     which: Selection,
 }
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
     let (database, source) = args.which.split()?;
+    if database.is_none() && args.repeat.erasures.is_some() {
+        let why = "a list of erasures is for one database: name it, or use `quire erasures repeat` \
+                   after the restore";
+        return Err(CommandError::Usage(why.to_owned()));
+    }
     Ok(restore_all(args, database, source).await?)
 }
 
@@ -49,14 +57,22 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
         Some(name) => unless_interrupted(choose_one(args, &client, name, source)).await?,
         None => unless_interrupted(choose_all(args, &client, source)).await?,
     };
+    let mut unrepeated = Vec::new();
     for (done, (name, file)) in files.iter().enumerate() {
-        match restore(args, &client, name, file).await {
+        let erasures = match restore(args, &client, name, file).await {
             Err(error) if done > 0 => {
                 let (error, all) = (format!("{error:#}"), files.len());
                 let error = error.trim_end_matches(UNCHANGED);
                 return Err(anyhow!("{name}: {error}; {done} of {all} databases are restored"));
             }
             restored => restored?,
+        };
+        match erasures.repeat().await {
+            Err(error) if database.is_none() && !is_interruption(&error) => {
+                eprintln!("error: {error:#}");
+                unrepeated.push(name.as_str());
+            }
+            repeated => repeated?,
         }
     }
     let users = unless_interrupted(look_up(&client, None, "/users")).await.unwrap_or_default();
@@ -69,15 +85,27 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
              `quire user import`"
         );
     }
+    ensure!(
+        unrepeated.is_empty(),
+        "all databases are restored, but the erasures were not repeated in {}: see above",
+        unrepeated.join(", ")
+    );
     Ok(())
 }
 
+/// True if a signal ended [`Erasures::repeat`].
+fn is_interruption(error: &anyhow::Error) -> bool {
+    let text = error.to_string();
+    text.contains("(interrupted)") || text.contains("(terminated)")
+}
+
+/// Returns the erasures that the restored database must still get.
 async fn restore(
     args: &RestoreArgs,
     client: &Client,
     name: &DatabaseName,
     file: &Place,
-) -> Result<()> {
+) -> Result<Erasures> {
     let mut reader = unless_interrupted(BackupReader::open(file)).await?;
     if let Some(asked) = &args.from_cluster {
         let of = reader.header().cluster.as_ref().unwrap_or(asked);
@@ -86,9 +114,11 @@ async fn restore(
     let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
     let (replace, check) = (args.replace, !args.no_check);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
-    upload(client, target, Some(digest), async || reader.next().await).await?;
+    let erasures = Erasures::save(&args.cluster, name.as_str(), &args.repeat, replace).await?;
+    let uploaded = upload(client, target, Some(digest), async || reader.next().await).await;
+    uploaded.map_err(|error| erasures.abandon(error))?;
     say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
-    Ok(())
+    Ok(erasures)
 }
 
 /// Returns the file `source`, or the database's newest backup in the directory `source`.

@@ -30,6 +30,7 @@ mod batch;
 mod changes;
 mod counters;
 mod cursor;
+mod erasure;
 mod error;
 mod imported;
 pub(crate) mod keys;
@@ -144,6 +145,8 @@ pub struct Connection {
     schema_version: AtomicI64,
     /// A schema version, and true if that schema has the conflict rule FAIL.
     fail_in_schema: Cell<Option<(i64, bool)>>,
+    /// Set once `PRAGMA secure_delete` is on.
+    zeroes_freed: Cell<bool>,
 }
 
 struct QueryProgress {
@@ -187,6 +190,7 @@ impl Connection {
             counters: Arc::default(),
             schema_version: AtomicI64::new(-1),
             fail_in_schema: Cell::new(None),
+            zeroes_freed: Cell::new(false),
             query: RefCell::default(),
             ran: Cell::new(None),
             refuses_commit: Arc::default(),
@@ -561,6 +565,7 @@ impl Connection {
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
             return Ok(Ran { columns, rows, ..Ran::default() });
         }
+        self.protect_keys(sql)?;
         match self.records(sql) {
             true => self.step_recorded(sql, statement, sink),
             false => self.step_writing(sql, statement, sink),

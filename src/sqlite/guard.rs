@@ -171,15 +171,20 @@ fn needed_for(context: &AuthContext<'_>) -> Permission {
     }
 }
 
-/// True when the action changes rows of a table in `main`.
-fn writes_main(context: &AuthContext<'_>) -> bool {
+/// Returns the table in `main` in which the action changes rows.
+fn written_table<'a>(context: &AuthContext<'a>) -> Option<&'a str> {
     let (AuthAction::Insert { table_name }
     | AuthAction::Update { table_name, .. }
     | AuthAction::Delete { table_name }) = context.action
     else {
-        return false;
+        return None;
     };
-    context.database_name == Some("main") && table_name != "sqlite_master"
+    (context.database_name == Some("main") && table_name != "sqlite_master").then_some(table_name)
+}
+
+/// True for the table in which `quire_events::erasure` keeps its keys.
+pub(super) fn is_key_table(name: &str) -> bool {
+    name.eq_ignore_ascii_case("ev_key")
 }
 
 fn creates(action: &AuthAction<'_>) -> bool {
@@ -223,8 +228,10 @@ struct SeenByAuthorizer {
     granted: AtomicPermission,
     /// Highest result of [`needed_for`] since the statement began.
     needed: AtomicPermission,
-    /// Set if [`writes_main`] was true since the statement began.
+    /// Set if there was a [`written_table`] since the statement began.
     writes_main: AtomicBool,
+    /// Set, and never cleared, once a statement that writes keys was prepared.
+    writes_keys: AtomicBool,
 }
 
 #[derive(Default)]
@@ -329,6 +336,12 @@ impl Guard {
         self.seen.has_client_state.load(Ordering::Relaxed)
     }
 
+    /// True once a statement that writes keys was prepared. It may still be in the cache.
+    #[inline]
+    pub(crate) fn writes_keys(&self) -> bool {
+        self.seen.writes_keys.load(Ordering::Relaxed)
+    }
+
     #[inline]
     fn has_notes(&self) -> bool {
         self.seen.noted.load(Ordering::Relaxed)
@@ -365,7 +378,10 @@ impl Guard {
             false => needed_for(context),
         };
         self.seen.needed.set(needed.max(self.seen.needed.get()));
-        self.seen.writes_main.fetch_or(writes_main(context), Ordering::Relaxed);
+        if let Some(table) = written_table(context) {
+            self.seen.writes_main.store(true, Ordering::Relaxed);
+            self.seen.writes_keys.fetch_or(is_key_table(table), Ordering::Relaxed);
+        }
         let verdict = match judge(&context.action, self.shared) {
             _ if super::heap::is_stack_too_deep() => {
                 Verdict::Deny("a statement that is nested this deeply".to_owned())

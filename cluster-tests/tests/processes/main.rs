@@ -17,6 +17,7 @@ mod dump;
 mod failover;
 mod faults;
 mod frames;
+mod frozen;
 mod go;
 mod harness;
 mod image;

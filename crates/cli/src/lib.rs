@@ -22,7 +22,9 @@ use std::process::ExitCode;
 use args::LogArgs;
 use cluster::{digest, health, members, sessions, top};
 use data::import::Functions;
-use data::{database, dump, export, import, migrate, projections, schema};
+use data::{
+    database, dump, erasures, events, export, import, leases, migrate, projections, schema,
+};
 use process::{CommandError, block_on, block_on_detached};
 use run::{config, up};
 
@@ -34,8 +36,14 @@ pub enum Command {
     Sql(shell::SqlArgs),
     /// List, create, rename and drop databases
     Database(database::DatabaseArgs),
+    /// List the event logs of a database; append, read and follow events
+    Events(Box<events::EventsArgs>),
+    /// List the leases of an application, or end one
+    Leases(leases::LeasesArgs),
     /// List, retry, reset and rebuild the projections of an application
     Projections(projections::ProjectionsArgs),
+    /// List the erased subjects of an application, or erase them again after a restore
+    Erasures(erasures::ErasuresArgs),
     /// Make a database from an SQLite file or a dump, or fill a table from CSV or JSON
     Import(Box<import::ImportArgs>),
     /// Write a database as SQL, or a table as CSV or JSON lines
@@ -75,7 +83,10 @@ pub fn run(
         Command::Sql(args) => return Ok(block_on_detached(shell::run(args))??),
         Command::Up(args) => up::run(&args, log)?,
         Command::Database(args) => block_on(database::run(&args))??,
+        Command::Events(args) => block_on(events::run(&args))??,
+        Command::Leases(args) => block_on(leases::run(&args))??,
         Command::Projections(args) => block_on(projections::run(&args))??,
+        Command::Erasures(args) => block_on(erasures::run(&args))??,
         Command::Import(args) => block_on_detached(import::run(&args, functions))??,
         Command::Export(args) => block_on(export::run(&args))??,
         Command::Cluster(command) => block_on(members::run(&command))??,

@@ -9,13 +9,15 @@
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
+//! | `database` | a session as a database of `quire-events` |
 //! | `once` | the header `Idempotency-Key` |
 //! | `unused` | refuses settings that would end with their request |
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
-//! statement writes.
+//! statement writes, or it is one page of events.
 
+mod database;
 pub(super) mod forward;
 mod once;
 mod options;

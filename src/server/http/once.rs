@@ -10,6 +10,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use axum::http::StatusCode;
+
 use crate::server::admin::tables;
 use crate::server::client::Once;
 use crate::sqlite::{AllRows, Cancel, Request, Value};
@@ -63,6 +65,11 @@ impl fmt::Display for Position {
 pub(super) fn hash(bytes: &[u8]) -> [u8; 16] {
     let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
     digest.as_ref().first_chunk().copied().unwrap_or_default()
+}
+
+pub(super) fn reused() -> Problem {
+    let why = "this Idempotency-Key was used for another request, so nothing was done";
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID", why)
 }
 
 pub(super) struct Key {

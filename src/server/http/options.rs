@@ -28,7 +28,28 @@ const TOKEN: Rule = (
     "send database, role and valid_for_seconds as JSON in the body",
 );
 const KEY: Rule = (&["idempotencykey"], "send the header Idempotency-Key to /db/NAME/query");
+const EVENT_KEY: Rule = (KEY.0, "send the header Idempotency-Key");
+const FILTER: Rule = (
+    &["kind", "limit", "query", "filter", "type", "tag", "tags", "source", "before", "backward"],
+    "the options are kind, after, limit, query, type, tag, source_type and source_id",
+);
+const APPEND: Rule = (
+    &["expected", "version", "source", "nonesince", "after", "fence", "id", "tag", "tags"],
+    "send events, source, none_since and fence as JSON in the body",
+);
+const CHECKPOINT: Rule = (
+    &["part", "log", "logs", "kind", "from", "to", "position", "state", "fence"],
+    "the options are part, log and kind, and PUT takes from, to, state and fence as JSON",
+);
+const LEASE: Rule = (
+    &["ttl", "ttlseconds", "seconds", "expire", "fence"],
+    "send ttl_seconds and fence as JSON in the body",
+);
 const DATABASE: Rule = (&["database", "db"], "name the database in the path: /db/NAME/");
+
+/// Options of a read of a log.
+const READ_OPTIONS: &[&str] =
+    &["kind", "after", "lastEventId", "limit", "query", "type", "tag", "source_type", "source_id"];
 
 /// Returns each name with its value, which may be empty.
 pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
@@ -61,8 +82,15 @@ pub(super) fn check(method: &Method, uri: &Uri) -> Result<(), Problem> {
     let path: Vec<&str> = uri.path().split('/').skip(1).collect();
     let (known, rules): (&[&str], &[Rule]) = match (method.as_str(), &path[..]) {
         ("GET", ["db", _, "changes"]) => (&["after", "lastEventId"], &[POSITION]),
+        ("GET", ["db", _, "logs", _]) => (READ_OPTIONS, &[POSITION, FILTER]),
+        ("GET", ["db", _, "checkpoints", _]) => (&["part", "log", "kind"], &[CHECKPOINT]),
         ("GET" | "HEAD", _) => return Ok(()),
         ("PUT", ["db", _, "changes"]) => (&[], &[TRIAL, KEPT]),
+        (_, ["db", _, "logs", _]) => (&[], &[TRIAL, EVENT_KEY, APPEND]),
+        (_, ["db", _, "checkpoints", _]) => {
+            (&["part", "log", "kind"], &[TRIAL, EVENT_KEY, CHECKPOINT])
+        }
+        (_, ["db", _, "leases", _]) => (&[], &[TRIAL, EVENT_KEY, LEASE]),
         ("PUT", ["users", _]) => (&[], &[TRIAL, USER]),
         ("POST", ["users", _, "tokens"]) => (&[], &[TRIAL, TOKEN]),
         ("POST", ["v2" | "v3", _]) => (&[], &[TRIAL, KEY, DATABASE]),

@@ -1,8 +1,8 @@
 //! One HTTP request: who makes it, its body, and its way to the member that must serve it.
 //!
 //! *Invariant*: only a member can name the caller of a request. A request is forwarded once at
-//! most, and is repeated only if it only reads, or was certainly not executed. A request that
-//! waits while it counts as a client is in the list of sessions, and an operator can end it.
+//! most, and is repeated only if it only reads, has a key, or was certainly not executed. A request
+//! that waits while it counts as a client is in the list of sessions, and an operator can end it.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -22,6 +22,7 @@ use futures::FutureExt as _;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Body as _;
 use parking_lot::Mutex;
+use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -37,7 +38,7 @@ use crate::server::net::sockets::ConnectionPermit;
 use quire_base::memory::Held;
 use quire_base::{DatabaseName, Freshness, NodeId, Permission, ReadLevel, address, limits};
 
-use super::forward::{Forwarder, Unanswered};
+use super::forward::{Forwarder, Recipient, Unanswered};
 use super::options;
 use super::output::{Output, PIECE_BYTES, respond};
 use super::problem::{Answer, CODE_HEADER, JSON, NOT_LEADER, Problem};
@@ -58,7 +59,7 @@ const DISCARD_BEFORE_MAX: Duration = Duration::from_secs(1);
 const DISCARD_AFTER_MAX: Duration = Duration::from_secs(10);
 
 /// Largest JSON that is parsed on a thread that serves sockets.
-const QUICK_JSON_BYTES_MAX: usize = 256 << 10;
+pub(super) const QUICK_JSON_BYTES_MAX: usize = 256 << 10;
 
 /// Memory that a parsed item of a JSON array or object is assumed to need.
 const ITEM_BYTES: usize = 128;
@@ -264,6 +265,7 @@ fn measure(json: &[u8]) -> (usize, usize) {
         match (byte, in_string) {
             (b'"', _) => in_string = !in_string,
             (b'\\', true) => _ = bytes.next(),
+            (b'{', false) if hides_json(bytes.as_slice()) => return (usize::MAX, items),
             (b'[' | b'{', false) => {
                 (depth, deepest, items) = (depth + 1, deepest.max(depth + 1), items + 1)
             }
@@ -273,6 +275,15 @@ fn measure(json: &[u8]) -> (usize, usize) {
         }
     }
     (deepest, items)
+}
+
+/// True if an object begins with the key that makes `serde_json::Value` parse a string as more
+/// JSON. That JSON would escape all limits of nesting.
+fn hides_json(object: &[u8]) -> bool {
+    let object = object.trim_ascii_start();
+    let key = || String::deserialize(&mut serde_json::Deserializer::from_slice(object));
+    matches!(object, [b'"', b'$' | b'\\', ..])
+        && key().is_ok_and(|key| key == "$serde_json::private::RawValue")
 }
 
 impl RequestParts {
@@ -357,7 +368,7 @@ impl RequestParts {
         Some(self.record.lock().get_or_insert_with(add).clone())
     }
 
-    fn unlist(&self) {
+    pub(super) fn unlist(&self) {
         self.record.lock().take();
     }
 
@@ -472,17 +483,24 @@ impl RequestParts {
         self.hold(2 * self.body.get().map_or(0, Bytes::len) + items * ITEM_BYTES)
     }
 
-    /// Parses a body. An empty body counts as `{}`.
-    pub(crate) async fn parse<T: DeserializeOwned + Send + 'static>(
-        &self,
-        body: &Bytes,
-    ) -> Result<T, Problem> {
+    /// Checks the nesting of a body, and charges the memory for parsing it. Returns `{}` for an
+    /// empty body.
+    pub(super) fn check_json(&self, body: &Bytes) -> Result<Bytes, Problem> {
         let json = if body.is_empty() { Bytes::from_static(b"{}") } else { body.clone() };
         let (depth, items) = measure(&json);
         if depth > limits::JSON_DEPTH_MAX {
             return Err(malformed(format!("it is nested deeper than {}", limits::JSON_DEPTH_MAX)));
         }
         self.hold_items(items)?;
+        Ok(json)
+    }
+
+    /// Parses a body. An empty body counts as `{}`.
+    pub(crate) async fn parse<T: DeserializeOwned + Send + 'static>(
+        &self,
+        body: &Bytes,
+    ) -> Result<T, Problem> {
+        let json = self.check_json(body)?;
         if json.len() <= QUICK_JSON_BYTES_MAX {
             return from_json(&json);
         }
@@ -505,32 +523,52 @@ impl HttpRequest {
         here: impl Fn() -> F,
     ) -> Answer {
         let (member, mut deadline) = (self.member(), None);
-        loop {
+        let unknown = || Problem::unknown("the leader did not answer");
+        // Set after an attempt that may have been executed. A later error does not rule that out.
+        let mut is_in_doubt = false;
+        let answer = loop {
             let mut problem = Problem::not_leader();
             if member.leading_term().is_ok() {
                 self.unlist();
                 match here().await {
                     Err(refused) if refused.code == NOT_LEADER => problem = refused,
-                    answer => return answer,
+                    answer => break answer,
                 }
             } else if let Some((leader, _)) = member.leadership().leader {
                 match Box::pin(self.forward(leader)).await {
-                    Ok(answer) => return Ok(answer),
+                    Ok(answer) => break Ok(answer),
                     Err(Unanswered::NotExecuted) => {}
                     Err(Unanswered::Lost) if self.head.method == Method::GET => {}
-                    Err(Unanswered::Lost) => {
-                        return Err(Problem::unknown("the leader did not answer"));
-                    }
+                    Err(Unanswered::Lost) if self.is_executed_once() => is_in_doubt = true,
+                    Err(Unanswered::Lost) => break Err(unknown()),
                 }
             }
             let deadline =
                 *deadline.get_or_insert_with(|| Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
             // The member that has forwarded a request looks for the leader itself.
             if self.is_forwarded || Instant::now() >= deadline {
-                return Err(problem);
+                break Err(problem);
             }
-            Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE))).await?;
+            let pause = Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE)));
+            if let Err(ended) = pause.await {
+                break Err(ended);
+            }
+        };
+        if is_in_doubt && !answer.as_ref().is_ok_and(|it| it.status().is_success()) {
+            return Err(unknown());
         }
+        answer
+    }
+
+    /// True when the request has an `Idempotency-Key`, and its route takes keys.
+    fn is_executed_once(&self) -> bool {
+        let path: Vec<&str> = self.head.uri.path().split('/').skip(1).collect();
+        let takes_keys = matches!(
+            (self.head.method.as_str(), &path[..]),
+            ("POST", ["db", _, "query"] | ["db", _, "logs" | "leases", _])
+                | ("PUT", ["db", _, "checkpoints", _])
+        );
+        takes_keys && self.head.headers.contains_key(KEY_HEADER)
     }
 
     /// Passes the request, with the body that was read, on to the member `to`.
@@ -555,6 +593,7 @@ impl HttpRequest {
             .body(body)
             .map_err(|_| Unanswered::NotExecuted)?;
         let services = &self.connection.services;
+        let to = Recipient { id: to, is_leader: !self.is_local() };
         let sent = self.unless_ended(services.forwarder.send(&services.context, to, request));
         let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
         if head.headers.get(CODE_HEADER).is_some_and(|code| code == NOT_LEADER) {
@@ -568,12 +607,15 @@ impl HttpRequest {
             // A task passes a long answer on. So the request can end while its client does not
             // read.
             let pass = |mut out: Output| async move {
+                let Services { forwarder, context, .. } = &*call.connection.services;
+                let mut frozen = Box::pin(forwarder.wait_until_frozen(context, to));
                 loop {
                     let next = async {
                         tokio::select! {
                             biased;
                             () = out.closed() => Err(Problem::not_read()),
                             frame = body.frame() => Ok(frame),
+                            () = &mut frozen => Err(Problem::unknown("the leader did not answer")),
                         }
                     };
                     let Some(frame) = call.unless_ended(next).await?? else { break };

@@ -2,6 +2,7 @@
 
 mod admin;
 mod changes;
+mod events;
 mod files;
 mod query;
 mod state;
@@ -34,6 +35,14 @@ fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
             "/db/{name}/changes",
             get(changes::consume).put(changes::turn_on).delete(changes::turn_off),
         ),
+        ("/db/{name}/logs", get(events::serve)),
+        ("/db/{name}/logs/{id}", get(events::serve).put(events::serve).post(events::serve)),
+        (
+            "/db/{name}/checkpoints/{id}",
+            get(events::serve).put(events::serve).delete(events::serve),
+        ),
+        ("/db/{name}/leases", get(events::serve)),
+        ("/db/{name}/leases/{id}", post(events::serve).put(events::serve).delete(events::serve)),
         ("/db/{name}/file", get(files::get_file).put(files::put_file)),
         ("/db/{name}/backup", get(files::get_backup).put(files::put_backup)),
         ("/db/{name}/v2", get(state::live)),
@@ -82,7 +91,9 @@ async fn no_route(uri: Uri) -> Problem {
 }
 
 pub(super) fn runs_sql(path: &str) -> bool {
+    let below_database = || path.strip_prefix("/db/")?.split('/').nth(1);
     ["/pipeline", "/query", "/cursor"].iter().any(|end| path.ends_with(end))
+        || matches!(below_database(), Some("logs" | "checkpoints" | "leases"))
 }
 
 /// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.

@@ -5,6 +5,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use quire_events::db::{Row, Value};
+use rusqlite::ffi;
+
 use crate::server::client::memory::{RESULT_BYTES_FREE, charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef, json};
 use quire_base::memory::{Account, Held};
@@ -23,6 +26,9 @@ pub(crate) enum RowForm {
     Hrana,
     /// Hrana's entries of a cursor, one on each line.
     Cursor,
+    /// No JSON, but rows for `quire-events`. Another type of sink would make the compiler build
+    /// the whole session once more.
+    Values,
 }
 
 pub(crate) struct JsonSink {
@@ -33,6 +39,11 @@ pub(crate) struct JsonSink {
     keys: Vec<Vec<u8>>,
     /// Rows that the caller has not taken yet.
     pub rows: Vec<u8>,
+    /// The rows of [`RowForm::Values`], and their size.
+    pub values: Vec<Row>,
+    values_bytes: usize,
+    /// The sink is full at this size of `values`, and refuses a further row.
+    pub bytes_max: usize,
     has_rows: bool,
     delivery: Delivery,
     held: Held,
@@ -40,9 +51,18 @@ pub(crate) struct JsonSink {
 
 impl JsonSink {
     pub(crate) fn new(form: RowForm, account: &Arc<Account>) -> JsonSink {
-        let (columns, keys, rows, held) =
-            (Vec::new(), Vec::new(), Vec::new(), account.hold_nothing());
-        JsonSink { form, columns, keys, rows, has_rows: false, delivery: Delivery::Hold, held }
+        JsonSink {
+            form,
+            columns: Vec::new(),
+            keys: Vec::new(),
+            rows: Vec::new(),
+            values: Vec::new(),
+            values_bytes: 0,
+            bytes_max: usize::MAX,
+            has_rows: false,
+            delivery: Delivery::Hold,
+            held: account.hold_nothing(),
+        }
     }
 
     /// Takes all further rows of the statement, without a pause.
@@ -52,6 +72,33 @@ impl JsonSink {
 
     fn make_room(&mut self, more: usize) -> Result<(), SqlError> {
         charge_result(&mut self.held, self.columns.len() + self.rows.len() + more)
+    }
+
+    fn keep_values(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        if self.values_bytes >= self.bytes_max {
+            return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
+        }
+        // The sum must equal that of `Row::bytes`, which tells the reader that a page is cut.
+        for value in values {
+            self.values_bytes += match value.stored() {
+                ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
+                _ => size_of::<i64>(),
+            };
+        }
+        if self.values_bytes >= PIECE_BYTES {
+            check_full(self.delivery, self.values_bytes)?;
+        }
+        let count = (self.values.len() + 1) * values.len();
+        self.make_room(self.values_bytes + count * size_of::<Value>())?;
+        let owned = |value: &ValueRef<'_>| match value.stored() {
+            ValueRef::Integer(number) => Value::Integer(number),
+            ValueRef::Float(number) => Value::Real(number),
+            ValueRef::Text(text) => str::from_utf8(text).map_or_else(|_| text.into(), Value::from),
+            ValueRef::Blob(blob) => Value::from(blob),
+            _ => Value::Null,
+        };
+        self.values.push(Row(values.iter().map(owned).collect()));
+        Ok(())
     }
 }
 
@@ -110,6 +157,9 @@ fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
 
 impl RowSink for JsonSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        if self.form == RowForm::Values {
+            return Ok(());
+        }
         self.make_room(columns.names().map(str::len).sum())?;
         let JsonSink { form, columns: out, keys, .. } = self;
         let mut taken = BTreeMap::new();
@@ -139,6 +189,7 @@ impl RowSink for JsonSink {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         let (start, end): (&[u8], &[u8]) = match self.form {
             RowForm::None => return Ok(()),
+            RowForm::Values => return self.keep_values(values),
             RowForm::Arrays | RowForm::Hrana if self.has_rows => (b",[", b"]"),
             RowForm::Arrays | RowForm::Hrana => (b"[", b"]"),
             RowForm::Objects => (b"{", b"}\n"),
@@ -164,11 +215,13 @@ impl RowSink for JsonSink {
         self.columns.clear();
         self.keys.clear();
         self.rows.clear();
-        (self.has_rows, self.delivery) = (false, delivery);
+        self.values.clear();
+        (self.values_bytes, self.has_rows, self.delivery) = (0, false, delivery);
         true
     }
 
     fn is_full(&self) -> bool {
-        self.delivery != Delivery::Hold && self.rows.len() >= PIECE_BYTES
+        self.delivery != Delivery::Hold
+            && (self.rows.len() >= PIECE_BYTES || self.values_bytes >= self.bytes_max)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! *Invariant*: a statement stops when its request is dropped.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::pin::pin;
 
@@ -10,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::{Client, ClientError, ClientSession, Once, Replica, SessionOptions};
-use crate::sqlite::{Cancel, Ran, SqlError, Value};
+use crate::sqlite::{BatchStatement, Cancel, Ran, SqlError, Value};
 use quire_base::DatabaseName;
 use quire_base::sql::{self, Verb};
 
@@ -98,15 +99,45 @@ impl JsonSession {
     }
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.
-    pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> Slice {
+    pub(crate) fn start(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        form: RowForm,
+    ) -> impl Future<Output = Slice> {
+        let sink = self.sink(form);
+        self.start_into(sql, params, sink)
+    }
+
+    pub(super) async fn start_into(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        sink: JsonSink,
+    ) -> Slice {
         // Statements in a transaction may never wait. Other tasks must get their turn.
         tokio::task::coop::consume_budget().await;
         self.session.note_keys(sql);
-        let record = self.session.record.clone();
-        let (sink, once) = (self.sink(form), self.once.take());
+        let (record, once) = (self.session.record.clone(), self.once.take());
         let cancel = &*self.cancel.insert(Cancel::default());
         let answer = record
             .supervise(cancel, pin!(self.session.query(sql, params, once, cancel, sink)))
+            .await;
+        self.after_slice(answer)
+    }
+
+    /// Runs statements as one transaction. `texts` has the SQL of each, for operators.
+    pub(super) async fn batch(
+        &mut self,
+        statements: Vec<BatchStatement>,
+        texts: &[Cow<'static, str>],
+    ) -> Slice {
+        let record = self.session.record.clone();
+        let (sink, once) = (self.sink(RowForm::Values), self.once.take());
+        let cancel = &*self.cancel.insert(Cancel::default());
+        let sql_at = |at: usize| texts.get(at).map(|sql| &**sql);
+        let answer = record
+            .supervise(cancel, pin!(self.session.batch(statements, sql_at, once, cancel, sink)))
             .await;
         self.after_slice(answer)
     }
@@ -162,7 +193,7 @@ impl JsonSession {
         }
     }
 
-    async fn read_on(&mut self, sink: JsonSink) -> Slice {
+    pub(super) async fn read_on(&mut self, sink: JsonSink) -> Slice {
         let cancel = &*self.cancel.get_or_insert_default();
         let record = self.session.record.clone();
         let next = record.supervise(cancel, pin!(self.session.next_rows(cancel, sink))).await;

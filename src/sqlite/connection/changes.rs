@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use rusqlite::{OptionalExtension as _, ffi, params};
 
-use super::super::guard::is_reserved;
+use super::super::guard::{is_key_table, is_reserved};
 use super::super::preupdate::{self, Collector, Record, Records};
 use super::super::{json, tokens};
 use super::{Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View};
@@ -83,7 +83,8 @@ struct TableColumn {
     /// Name as a JSON string.
     name: Vec<u8>,
     is_key: bool,
-    is_virtual: bool,
+    /// False for a virtual column, and for a secret that an erasure must remove.
+    is_recorded: bool,
 }
 
 /// State of the table while one statement appends to it.
@@ -386,7 +387,9 @@ fn read_columns(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Vec
             let mut name = Vec::new();
             json::put_text(&mut name, row.get_ref("name")?.as_bytes()?);
             let (key, hidden): (i64, i64) = (row.get("pk")?, row.get("hidden")?);
-            columns.push(TableColumn { name, is_key: key > 0, is_virtual: hidden == VIRTUAL });
+            let is_secret = is_key_table(table) && name.eq_ignore_ascii_case(b"\"secret\"");
+            let is_recorded = hidden != VIRTUAL && !is_secret;
+            columns.push(TableColumn { name, is_key: key > 0, is_recorded });
             Ok(())
         })?;
     }
@@ -429,7 +432,7 @@ fn describe(table: &str, before: &[&[u8]], after: &[&[u8]], columns: &[TableColu
     }
     for (name, values) in [(&b",\"before\":"[..], before), (b",\"after\":", after)] {
         out.extend_from_slice(name);
-        put_row(&mut out, values, columns, |column| !column.is_virtual);
+        put_row(&mut out, values, columns, |column| column.is_recorded);
     }
     out.push(b'}');
     out

@@ -351,6 +351,7 @@ impl Connection {
         let result = stored.encode()?;
         let before = match self.run_own_statement(LAST, last) {
             Err(error) if error.is_no_table() => {
+                self.protect_keys("CREATE TABLE")?;
                 let create = format!("{MARK} CREATE TABLE main._quire_requests{COLUMNS}");
                 self.run_own_statement(&create, execute)?;
                 None

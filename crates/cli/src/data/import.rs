@@ -22,6 +22,7 @@ use quire_base::DatabaseName;
 use quire_client::{Client, DriverError, Import, ImportTarget};
 
 use super::database::{ClusterArgs, explain, is_missing_database};
+use super::erasures::{Erasures, RepeatArgs};
 use crate::files::input::{Format, Input, name_of};
 use crate::files::plan::Options;
 use crate::process::{note, progress_bar, say};
@@ -33,7 +34,8 @@ pub struct ImportArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
     /// Add the rows of a CSV, TSV or JSON file to this table; it is created if it is missing
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["replace", "no_check"])]
+    #[arg(long, value_name = "NAME")]
+    #[arg(conflicts_with_all = ["replace", "no_check", "erasures", "no_erasures"])]
     table: Option<String>,
     /// Format of a text file [default: detected]
     #[arg(long)]
@@ -44,6 +46,8 @@ pub struct ImportArgs {
     /// Accept a file that fails PRAGMA integrity_check, or that needs missing extensions
     #[arg(long)]
     no_check: bool,
+    #[command(flatten)]
+    repeat: RepeatArgs,
     /// Name of the database
     #[arg(value_parser = DatabaseName::new)]
     database: DatabaseName,
@@ -71,10 +75,13 @@ pub(crate) async fn run(args: &ImportArgs, functions: Functions) -> Result<()> {
         replace: args.replace,
         check: !args.no_check,
     };
+    let name = args.database.as_str();
+    let erasures = Erasures::save(&args.cluster, name, &args.repeat, args.replace).await?;
     let next = async || source.next().with_context(|| args.file.display().to_string());
-    let bytes = upload(&args.cluster.client()?, target, None, next).await?;
-    say(format_args!("{}: imported {}", args.database, ByteSize(bytes)));
-    Ok(())
+    let uploaded = upload(&args.cluster.client()?, target, None, next).await;
+    let bytes = uploaded.map_err(|error| erasures.abandon(error))?;
+    say(format_args!("{name}: imported {}", ByteSize(bytes)));
+    erasures.repeat().await
 }
 
 /// Opens an SQLite file or a dump. Uses the path `copy` if a temporary file is needed.
@@ -163,13 +170,16 @@ pub async fn upload(
     // If this fails, the leader removes the import after `timeouts.import`.
     let _ = tokio::time::timeout(CANCEL_MAX, import.cancel()).await;
     if is_finishing && !is_refused {
-        bail!("it is unknown if {name} was imported ({error:#}): see `quire database list`");
+        bail!("{UNKNOWN} {name} was imported ({error:#}): see `quire database list`");
     }
     Err(anyhow!("{error:#}{UNCHANGED}"))
 }
 
 /// End of the error of an upload that had no effect.
 pub const UNCHANGED: &str = "; nothing was changed";
+
+/// Start of the error of an upload that may have had its effect.
+pub(super) const UNKNOWN: &str = "it is unknown if";
 
 /// Time limit for removing a failed import.
 const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);

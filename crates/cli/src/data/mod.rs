@@ -2,8 +2,11 @@
 
 pub mod database;
 pub(super) mod dump;
+pub mod erasures;
+pub(super) mod events;
 pub(super) mod export;
 pub mod import;
+pub(super) mod leases;
 pub(super) mod migrate;
 pub(super) mod projections;
 pub(super) mod schema;

@@ -12,6 +12,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use quire_client::{Options, Value};
 use quire_events::db::{Cluster, Database};
+use quire_events::poison::{Poison, State};
 use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Status};
 
@@ -37,7 +38,7 @@ pub struct ProjectionsArgs {
 struct Target {
     /// Name of the database
     database: String,
-    /// Name of the projection
+    /// Name of the projection or the consumer; LOG/ID for a reactor of a conductor
     name: String,
 }
 
@@ -48,14 +49,28 @@ enum ProjectionsCommand {
         /// Name of the database
         database: String,
     },
-    /// Show one projection, and the errors of its failed aggregates
+    /// Show one projection, the errors of its failed aggregates, and its poison events
     Status(Target),
-    /// Let failed aggregates continue at the event that has failed
+    /// Let failed aggregates continue at the event that has failed, or retry one poison event
     Retry {
         #[command(flatten)]
         target: Target,
         /// Id of one aggregate [default: all]
         aggregate: Option<String>,
+        /// Number of a stopped or parked event
+        #[arg(long, value_name = "N", conflicts_with = "aggregate")]
+        event: Option<u64>,
+    },
+    /// Give up a poison event; rebuilds leave it out too
+    Skip {
+        #[command(flatten)]
+        target: Target,
+        /// Number of the event
+        #[arg(long, value_name = "N")]
+        event: u64,
+        /// Reason, which status shows
+        #[arg(long, value_name = "TEXT")]
+        why: String,
     },
     /// Empty a projection now; readers see partial results until it has caught up
     Reset(Target),
@@ -84,12 +99,23 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     let mut output = Output::stdout(args.mode);
     match &args.command {
         ProjectionsCommand::List { database } => {
-            list(&mut output, &admin::list(&open(database)).await?)
+            let db = open(database);
+            list(&mut output, &[admin::list(&db).await?, admin::list_reactors(&db).await?].concat())
         }
         ProjectionsCommand::Status(Target { database, name }) => {
             status(&mut output, &open(database), name).await
         }
-        ProjectionsCommand::Retry { target: Target { database, name }, aggregate } => {
+        ProjectionsCommand::Retry { target, event: Some(event), .. } => {
+            admin::retry_event(&open(&target.database), &target.name, *event).await?;
+            say(format_args!("{}: event {event} will be tried again", target.name));
+            Ok(())
+        }
+        ProjectionsCommand::Skip { target: Target { database, name }, event, why } => {
+            admin::skip(&open(database), name, *event, why).await?;
+            say(format_args!("{name}: event {event} is skipped"));
+            Ok(())
+        }
+        ProjectionsCommand::Retry { target: Target { database, name }, aggregate, event: None } => {
             let count = admin::retry(&open(database), name, aggregate.as_deref()).await?;
             if let (0, Some(aggregate)) = (count, aggregate) {
                 bail!("{aggregate} has not failed in {name}: see `quire projections status`");
@@ -141,10 +167,44 @@ async fn status(output: &mut Output<'_>, db: &dyn Database, name: &str) -> Resul
         vec![it.generation.into(), it.aggregate_id.into(), it.position.into(), it.error.into()]
     };
     let rows: Vec<_> = admin::failures(db, name).await?.into_iter().map(row).collect();
+    if !rows.is_empty() {
+        output.table(&["generation", "aggregate", "position", "error"], &rows)?;
+    }
+    let mut rows: Vec<Vec<Value>> = Vec::new();
+    for it in admin::poison(db, name).await? {
+        rows.push(vec![
+            it.generation.into(),
+            it.part.into(),
+            it.position.into(),
+            it.kind.into(),
+            it.state.to_string().into(),
+            u64::from(it.attempts).into(),
+            it.error.into(),
+        ]);
+    }
     if rows.is_empty() {
         return Ok(());
     }
-    output.table(&["generation", "aggregate", "position", "error"], &rows)
+    output.table(&["generation", "aggregate", "event", "type", "state", "attempts", "error"], &rows)
+}
+
+/// Fails if one of the failures of `new` stops its rebuild. A parked event does not.
+async fn check_failures(db: &dyn Database, name: &str, new: Generation) -> Result<()> {
+    let failed = format!("the rebuild of {name} has failed, and the old copy stays in use");
+    let mut parked = 0;
+    for Poison { generation, position, kind, state, error, .. } in admin::poison(db, name).await? {
+        match state {
+            _ if generation != new.number => {}
+            State::Stopped => bail!(
+                "{failed}: it has stopped at event {position} ({kind}): {error}: see `quire \
+                 projections status`"
+            ),
+            State::Parked => parked += 1,
+            _ => {}
+        }
+    }
+    ensure!(new.failed <= parked, "{failed}: see `quire projections status`");
+    Ok(())
 }
 
 /// Shows a rebuild's progress until the swap. Fails if it makes no progress for `patience`.
@@ -159,10 +219,9 @@ async fn follow(db: &dyn Database, name: &str, generation: u64, patience: Durati
             ensure!(active.number == generation, "the rebuild of {name} was ended by a reset");
             return Ok(());
         };
-        ensure!(
-            new.failed == 0,
-            "the rebuild of {name} has failed, and the old copy stays in use: see `quire projections status`"
-        );
+        if new.failed > 0 {
+            check_failures(db, name, new).await?;
+        }
         bar.set_length(head);
         bar.set_position(head.saturating_sub(new.lag));
         if bar.position() != last.0 {

@@ -23,13 +23,13 @@ use crate::server::net::accepted::Counted;
 use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
 use quire_base::{DatabaseName, Freshness, Permission, limits};
 
-const EVENTS: &str = "text/event-stream";
+pub(super) const EVENTS: &str = "text/event-stream";
 
 /// Interval of the comments that keep a quiet stream open.
-const COMMENT_EVERY: Duration = Duration::from_secs(15);
+pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
 
 /// Shortest time between two reads of one consumer. A busy database's changes so go in groups.
-const READ_PAUSE: Duration = Duration::from_millis(2);
+pub(super) const READ_PAUSE: Duration = Duration::from_millis(2);
 
 const ENDS: &str = "SELECT recording, \
     coalesce((SELECT position - length(change) FROM _quire_changes ORDER BY position \
@@ -115,11 +115,18 @@ struct Consumer {
 }
 
 pub(super) async fn consume(call: HttpRequest) -> Answer {
-    let wants_events =
-        call.header(ACCEPT).is_some_and(|accept| accept.to_ascii_lowercase().contains(EVENTS));
-    let mut response = match open_stream(&call).await {
+    for_event_source(&call, open_stream(&call).await)
+}
+
+pub(super) fn wants_events(call: &HttpRequest) -> bool {
+    call.header(ACCEPT).is_some_and(|accept| accept.to_ascii_lowercase().contains(EVENTS))
+}
+
+/// Adapts the answer to a request for a stream, so that an EventSource can use it.
+pub(super) fn for_event_source(call: &HttpRequest, answer: Answer) -> Answer {
+    let mut response = match answer {
         // After any status but 200, an EventSource never connects again.
-        Err(problem) if wants_events && problem.status == StatusCode::SERVICE_UNAVAILABLE => {
+        Err(problem) if wants_events(call) && problem.status == StatusCode::SERVICE_UNAVAILABLE => {
             // No empty line follows: it would end an event without an id, and so clear the last id.
             let why = serde_json::to_string(&problem).unwrap_or_default();
             let mut response = typed(EVENTS, format!("retry: 1000\n: {why}\n"));

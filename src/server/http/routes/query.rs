@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::member::Failure;
 use crate::server::client::{ClientError, SessionOptions};
-use crate::server::http::once::{self, Key, POSITION_HEADER};
+use crate::server::http::once::{self, Key, POSITION_HEADER, reused};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, JSON, Problem};
 use crate::server::http::request::{HttpRequest, as_text};
@@ -80,11 +80,6 @@ fn value(json: serde_json::Value) -> Result<Value, Problem> {
     };
     let why = r#"a value is null, true, false, a number of 64 bits, a string, or {"base64":".."}"#;
     value.ok_or_else(|| Problem::bad("ARGS_INVALID", why))
-}
-
-fn reused() -> Problem {
-    let why = "this Idempotency-Key was used for another request, so nothing was done";
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID", why)
 }
 
 /// Fails if `sql` looks like a file from which `curl -d @FILE` has removed the line ends. A `--`

@@ -1,0 +1,165 @@
+//! Erased keys on a real node: in later copies, in recorded changes, and after a restore.
+
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use cluster_tests::{Cluster, file_names, program};
+use quire_events::db::{self, Database, ReadLevel, Statement, WriteId};
+use quire_events::erasure::{self, Keys};
+use quire_events::schema;
+
+/// Start of each key that a test searches for.
+const MARK: &[u8] = b"a key!";
+
+const INSERT: &str = "INSERT INTO ev_key VALUES(?1, ?2)";
+
+/// One node, and the working directory of its operator.
+struct Operator {
+    cluster: Cluster,
+    dir: tempfile::TempDir,
+}
+
+impl Operator {
+    async fn start() -> Result<Operator> {
+        Ok(Operator { cluster: Cluster::start(1).await?, dir: tempfile::tempdir()? })
+    }
+
+    fn database(&self, name: &str) -> Result<Arc<dyn Database>> {
+        Ok(Arc::new(db::Cluster::new(self.cluster.client()?.database(name))))
+    }
+
+    /// Runs a command, checks its exit code, and returns all that it printed.
+    fn run(&self, command: &str, code: i32) -> Result<String> {
+        let mut quire = Command::new(program()?);
+        quire.args(command.split(' ')).args(["--server", &self.cluster.servers()]);
+        let output = quire.current_dir(self.dir.path()).stdin(Stdio::null()).output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(output.status.code() == Some(code), "{command}: {said}");
+        Ok(said)
+    }
+
+    fn says(&self, command: &str, code: i32, words: &str) -> Result<()> {
+        let said = self.run(command, code)?;
+        ensure!(said.contains(words), "{command}: {said}");
+        Ok(())
+    }
+
+    /// Counts the keys in all pages of a database. A backup has the same pages, but compressed.
+    fn copies(&self, name: &str) -> Result<usize> {
+        self.run(&format!("dump {name} {name}.db"), 0)?;
+        let bytes = std::fs::read(self.dir.path().join(format!("{name}.db")))?;
+        Ok(bytes.windows(MARK.len()).filter(|it| *it == MARK).count())
+    }
+
+    /// Returns the lists that commands have left behind.
+    fn lists(&self) -> Result<Vec<String>> {
+        let mut names = file_names(self.dir.path())?;
+        names.retain(|name| name.starts_with("erasures-"));
+        Ok(names)
+    }
+}
+
+/// Returns subjects of mixed lengths, in no order.
+fn subjects(count: usize) -> Vec<String> {
+    (0..count).map(|n| format!("{}{}", n * 7919 % 10_007, "x".repeat(n * n % 97))).collect()
+}
+
+/// An application erases 500 subjects, and then makes a backup. Past bugs: page splits had left a
+/// quarter of the keys in it, and the recorded change of an erasure had the key.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_later_copy_and_no_change_has_an_erased_key() -> Result<()> {
+    let operator = Operator::start().await?;
+    let (subjects, key) = (subjects(500), [MARK, &[7; 26]].concat());
+    let db = operator.database("shop")?;
+    schema::create_schema(&*db).await?;
+    for chunk in subjects.chunks(50) {
+        let insert = |subject: &String| Statement::new(INSERT).bind(subject).bind(&key[..]);
+        db.write(&WriteId::random(), chunk.iter().map(insert).collect::<Vec<_>>().into()).await?;
+        erasure::erase_all(&*db, &chunk[..10]).await?;
+    }
+    erasure::erase_all(&*db, &subjects).await?;
+    assert_eq!(operator.copies("shop")?, 0);
+
+    operator.run("changes on shop", 0)?;
+    let keys = Keys::open(db.clone()).await?;
+    keys.seal("ann", b"tea").await?;
+    keys.erase("ann").await?;
+    let delete = Statement::new("DELETE FROM ev_key WHERE subject = 'ann'");
+    db.write(&WriteId::random(), delete.into()).await?;
+    let select = Statement::new("SELECT change FROM _quire_changes ORDER BY position");
+    let mut changes = String::new();
+    for mut row in db.read(ReadLevel::Linearizable, select).await? {
+        changes += &row.take::<String>(0)?;
+    }
+    ensure!(changes.matches(r#""table":"ev_key""#).count() == 3, "{changes}");
+    ensure!(!changes.contains("secret") && !changes.contains("base64"), "{changes}");
+
+    // A file from elsewhere has copies already. One VACUUM removes them, and makes no new ones.
+    let file = rusqlite::Connection::open(operator.dir.path().join("old.db"))?;
+    file.execute_batch(
+        "PRAGMA secure_delete = OFF; BEGIN; \
+         CREATE TABLE ev_key(subject TEXT PRIMARY KEY, secret BLOB NOT NULL) WITHOUT ROWID",
+    )?;
+    for subject in &subjects {
+        file.execute(INSERT, (subject, &key))?;
+    }
+    file.execute_batch("COMMIT")?;
+    drop(file);
+    for (name, is_cured) in [("stale", false), ("cured", true)] {
+        operator.run(&format!("import {name} old.db"), 0)?;
+        if is_cured {
+            operator.run(&format!("sql {name} VACUUM"), 0)?;
+        }
+        erasure::erase_all(&*operator.database(name)?, &subjects).await?;
+        assert_eq!(operator.copies(name)? == 0, is_cured, "{name}");
+    }
+    Ok(())
+}
+
+/// An operator restores a backup from before some erasures. Past bug: their keys worked again, and
+/// nothing said so.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_repeats_the_erasures() -> Result<()> {
+    let operator = Operator::start().await?;
+    let db = operator.database("shop")?;
+    schema::create_schema(&*db).await?;
+    let keys = Keys::open(db.clone()).await?;
+    let (ann, bob) = (keys.seal("a \"nn\"\n", b"tea").await?, keys.seal("bob", b"rum").await?);
+    operator.run("backup shop shop.zst", 0)?;
+    operator.run("dump shop shop.db", 0)?;
+    keys.erase("a \"nn\"\n").await?;
+    let list = operator.run("erasures list shop", 0)?;
+    assert_eq!(list, "\"a \\\"nn\\\"\\n\"\n");
+
+    for command in ["restore --replace shop shop.zst", "import --replace shop shop.db"] {
+        operator.says(command, 0, "repeated 1 erasure in shop")?;
+        assert_eq!(keys.unseal(&ann).await?, None);
+    }
+    operator.run("restore --replace --no-erasures shop shop.zst", 0)?;
+    ensure!(keys.unseal(&ann).await?.is_some());
+
+    let write = |name: &str, text: &str| std::fs::write(operator.dir.path().join(name), text);
+    write("saved", &format!("\u{feff}{}\r\n", list.replace('\n', "\r\n")))?;
+    write("wrong", "\"bob\"\nann\n")?;
+    operator.says("erasures repeat shop wrong", 1, "line 2")?;
+    operator.says("erasures repeat shop saved", 0, "repeated 1 erasure")?;
+    ensure!(keys.unseal(&ann).await?.is_none() && keys.unseal(&bob).await?.is_some());
+
+    // The cluster was lost, so only a saved list knows the erasures.
+    operator.says("restore --replace lost shop.zst", 0, "erased keys may work again")?;
+    operator.says("restore --erasures saved found shop.zst", 0, "repeated 1 erasure in found")?;
+    operator.says("restore --erasures saved found shop.zst", 1, "use --replace")?;
+    operator.says("restore --all --erasures saved .", 2, "for one database")?;
+    ensure!(operator.lists()?.is_empty());
+
+    // A wrong file has no keys. The list, of more than one page, stays for the right one.
+    erasure::erase_all(&*db, &subjects(1000)).await?;
+    write("plain.sql", "CREATE TABLE t(a);\n")?;
+    operator.says("import --replace shop plain.sql", 0, "quire erasures repeat shop")?;
+    assert_eq!(operator.run("import --replace plain plain.sql", 0)?.lines().count(), 1);
+    let restore = format!("restore --replace --erasures {} shop shop.zst", operator.lists()?[0]);
+    operator.says(&restore, 0, "repeated 1001 erasures")?;
+    assert_eq!(keys.unseal(&ann).await?, None);
+    Ok(())
+}

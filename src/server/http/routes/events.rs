@@ -1,0 +1,221 @@
+//! `/db/NAME/logs`, `checkpoints` and `leases`. [`quire_events::http`] has their JSON and SQL.
+//!
+//! The leader answers, but any member serves a follower of a log from its own copy.
+//!
+//! *Invariant*: all events of one stream come from one database. After a restore the stream ends,
+//! and the client's next request finds out if events were lost.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
+use bytes::Bytes;
+use quire_events::http::{self, Call, Follower, Refusal};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::access::Need;
+use crate::member::Member;
+use crate::server::client::memory::charge_result;
+use crate::server::client::records::SessionRecord;
+use crate::server::client::{Replica, SessionOptions};
+use crate::server::http::database::SessionDatabase;
+use crate::server::http::once::Key;
+use crate::server::http::output::{Output, PIECE_BYTES, respond};
+use crate::server::http::problem::{Answer, JSON, Problem, typed};
+use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
+use quire_base::memory::Held;
+use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel};
+
+use super::changes::{COMMENT_EVERY, EVENTS, READ_PAUSE, for_event_source, wants_events};
+
+/// Interval of a stream's checks that this member has a leader. All streams share these checks.
+const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
+
+/// Time limit of such a check.
+const LEADER_CHECK_MAX: Duration = Duration::from_millis(1200);
+
+/// Serves all these routes. Each further handler would make the node's build slower.
+pub(super) async fn serve(call: HttpRequest) -> Answer {
+    let only_reads = call.head.method.is_safe();
+    // Of the paths that have a second name, only that of a log has `logs` in this place.
+    let mut parts = call.head.uri.path().split('/').skip(3);
+    if only_reads && parts.next() == Some("logs") && parts.next().is_some() && wants_events(&call) {
+        return for_event_source(&call, Box::pin(open_stream(&call)).await);
+    }
+    let name = call.database()?;
+    let role = if only_reads { Permission::Read } else { Permission::Write };
+    call.client.require(Need::On(name.as_str(), role)).await?;
+    call.take_permit()?;
+    if call.is_local() && !only_reads {
+        return Err(Problem::bad("SQLITE_READONLY", "@local only reads: leave it out of the URL"));
+    }
+    let (key, body) = (Key::of(&call)?, call.read_body().await?);
+    let body = call.check_json(&*call.unmark(body).await?)?;
+    let here = || Box::pin(answer(&call, &name, key.as_ref(), body.clone()));
+    if call.is_local() { here().await } else { call.at_leader(here).await }
+}
+
+async fn answer(call: &HttpRequest, name: &DatabaseName, key: Option<&Key>, body: Bytes) -> Answer {
+    let (is_quick, request) = (body.len() <= QUICK_JSON_BYTES_MAX, call.clone());
+    let parse = move || {
+        let (method, uri) = (request.head.method.as_str(), &request.head.uri);
+        Call::parse(method, uri.path(), uri.query().unwrap_or_default(), &body)
+    };
+    let parsed = match is_quick {
+        true => parse(),
+        false => {
+            call.member().env().executor.blocking(parse).await.ok_or_else(Problem::not_leader)?
+        }
+    };
+    let parsed = parsed.map_err(|refusal| problem(&refusal))?;
+    let db = SessionDatabase::open(call, name, call.session_options(), key).await?;
+    let (status, mut json) = match parsed.answer(db.clone(), db.write_id()).await {
+        Ok(answer) => answer,
+        Err(refusal) => return refuse(&db, &refusal),
+    };
+    json.push('\n');
+    if json.len() > PIECE_BYTES {
+        return Sender::start(call, db, json, None).await;
+    }
+    let mut response = typed(JSON, json);
+    *response.status_mut() = StatusCode::from_u16(status).unwrap_or_default();
+    Ok(response)
+}
+
+fn problem(refusal: &Refusal) -> Problem {
+    let status = StatusCode::from_u16(refusal.status).unwrap_or(StatusCode::BAD_REQUEST);
+    Problem::new(status, refusal.code, &refusal.message)
+}
+
+fn refuse(db: &SessionDatabase, refusal: &Refusal) -> Answer {
+    if let Some(problem) = db.problem_of(refusal) {
+        return Err(problem);
+    }
+    // A refusal can have more fields than a problem.
+    let mut response = problem(refusal).into_response();
+    *response.body_mut() = (refusal.json() + "\n").into();
+    Ok(response)
+}
+
+async fn open_stream(call: &HttpRequest) -> Answer {
+    let name = call.admit().await?;
+    call.client.check_admitted()?;
+    // The client may come from a member that was ahead of this one.
+    call.catch_up().await?;
+    call.unlist();
+    let (replica, level) = (Replica::Any, ReadLevel::Local.into());
+    let options = SessionOptions { replica, level, ..SessionOptions::default() };
+    let db = SessionDatabase::open(call, &name, options, None).await?;
+    let database = db.state.lock().await.json.session.database_id();
+    let (uri, last_id) = (&call.head.uri, call.header("last-event-id"));
+    let opened = http::follow(db.clone(), uri.path(), uri.query().unwrap_or_default(), last_id);
+    let mut follower = match opened.await {
+        Ok(follower) => follower,
+        Err(refusal) => return refuse(&db, &refusal),
+    };
+    let first = follower.read().await;
+    match first {
+        Ok(text) => Sender::start(call, db, text, Some((follower, database))).await,
+        Err(refusal) => refuse(&db, &refusal),
+    }
+}
+
+/// Sends a long answer or a stream. Until the end, the request keeps its permit and its session.
+struct Sender {
+    call: HttpRequest,
+    db: Arc<SessionDatabase>,
+    record: Arc<SessionRecord>,
+    /// Memory of the text that is being sent.
+    held: Held,
+    out: Output,
+}
+
+impl Sender {
+    /// Answers with `text`. A follower then continues, for as long as its database has the name.
+    async fn start(
+        call: &HttpRequest,
+        db: Arc<SessionDatabase>,
+        text: String,
+        follower: Option<(Follower, DatabaseId)>,
+    ) -> Answer {
+        let (call, record) = (call.clone(), db.state.lock().await.json.session.record.clone());
+        let content_type = if follower.is_some() { EVENTS } else { JSON };
+        let held = record.account().hold_nothing();
+        respond(content_type, move |out| Sender { call, db, record, held, out }.run(text, follower))
+            .await
+    }
+
+    async fn run(
+        mut self,
+        text: String,
+        follower: Option<(Follower, DatabaseId)>,
+    ) -> Result<Output, Problem> {
+        let (call, record) = (self.call.clone(), self.record.clone());
+        tokio::select! {
+            biased;
+            () = record.asked_to_end() => {
+                return Err(Problem::bad("SQLITE_INTERRUPT", "an operator ended the request"));
+            }
+            sent = self.send(text) => sent?,
+        }
+        let Some((follower, database)) = follower else { return Ok(self.out) };
+        // The end is no error for the client: it connects again, and is then told any reason.
+        tokio::select! {
+            biased;
+            () = call.stopped() => {}
+            () = record.asked_to_end() => {}
+            () = leader_lost(call.member()) => {}
+            _ = self.follow(follower, database) => {}
+        }
+        Ok(self.out)
+    }
+
+    async fn send(&mut self, text: String) -> Result<(), Problem> {
+        self.record.begin(&format!("GET {}", self.call.head.uri.path()));
+        charge_result(&mut self.held, text.capacity())?;
+        self.out.bytes = text.into_bytes();
+        self.out.flush().await?;
+        Ok(self.held.resize(0)?)
+    }
+
+    /// Sends events until the stream must end.
+    async fn follow(&mut self, mut follower: Follower, database: DatabaseId) -> Option<()> {
+        let (call, db) = (self.call.clone(), self.db.clone());
+        let (name, mut rules) = (call.database().ok()?, call.context().access.watch());
+        let mut comments = tokio::time::interval_at(Instant::now() + COMMENT_EVERY, COMMENT_EVERY);
+        loop {
+            call.client.check(Need::On(name.as_str(), Permission::Read)).ok()?;
+            let next_version = db.state.lock().await.json.session.watched().ok()?.next_version();
+            let (began, text) = (Instant::now(), follower.read().await.ok()?);
+            // A session continues with the database that has its name now.
+            if db.state.lock().await.json.session.database_id() != database {
+                return None;
+            }
+            self.send(text).await.ok()?;
+            tokio::select! {
+                biased;
+                () = self.out.closed() => return None,
+                _ = comments.tick() => self.send(":\n\n".to_owned()).await.ok()?,
+                _ = rules.changed() => {}
+                () = async {}, if !follower.is_at_head() => {}
+                () = next_version => {
+                    if let Some(rest) = READ_PAUSE.checked_sub(began.elapsed()) {
+                        sleep(rest).await;
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Returns when this member no longer gets new commits. The client must then try another member.
+async fn leader_lost(member: &Member) {
+    loop {
+        sleep(LEADER_CHECK_EVERY).await;
+        let check = member.confirm_local(Some(LEADER_CHECK_EVERY));
+        if !matches!(timeout(LEADER_CHECK_MAX, check).await, Ok(Ok(()))) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Leaves no copies of the keys in `ev_key`. An erasure overwrites a key in its row. But SQLite
+//! moves rows between pages, and keeps the old bytes unless `PRAGMA secure_delete` is on.
+//!
+//! That PRAGMA makes deltas larger, because zeros are changes too. So a connection turns it on only
+//! before its first statement that may move keys. It then stays on.
+//!
+//! *Invariant*: the PRAGMA stays off while `ev_key` is empty and no statement writes to it.
+
+use super::{Connection, SqlError, Verb};
+
+const ANY_KEY: &str = "/* quire */ SELECT 1 FROM main.ev_key LIMIT 1";
+
+impl Connection {
+    /// Makes SQLite zero the bytes that it frees, if the prepared statement may move keys.
+    #[inline]
+    pub(super) fn protect_keys(&self, sql: &str) -> Result<(), SqlError> {
+        if self.zeroes_freed.get() {
+            return Ok(());
+        }
+        // The authorizer sees no write of keys in VACUUM, REINDEX or ALTER. With `auto_vacuum`, even
+        // a new table moves a page of another table.
+        let verb = Verb::of(sql);
+        let may_move_rows =
+            matches!(verb, Verb::Create | Verb::Alter | Verb::Analyze | Verb::Vacuum | Verb::Other);
+        if self.guard.writes_keys()
+            || may_move_rows
+                && self.link.may_write()
+                && self.has_keys()?
+                && !self.only_frees(sql)?
+        {
+            self.stop.uncounted(|| self.internally("PRAGMA main.secure_delete = ON"))?;
+            self.zeroes_freed.set(true);
+        }
+        Ok(())
+    }
+
+    /// True for DROP TABLE without `auto_vacuum`, which moves no page. The authorizer sees a drop of
+    /// `ev_key` as a write of keys.
+    fn only_frees(&self, sql: &str) -> Result<bool, SqlError> {
+        if !sql.trim_start().get(..11).is_some_and(|it| it.eq_ignore_ascii_case("DROP TABLE ")) {
+            return Ok(false);
+        }
+        let mode = || self.raw.pragma_query_value(None, "auto_vacuum", |row| row.get::<_, i64>(0));
+        self.stop.uncounted(|| Ok(self.unjudged(mode)? == 0))
+    }
+
+    fn has_keys(&self) -> Result<bool, SqlError> {
+        let has_row = || self.run_own_statement(ANY_KEY, |it| it.exists([]));
+        self.stop.uncounted(|| {
+            match self.unjudged(|| self.raw.table_exists(Some("main"), "ev_key"))? {
+                true => self.keeping_deferral(has_row),
+                false => Ok(false),
+            }
+        })
+    }
+}
