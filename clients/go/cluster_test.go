@@ -127,11 +127,19 @@ func requireCluster(t *testing.T) {
 
 func findLeader(t *testing.T) *node {
 	t.Helper()
+	return findLeaderExcept(t, nil)
+}
+
+func findLeaderExcept(t *testing.T, skipped *node) *node {
+	t.Helper()
 	requireCluster(t)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	for pause := backoff(0); pause.wait(ctx); {
 		for _, n := range nodes {
+			if n == skipped {
+				continue
+			}
 			if s, err := new(connector).probe(ctx, n.address, false); err == nil {
 				s.Close()
 				return n

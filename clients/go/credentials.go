@@ -28,20 +28,20 @@ var (
 // credentialFiles has the paths from the connection string. An empty path is not set.
 type credentialFiles struct{ ca, cert, key, token string }
 
-// readAuthFrame returns nil if there is no token.
-func (f credentialFiles) readAuthFrame() ([]byte, error) {
+// readToken returns an empty text if there is no token.
+func (f credentialFiles) readToken() (string, error) {
 	if f.token == "" {
-		return nil, nil
+		return "", nil
 	}
 	content, err := os.ReadFile(f.token)
 	if err != nil {
-		return nil, fmt.Errorf("quire: token_file: %w", err)
+		return "", fmt.Errorf("quire: token_file: %w", err)
 	}
 	token := strings.TrimSpace(string(content))
 	if !wholeToken.MatchString(token) {
-		return nil, fmt.Errorf("quire: token_file %s has no token: use `quire user token`", f.token)
+		return "", fmt.Errorf("quire: token_file %s has no token: use `quire user token`", f.token)
 	}
-	return newFrame(requestAuth).putText(token).finish(), nil
+	return token, nil
 }
 
 // readTLSConfig returns nil for plain text.

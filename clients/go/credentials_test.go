@@ -56,8 +56,12 @@ func startSecureNode(t *testing.T, dir string) *node {
 // openSecure takes settings with paths that are relative to dir.
 func openSecure(t *testing.T, n *node, dir, settings string) *sql.DB {
 	t.Helper()
+	return open(t, secureDSN(n, dir, settings))
+}
+
+func secureDSN(n *node, dir, settings string) string {
 	settings = strings.ReplaceAll(settings, "=", "="+dir+"/")
-	return open(t, fmt.Sprintf("quire://%s/shop?timeout=%v&%s", n.address, patience, settings))
+	return fmt.Sprintf("quire://%s/shop?timeout=%v&%s", n.address, patience, settings)
 }
 
 func expectUnauthorized(t *testing.T, db *sql.DB, reason string) {
@@ -74,11 +78,18 @@ func TestCertificatesAndTokens(t *testing.T) {
 	requireCluster(t)
 	dir := t.TempDir()
 	n := startSecureNode(t, dir)
-	certified := openSecure(t, n, dir, "ca_file=ca.pem&cert_file=shop.pem&key_file=shop.key")
-	withToken := openSecure(t, n, dir, "ca_file=ca.pem&token_file=token")
+	const certificate = "ca_file=ca.pem&cert_file=shop.pem&key_file=shop.key"
+	const token = "ca_file=ca.pem&token_file=token"
+	certified, withToken := openSecure(t, n, dir, certificate), openSecure(t, n, dir, token)
+	createLog := func(settings string) error {
+		_, err := openEvents(t, secureDSN(n, dir, settings)).CreateLog(context.Background(), "orders")
+		return err
+	}
 	mustExec(t, certified, "CREATE TABLE t(v); INSERT INTO t VALUES (1)")
 	mustExec(t, withToken, "INSERT INTO t VALUES (2)")
 	expectValue(t, withToken, "1000000", "SELECT length(?)", make([]byte, 1000000))
+	check(t, createLog(certificate))
+	check(t, createLog(token))
 
 	for settings, reason := range map[string]string{
 		"ca_file=ca.pem":                                                  "needs a token",
@@ -87,6 +98,11 @@ func TestCertificatesAndTokens(t *testing.T) {
 		"ca_file=ca.pem&cert_file=other/shop.pem&key_file=other/shop.key": "remote error",
 	} {
 		expectUnauthorized(t, openSecure(t, n, dir, settings), reason)
+		// A node can reset the connection before its reason arrives. Then the outcome is unknown.
+		if err := createLog(settings); !IsUnauthorized(err) &&
+			!(errors.Is(err, ErrOutcomeUnknown) && strings.Contains(err.Error(), "cert_file")) {
+			t.Errorf("events with %s: got %v", settings, err)
+		}
 	}
 	expectUnauthorized(t, openSecure(t, findLeader(t), dir, "ca_file=ca.pem"), "TLS failed")
 

@@ -5,6 +5,8 @@
 // The driver finds the leader and follows it. A write carries a request id, and the cluster
 // executes each id once. So the driver can repeat a write whose answer was lost.
 //
+// OpenEvents takes the same connection string, for event logs, checkpoints and leases.
+//
 // Invariant: the driver never returns driver.ErrBadConn. After that error database/sql would
 // repeat the statement, and the repeat would have a new id.
 package quire
@@ -31,8 +33,12 @@ const (
 	probeTimeout = 3 * time.Second
 	// Time limit for the end of an interrupted query, if closing its socket loses nothing.
 	interruptTimeout = time.Second
-	// A call that waits for its answer looks for a new leader at this interval.
-	leaderCheckInterval = time.Second
+	// After this silence, a call checks whether its node is frozen.
+	silenceMax = 1100 * time.Millisecond
+	// Shortest time between two such checks of one node.
+	checkInterval = time.Second
+	// Time that a node has to answer before the client also asks the other nodes.
+	headStart = 400 * time.Millisecond
 	// The node adds a socket's idle time to the age of a request id. After this idle time the
 	// driver sends a small request first. Otherwise a new id could seem too old.
 	idleBeforeWriteMax = time.Second
@@ -64,6 +70,14 @@ func (d Driver) Open(dsn string) (driver.Conn, error) {
 
 // OpenConnector checks the connection string, and reads the files in it. It does not connect.
 func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
+	c, err := newConnector(dsn)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+func newConnector(dsn string) (*connector, error) {
 	if tokenInURL.MatchString(dsn) {
 		return nil, errors.New("quire: the connection string must not contain a token: use token_file")
 	}
@@ -94,7 +108,7 @@ func (Driver) OpenConnector(dsn string) (driver.Connector, error) {
 	if c.tls, err = c.files.readTLSConfig(); err != nil {
 		return nil, err
 	}
-	if c.authFrame, err = c.files.readAuthFrame(); err != nil {
+	if c.token, err = c.files.readToken(); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -109,13 +123,11 @@ type connector struct {
 	helloFlags atomic.Uint64
 	files      credentialFiles
 	tls        *tls.Config // nil for plain text.
-	authFrame  []byte      // nil without a token.
+	token      string      // Empty without a token.
+	watchdog   watchdog
 
-	mutex      sync.Mutex
-	leader     string    // Address of the last known leader, or empty.
-	leaderNode uint64    // Id of the leader that the last search found.
-	foundAt    time.Time // Time at which that search ended.
-	checkedAt  time.Time // Time of the last search by hasOtherLeader.
+	mutex  sync.Mutex
+	leader string // Address of the last known leader, or empty.
 }
 
 // applySetting returns false if the key or the value is invalid.

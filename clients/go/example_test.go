@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"time"
 
 	"quire.invalid/quire"
 )
@@ -58,4 +59,46 @@ func sell(ctx context.Context, shop *sql.DB, name string) (stock int, err error)
 		return 0, err
 	}
 	return stock - 1, tx.Commit()
+}
+
+// This consumer takes each order from the stock once. Any number of processes may run it.
+func ExampleEvents() {
+	ctx := context.Background()
+	events, err := quire.OpenEvents("quire://127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003/shop")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer events.Close()
+	orders, err := events.CreateLog(ctx, "orders")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for ; ; time.Sleep(time.Second) {
+		lease, err := events.TakeLease(ctx, "stock", 10*time.Second)
+		if err == nil {
+			err = lease.Hold(ctx, func(ctx context.Context) error {
+				return updateStock(ctx, orders, lease.Fence)
+			})
+		}
+		if !errors.Is(err, quire.ErrLeaseHeld) {
+			log.Print(err)
+		}
+	}
+}
+
+func updateStock(ctx context.Context, orders *quire.Log, fence quire.Fence) error {
+	checkpoint := orders.Checkpoint("stock")
+	saved, err := checkpoint.Load(ctx)
+	if err != nil {
+		return err
+	}
+	at := saved.Position
+	placed := quire.Selection{After: at, Query: []quire.Filter{{Types: []string{"Placed"}}}}
+	return orders.Follow(ctx, placed, func(event quire.Event) error {
+		take := quire.SQL("UPDATE item SET stock = stock - 1 WHERE name = ? ->> 'item'",
+			string(event.Data))
+		move := quire.Move{From: at, To: event.Position, Fence: fence, SQL: []quire.Statement{take}}
+		at = event.Position
+		return checkpoint.Move(ctx, move)
+	})
 }

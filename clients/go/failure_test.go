@@ -9,9 +9,11 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func expectError(t *testing.T, got, want error) {
@@ -149,17 +151,71 @@ func TestBrokenRowsEndWithAnError(t *testing.T) {
 	}
 }
 
-func TestWriteLeavesAFrozenLeader(t *testing.T) {
-	db := newDatabase(t)
-	leader := findLeader(t).process.Process
-	check(t, leader.Signal(syscall.SIGSTOP))
-	defer leader.Signal(syscall.SIGCONT)
-	mustExec(t, db, "INSERT INTO t VALUES (1)")
-	check(t, leader.Signal(syscall.SIGCONT))
-	expectTable(t, db, "1")
+// leftWithin is generous: the aim is 2 s. It is still far below the timeout of a call.
+const leftWithin = 7500 * time.Millisecond
+
+// expectWritesLeaveAFrozenLeader stops the leader, and then runs all writes at the same time.
+// The time of the election depends on the machine, so it does not count.
+func expectWritesLeaveAFrozenLeader(t *testing.T, writes ...func() error) {
+	t.Helper()
+	frozen := findLeader(t)
+	check(t, frozen.process.Process.Signal(syscall.SIGSTOP))
+	defer frozen.process.Process.Signal(syscall.SIGCONT)
+	results := make(chan error, len(writes))
+	for _, write := range writes {
+		go func(write func() error) { results <- write() }(write)
+	}
+	began := time.Now()
+	findLeaderExcept(t, frozen)
+	elected := time.Now()
+	for range writes {
+		check(t, <-results)
+	}
+	t.Logf("a new leader after %v, the writes after %v", elected.Sub(began), time.Since(began))
+	if late := time.Since(elected); late > leftWithin {
+		t.Errorf("the writes ended %v after the election", late)
+	}
+}
+
+// One write has a socket to the frozen leader. One must dial, and knows that leader. One knows none.
+func TestWritesLeaveAFrozenLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long")
+	}
+	connected := newDatabase(t)
+	dsn := fmt.Sprintf("quire://%s/test%d?timeout=%v",
+		strings.Join(addresses, ","), databases, patience)
+	informed := open(t, dsn)
+	informed.SetMaxIdleConns(0)
+	check(t, informed.Ping())
+	var writes []func() error
+	for _, db := range []*sql.DB{connected, informed, open(t, dsn)} {
+		db := db
+		writes = append(writes, func() error {
+			_, err := db.Exec("INSERT INTO t VALUES (1)")
+			return err
+		})
+	}
+	expectWritesLeaveAFrozenLeader(t, writes...)
+	expectTable(t, connected, "1,1,1")
+}
+
+// A former leader may still run a slow statement. Its caller must get the answer.
+func TestNodeThatAnswersIsNotLeftForAnotherLeader(t *testing.T) {
+	leader, c := findLeader(t), &connector{addresses: addresses}
+	follower := nodes[0]
+	if follower == leader {
+		follower = nodes[1]
+	}
+	if c.isReplaced(&socket{address: follower.address}) {
+		t.Fatal("the driver has left a node that answers")
+	}
 }
 
 func TestInsertsRunOnceWhileLeadersAreKilled(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long")
+	}
 	const writers, kills = 8, 3
 	total := 2000
 	if text := os.Getenv("QUIRE_TEST_INSERTS"); text != "" {

@@ -67,6 +67,9 @@ func TestFailedCommitKeepsTemporaryTables(t *testing.T) {
 }
 
 func TestSettingsOfATransactionSurviveANewLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("long")
+	}
 	c := takeConn(t, newDatabase(t))
 	mustExec(t, c, `CREATE TABLE parent(k PRIMARY KEY); INSERT INTO parent VALUES (1);
 		CREATE TABLE child(k REFERENCES parent ON DELETE CASCADE); INSERT INTO child VALUES (1);
@@ -140,10 +143,17 @@ func TestTimeoutEndsAnExecWithEndlessRows(t *testing.T) {
 	expectError(t, err, context.DeadlineExceeded)
 }
 
-func TestOldSearchDoesNotEndACall(t *testing.T) {
-	began := time.Now()
-	c := &connector{leaderNode: 1, foundAt: began.Add(-time.Hour)}
-	if c.hasOtherLeader(context.Background(), 2, began) {
-		t.Fatal("a search from before the call has ended the call")
+func TestOldCheckDoesNotEndACall(t *testing.T) {
+	t.Parallel()
+	began := time.Now().Add(-silenceMax)
+	w := watchdog{checks: map[string]*lastChecks{"a:1": {frozenAt: began.Add(-time.Second)}}}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	hasRecovered := func() bool {
+		cancel()
+		return false
+	}
+	if w.wait(ctx, "a:1", func() time.Time { return began }, hasRecovered) {
+		t.Fatal("a check from before the call has ended the call")
 	}
 }

@@ -105,16 +105,17 @@ func describeBreak(address string, err error) error {
 }
 
 // watch makes reads and writes fail when the context ends, until the caller calls stop.
-// With a connector they also fail when another node leads: a frozen node never closes the socket.
+// With a connector they also fail when the node is frozen and another node leads.
 func (s *socket) watch(ctx context.Context, c *connector) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	stopped, began := make(chan struct{}), time.Now()
 	go func() {
 		defer close(stopped)
-		for sleep(ctx, leaderCheckInterval) {
-			if c != nil && c.hasOtherLeader(ctx, s.node, began) {
-				break
-			}
+		if c == nil {
+			<-ctx.Done()
+		} else {
+			silentSince := func() time.Time { return began }
+			c.watchdog.wait(ctx, s.address, silentSince, func() bool { return c.isReplaced(s) })
 		}
 		s.SetDeadline(time.Unix(1, 0))
 	}()
@@ -143,10 +144,9 @@ func networkOf(address string) string {
 	return "tcp"
 }
 
-// probe returns a socket if the node at the address leads. Otherwise it asks the leader that
-// the node names, if follow is set.
-func (c *connector) probe(parent context.Context, address string, follow bool) (*socket, error) {
-	ctx, cancel := context.WithTimeout(parent, probeTimeout)
+// dial connects to a node, with TLS if that is set.
+func (c *connector) dial(ctx context.Context, address string) (*socket, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	connection, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
 	if err == nil && c.tls != nil {
@@ -155,7 +155,18 @@ func (c *connector) probe(parent context.Context, address string, follow bool) (
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}
+	return &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}, nil
+}
+
+// probe returns a socket if the node at the address leads. Otherwise it asks the leader that
+// the node names, if follow is set.
+func (c *connector) probe(parent context.Context, address string, follow bool) (*socket, error) {
+	ctx, cancel := context.WithTimeout(parent, probeTimeout)
+	defer cancel()
+	s, err := c.dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
 	leader, leaderAddress, err := s.askLeader(ctx, c)
 	if err == nil && leader == s.node {
 		return s, nil
@@ -176,11 +187,14 @@ func (c *connector) probe(parent context.Context, address string, follow bool) (
 func (s *socket) askLeader(ctx context.Context, c *connector) (uint64, string, error) {
 	defer s.watch(ctx, nil)()
 	hello := newFrame(requestHello).putWord(extensionVersion).putWord(c.helloFlags.Load()).finish()
-	requests := append(encoder{}.putWord(protocolVersion), c.authFrame...)
+	requests := encoder{}.putWord(protocolVersion)
+	if c.token != "" {
+		requests = append(requests, newFrame(requestAuth).putText(c.token).finish()...)
+	}
 	requests = append(append(requests, hello...), leaderFrame...)
 	var answer *frame
 	var err error
-	if c.authFrame == nil {
+	if c.token == "" {
 		answer, err = s.call(requests, answerHello)
 	} else if _, err = s.call(requests, answerEmpty); err == nil {
 		answer, err = s.receive(answerHello)
@@ -203,8 +217,35 @@ func (s *socket) askLeader(ctx context.Context, c *connector) (uint64, string, e
 	return leader, address, answer.err
 }
 
-// searchLeader asks all addresses at the same time, and returns the first socket to a leader.
+// searchLeader is probeAll, with short repeats while that waits for a silent node.
+// The other nodes name a frozen leader, or none, until the election has ended.
 func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	later := make(chan *socket, 1)
+	go func() {
+		var leader *socket
+		for next := time.Now().Add(headStart); leader == nil && sleep(ctx, time.Until(next)); {
+			next = time.Now().Add(headStart)
+			round, end := context.WithDeadline(ctx, next)
+			leader, _ = c.probeAll(round)
+			end()
+		}
+		later <- leader
+		cancel()
+	}()
+	s, err := c.probeAll(ctx)
+	cancel()
+	if leader := <-later; leader != nil && err != nil {
+		return leader, nil
+	} else if leader != nil {
+		leader.Close()
+	}
+	return s, err
+}
+
+// probeAll asks all addresses at the same time, and returns the first socket to a leader.
+func (c *connector) probeAll(ctx context.Context) (*socket, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type probed struct {
@@ -245,7 +286,7 @@ func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
 	}
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
-	c.leader, c.leaderNode, c.foundAt = leader.address, leader.node, time.Now()
+	c.leader = leader.address
 	return leader, nil
 }
 
@@ -255,7 +296,9 @@ func (c *connector) dialLeader(ctx context.Context) (*socket, error) {
 	address := c.leader
 	c.mutex.Unlock()
 	if address != "" {
-		if s, err := c.probe(ctx, address, false); err == nil {
+		first, cancel := context.WithTimeout(ctx, headStart)
+		defer cancel()
+		if s, err := c.probe(first, address, false); err == nil {
 			return s, nil
 		}
 		c.forgetLeader(address)
@@ -271,18 +314,24 @@ func (c *connector) forgetLeader(address string) {
 	}
 }
 
-// hasOtherLeader searches once per interval at most, however many calls wait.
-// It ignores a search from before the call began: the node may have become the leader since then.
-func (c *connector) hasOtherLeader(ctx context.Context, node uint64, began time.Time) bool {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	if time.Since(c.checkedAt) >= leaderCheckInterval {
-		c.checkedAt = time.Now()
-		c.mutex.Unlock()
-		if s, err := c.searchLeader(ctx); err == nil {
-			s.Close()
+// isReplaced reports whether another node leads, and the socket's node is silent on a new socket.
+func (c *connector) isReplaced(silent *socket) bool {
+	answers := func(ctx context.Context) bool {
+		s, err := c.dial(ctx, silent.address)
+		if err != nil {
+			return false
 		}
-		c.mutex.Lock()
+		defer s.Close()
+		// A refusal is an answer too.
+		s.askLeader(ctx, c)
+		return !s.answeredAt.IsZero()
 	}
-	return c.leaderNode != node && c.foundAt.After(began)
+	return isOvertaken(answers, func(ctx context.Context) bool {
+		s, err := c.searchLeader(ctx)
+		if err != nil {
+			return false
+		}
+		defer s.Close()
+		return s.node != silent.node
+	})
 }

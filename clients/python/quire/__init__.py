@@ -34,6 +34,16 @@ from sqlite3 import (
 from .connection import LEGACY_TRANSACTION_CONTROL, Connection, Cursor
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 
+__all__ = [
+    "LEGACY_TRANSACTION_CONTROL", "PARSE_COLNAMES", "PARSE_DECLTYPES", "Binary", "Connection",
+    "Cursor", "DataError", "DatabaseError", "Date", "DateFromTicks", "Error", "IntegrityError",
+    "InterfaceError", "InternalError", "NoLeader", "NotSupportedError", "OperationalError",
+    "OutcomeUnknown", "PrepareProtocol", "ProgrammingError", "Row", "SessionLost", "Time",
+    "TimeFromTicks", "Timestamp", "TimestampFromTicks", "TransactionRolledBack", "Warning",
+    "apilevel", "connect", "paramstyle", "register_adapter", "register_converter",
+    "sqlite_version", "sqlite_version_info", "threadsafety",
+]
+
 apilevel = "2.0"
 paramstyle = "qmark"
 # Threads may share a connection, but not a cursor.

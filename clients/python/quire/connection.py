@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable
 from sqlite3 import NotSupportedError, ProgrammingError
 
 from . import sql, wire
-from .credentials import Credentials, Path, parse_query, refuse_token
+from .credentials import Credentials, Path, parse_url
 from .link import Cluster
 from .session import Session
 from .sql import Kind, Statement
@@ -73,15 +73,10 @@ class Connection:
         token: str | None = None,
         ssl_context: ssl.SSLContext | None = None,
     ):
-        refuse_token(url)
-        location, _, query = url.removeprefix("quire://").partition("?")
-        addresses, _, database = location.rpartition("/")
-        is_name = database and "\0" not in database
-        if not url.startswith("quire://") or not addresses or not is_name:
-            raise ProgrammingError(f"{url!r} is not valid: write quire://host:port,host:port/name")
+        given, database, options = parse_url(url)
         if detect_types & sqlite3.PARSE_DECLTYPES:
             raise NotSupportedError("the node sends no declared types: use PARSE_COLNAMES")
-        self.row_factory = None
+        self.row_factory: Callable | None = None
         self.text_factory = str
         self._parses_names = bool(detect_types & sqlite3.PARSE_COLNAMES)
         self._isolation_level = _check_isolation_level(isolation_level)
@@ -91,9 +86,8 @@ class Connection:
         settings = [f"PRAGMA busy_timeout = {int(timeout * 1000)}"]
         if not foreign_keys:
             settings.append("PRAGMA foreign_keys = OFF")
-        given = [address.strip() for address in addresses.split(",")]
         files = dict(ca_file=ca_file, cert_file=cert_file, key_file=key_file, token_file=token_file)
-        files = parse_query(query) | {key: path for key, path in files.items() if path is not None}
+        files = options | {key: path for key, path in files.items() if path is not None}
         credentials = Credentials(**files, token=token, ssl_context=ssl_context)
         cluster = Cluster(given, failover_timeout, create, credentials)
         self._session: Session | None = Session(cluster, database, settings)

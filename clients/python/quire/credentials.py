@@ -25,7 +25,18 @@ def refuse_token(text: str) -> None:
         raise ProgrammingError("a URL or a path must not contain a token: use token_file or token")
 
 
-def parse_query(query: str) -> dict[str, str]:
+def parse_url(url: str) -> tuple[list[str], str, dict[str, str]]:
+    """Returns the addresses, the database and the options of a URL."""
+    refuse_token(url)
+    location, _, query = url.removeprefix("quire://").partition("?")
+    addresses, _, database = location.rpartition("/")
+    is_name = database and "\0" not in database
+    if not url.startswith("quire://") or not addresses or not is_name:
+        raise ProgrammingError(f"{url!r} is not valid: write quire://host:port,host:port/name")
+    return [address.strip() for address in addresses.split(",")], database, _parse_query(query)
+
+
+def _parse_query(query: str) -> dict[str, str]:
     """Returns the options after the `?` of a URL."""
     options = {}
     for option in filter(None, query.split("&")):
@@ -70,7 +81,8 @@ class Credentials:
             source = "the keyword token" if token_file is None else f"token_file {token_file}"
             raise ProgrammingError(f"{source} has no token: use `quire user token`")
         self.ssl_context = ssl_context
-        # Empty if there is no token.
+        # Both are empty if there is no token.
+        self.auth_header = "" if token is None else f"Authorization: Bearer {token.strip()}\r\n"
         self.auth_frame = b"" if token is None else wire.encode_auth(token.strip())
 
 

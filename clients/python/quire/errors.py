@@ -1,9 +1,10 @@
-"""Exceptions. They are the classes of `sqlite3`, and four subclasses for failures of a cluster.
+"""Exceptions. They are the classes of `sqlite3`, and subclasses for a cluster and for events.
 
 Invariant: only `OutcomeUnknown` means that a write may have been executed or not.
 """
 
 import sqlite3
+from typing import Any
 
 # Quire's own codes: see crates/client/src/wire/code.rs.
 REQUEST_FORGOTTEN = 1101
@@ -40,6 +41,74 @@ class SessionLost(sqlite3.OperationalError):
     sqlite_errorcode = sqlite3.SQLITE_ABORT
     sqlite_errorname = "SQLITE_ABORT"
 
+
+class Refused(sqlite3.DatabaseError):
+    """The node has refused a request of `quire.events`. Nothing was changed."""
+
+    def __init__(self, status: int, problem: dict[str, Any]):
+        super().__init__(status, problem)
+        self.status = status
+        self.code: str = problem["code"]
+        self._problem = problem
+
+    def __str__(self) -> str:
+        return f"{self.code}: {self._problem.get('message')}"
+
+
+class WrongVersion(Refused):
+    """The source does not have the expected version. Read its events, and decide again."""
+
+    @property
+    def version(self) -> int:
+        """The present version."""
+        return int(self._problem["version"])
+
+
+class Rewound(Refused):
+    """A restore has lost the event at the given position."""
+
+    @property
+    def head(self) -> int:
+        """Number of the log's last event."""
+        return int(self._problem["head"])
+
+
+class ConditionFailed(Refused):
+    """An event matches `none_since`, or a statement has changed another number of rows."""
+
+
+class DuplicateEvent(Refused):
+    """The log has another event with this id."""
+
+
+class CheckpointMoved(Refused):
+    """The checkpoint is not at the given position. Load it again."""
+
+
+class Fenced(Refused):
+    """The lease has ended, or has another owner. Stop the work."""
+
+
+class LeaseHeld(Refused):
+    """Another owner has the lease."""
+
+
+class NotFound(Refused):
+    """The database, the log or the tables of events are missing."""
+
+
+REFUSALS: dict[str, type[Refused]] = {
+    "WRONG_VERSION": WrongVersion,
+    "REWOUND": Rewound,
+    "CONDITION_FAILED": ConditionFailed,
+    "DUPLICATE_EVENT": DuplicateEvent,
+    "CHECKPOINT_MOVED": CheckpointMoved,
+    "FENCED": Fenced,
+    "LEASE_HELD": LeaseHeld,
+    "NO_DATABASE": NotFound,
+    "NO_LOG": NotFound,
+    "NO_TABLES": NotFound,
+}
 
 _PRIMARY_NAMES = {
     sqlite3.OperationalError: "ERROR PERM ABORT BUSY LOCKED NOMEM READONLY INTERRUPT IOERR FULL "

@@ -1,7 +1,7 @@
 """Sockets to nodes, and the search for the leader.
 
-A statement may run for any time. While the leader is silent, the client asks the cluster for its
-leader. So the client notices a leader that was paused or cut off.
+A statement may run for any time. The client leaves a silent leader only if that node does not
+answer on a new connection, and another node leads. So it notices a frozen leader within 2 s.
 
 A link is one socket to one node. A `Connection` uses one link after another.
 
@@ -13,21 +13,25 @@ import socket
 import sqlite3
 import ssl
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from . import errors, wire
 from .credentials import Credentials
 
 DEFAULT_PORT = 9001
 # Time limit for one address to accept a connection, and for each step of its first answers.
-_PROBE_SECONDS = 2.0
-# Silence after which the client checks that its node still leads.
-_SILENCE_SECONDS = 1.0
+_PROBE_SECONDS = 1.5
+# Silence after which the client checks its node, and the time limit for each step of that check.
+_SILENCE_SECONDS = 1.1
+_CHECK_SECONDS = 0.5
+# Pause between two checks while no node leads.
+_RECHECK_SECONDS = 0.1
 # The system closes a socket whose other machine is gone after about 15 s.
 _KEEPALIVE = {"TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 2, "TCP_KEEPCNT": 5}
 _RECEIVE_BYTES = 64 << 10
 # These errors of TLS mean only that the connection broke.
 _TLS_BREAKS = ssl.SSLEOFError, ssl.SSLZeroReturnError, ssl.SSLSyscallError
+_GREETING_FAILURES = OSError, UnicodeError, wire.Malformed, sqlite3.ProgrammingError
 
 
 class LinkLost(Exception):
@@ -55,10 +59,14 @@ def parse_address(address: str, default_port: int = DEFAULT_PORT) -> str | tuple
     return host.strip("[]"), int(port)
 
 
-def _dial(address: str, ssl_context: ssl.SSLContext | None) -> socket.socket:
+def is_tls_refusal(error: BaseException) -> bool:
+    return isinstance(error, ssl.SSLError) and not isinstance(error, _TLS_BREAKS)
+
+
+def dial(address: str, ssl_context: ssl.SSLContext | None, seconds: float) -> socket.socket:
     target = parse_address(address)
     if isinstance(target, tuple):
-        sock = socket.create_connection(target, _PROBE_SECONDS)
+        sock = socket.create_connection(target, seconds)
     else:
         sock = socket.socket(socket.AF_UNIX)
     try:
@@ -69,7 +77,7 @@ def _dial(address: str, ssl_context: ssl.SSLContext | None) -> socket.socket:
                 if hasattr(socket, name):
                     sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
         else:
-            sock.settimeout(_PROBE_SECONDS)
+            sock.settimeout(seconds)
             sock.connect(target)
         if ssl_context is not None:
             host = target[0] if isinstance(target, tuple) else "localhost"
@@ -83,13 +91,15 @@ def _dial(address: str, ssl_context: ssl.SSLContext | None) -> socket.socket:
 class Link:
     """Socket to one node."""
 
-    def __init__(self, address: str, credentials: Credentials):
+    def __init__(self, address: str, credentials: Credentials, seconds: float):
         self.address = address
+        # The node may announce another address than the one that the client has used.
+        self._addresses = {address}
         self.node_id = 0
         # Last known `last_insert_rowid()` and `changes()` of the node's session.
         self.rowid = 0
         self.changes = 0
-        self._socket = _dial(address, credentials.ssl_context)
+        self._socket = dial(address, credentials.ssl_context, seconds)
         self._auth_frame = credentials.auth_frame
         self._received = bytearray()
         # Set while the link has an open database.
@@ -124,6 +134,7 @@ class Link:
             if kind == wire.NODES:
                 members = [(nodes.read_u64(), nodes.read_text()) for _ in range(nodes.read_u64())]
                 cluster.set_members([address for _, address in members])
+                self._addresses |= {address for node, address in members if node == self.node_id}
         self.call(wire.encode_open(database))
         self._is_open = True
 
@@ -208,22 +219,28 @@ class Link:
             rest = rest[self._wait_for(self._socket.send, rest) :]
 
     def _wait_for(self, operation: Callable, argument: object):
-        """Runs a socket operation, and waits for it as long as this node leads."""
-        confirmed_at = time.monotonic()
+        """Runs a socket operation, and waits for it as long as this node may answer."""
+        confirmed_at, is_suspect = time.monotonic(), False
         while True:
             try:
                 # After a timeout, TLS demands that `send` gets the same bytes again.
-                return operation(argument)
+                result = operation(argument)
+                if is_suspect:
+                    self._socket.settimeout(_SILENCE_SECONDS)
+                return result
             except TimeoutError as error:
                 # With an error number, the system has closed the socket.
                 if self._cluster is None or error.errno is not None:
                     raise
-            leader_id = self._cluster.find_leader_id(ask_last=self.address)
-            if leader_id == self.node_id:
+            named = self._cluster.ask_for_leader_id(self.address)
+            found = self._cluster.find_leader_id(self._addresses) if named is None else None
+            is_suspect = not named and found != self.node_id
+            self._socket.settimeout(_RECHECK_SECONDS if is_suspect else _SILENCE_SECONDS)
+            if not is_suspect:
                 confirmed_at = time.monotonic()
                 continue
             silent_seconds = time.monotonic() - confirmed_at
-            if leader_id is not None or silent_seconds >= self._cluster.failover_timeout:
+            if found is not None or silent_seconds >= self._cluster.failover_timeout:
                 raise LinkLost(f"{self.address} does not answer", True, silent_seconds)
 
 
@@ -251,9 +268,9 @@ class Cluster:
         kept = [address for address in self._order if address in known]
         self._order = list(dict.fromkeys(kept + known))
 
-    def connect_to_leader(self) -> Link:
+    def connect_to_leader(self, skip: Collection[str] = ()) -> Link:
         """Asks each address at most once. Raises `LinkLost` if no node says that it leads."""
-        waiting, results = list(self._order), {}
+        waiting, results = list(self._order), dict.fromkeys(skip, "is silent")
         named_leaders, tls_failures = {}, set()
         while waiting:
             address = waiting.pop(0)
@@ -261,16 +278,16 @@ class Cluster:
                 continue
             try:
                 with contextlib.ExitStack() as cleanup:
-                    link = Link(address, self._credentials)
+                    link = Link(address, self._credentials, _PROBE_SECONDS)
                     cleanup.callback(link.close)
                     leader_id, leader = link.greet(self.create)
                     if leader_id == link.node_id != 0:
                         cleanup.pop_all()
                         self._move(address, to_front=True)
                         return link
-            except (OSError, UnicodeError, wire.Malformed, sqlite3.ProgrammingError) as error:
+            except _GREETING_FAILURES as error:
                 results[address] = f"failed ({error})"
-                if isinstance(error, ssl.SSLError) and not isinstance(error, _TLS_BREAKS):
+                if is_tls_refusal(error):
                     tls_failures.add(address)
                 self._move(address, to_front=False)
                 continue
@@ -285,10 +302,17 @@ class Cluster:
             raise TlsFailed(report, maybe_executed=False)
         raise LinkLost(report, maybe_executed=False)
 
-    def find_leader_id(self, ask_last: str) -> int | None:
-        self._move(ask_last, to_front=False)
+    def ask_for_leader_id(self, address: str) -> int | None:
+        """Asks on a new connection. Returns 0 if the node knows no leader, `None` if it fails."""
         try:
-            with contextlib.closing(self.connect_to_leader()) as link:
+            with contextlib.closing(Link(address, self._credentials, _CHECK_SECONDS)) as link:
+                return link.greet(self.create)[0]
+        except _GREETING_FAILURES:
+            return None
+
+    def find_leader_id(self, skip: Collection[str]) -> int | None:
+        try:
+            with contextlib.closing(self.connect_to_leader(skip)) as link:
                 return link.node_id
         except LinkLost:
             return None

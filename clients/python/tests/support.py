@@ -85,12 +85,12 @@ def run_quire(*arguments):
 class Nodes:
     """Cluster of node processes. They are killed when the tests end."""
 
-    def __init__(self, count, secret_file=None):
+    def __init__(self, count, secret_file=None, timeouts=NODE_TIMEOUTS):
         self.addresses = find_free_addresses(count)
         self.kills = 0
         self._directory = make_directory()
         self._processes = {}
-        config = f"cluster = {self.addresses!r}\n{NODE_TIMEOUTS}"
+        config = f"cluster = {self.addresses!r}\n{timeouts}"
         if secret_file is not None:
             config = f"secret_file = '{secret_file}'\n{config}"
         (self._directory / "cluster.toml").write_text(config)
@@ -135,6 +135,10 @@ class Nodes:
         finally:
             process.send_signal(signal.SIGCONT)
 
+    def find_follower(self):
+        leader = self.find_leader()
+        return next(address for address in self.addresses if address != leader)
+
     def _restart_leader(self, signal_number):
         address = self.find_leader()
         self._processes[address].send_signal(signal_number)
@@ -164,6 +168,12 @@ def start_nodes(count):
     if "QUIRE_BIN" not in os.environ:
         raise RuntimeError("set QUIRE_BIN to the path of the quire program")
     return Nodes(count)
+
+
+@functools.cache
+def start_quick_nodes():
+    """Returns a cluster that elects a leader in less than a second, as the defaults do."""
+    return Nodes(3, timeouts="")
 
 
 class Proxy:

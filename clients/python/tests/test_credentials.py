@@ -10,6 +10,7 @@ import traceback
 import unittest
 
 import quire
+import quire.events
 
 from .support import PACKAGE, Nodes, NodeTest, Proxy, make_directory, needs, run_quire, start_nodes
 
@@ -68,6 +69,23 @@ class SecureTest(NodeTest):
                 with self.assertRaisesRegex(quire.DatabaseError, reason) as raised:
                     self.connect(**{"ca_file": self.ca_file} | keywords)
                 self.assertEqual(raised.exception.sqlite_errorcode, sqlite3.SQLITE_AUTH)
+
+    def test_events_take_the_same_credentials(self):
+        pair = {"cert_file": self.files / "shop.pem", "key_file": self.files / "shop.key"}
+        self.connect(f"{self.url}?{self.settings}").execute("CREATE TABLE t(v)")
+        with (
+            quire.events.connect(f"{self.url}?{self.settings}") as by_token,
+            quire.events.connect(self.url, ca_file=self.ca_file, **pair) as by_certificate,
+        ):
+            by_token.create_log("orders").append([quire.events.NewEvent("Placed")])
+            with by_certificate.log("orders").follow() as events:
+                self.assertEqual(next(events).type, "Placed")
+        for code, keywords in {
+            "UNAUTHORIZED": {"ca_file": self.ca_file, "token": WRONG_TOKEN},
+            "TLS_FAILED": {"ssl_context": ssl.create_default_context()},
+        }.items():
+            with self.assertRaisesRegex(quire.events.Refused, code):
+                quire.events.connect(self.url, **keywords)
 
     def test_a_large_write_leaves_a_paused_leader(self):
         shop = self.connect(f"{self.url}?{self.settings}", autocommit=True)

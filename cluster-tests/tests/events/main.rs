@@ -8,6 +8,7 @@ mod conductor;
 mod crashes;
 mod engines;
 mod erasures;
+mod example;
 mod gate;
 mod hosted;
 mod http;

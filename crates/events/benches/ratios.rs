@@ -1,10 +1,15 @@
 //! Measures the crate against plain SQL on a cluster, in alternating rounds. Prints the medians.
 //!
 //! `cargo bench -p quire-events -- quire://127.0.0.1:9001/bench PART...` needs an empty database.
-//! The parts are `appends`, `loads`, `queues`, `catch-up` and `delay`.
+//! The parts are `appends`, `streams`, `follow`, `loads`, `queues`, `catch-up` and `delay`.
+//! `streams` and `follow` also use HTTP, in plain text and without a token.
 
 #[path = "../examples/common/mod.rs"]
 mod common;
+#[path = "ratios/http.rs"]
+mod http;
+#[path = "ratios/streams.rs"]
+mod streams;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -57,25 +62,34 @@ async fn rate(tasks: usize, step: &Step) -> Result<f64> {
     Ok(count.load(Ordering::Relaxed) as f64 / begun.elapsed().as_secs_f64())
 }
 
-/// Prints the rate of each step, and its ratio to the first step in the same round.
 async fn compare(tasks: usize, steps: &[(&str, Step)]) -> Result<()> {
+    print_ratios(steps, &measure(tasks, steps).await?);
+    Ok(())
+}
+
+/// Returns the rates of each step, one for each round.
+async fn measure(tasks: usize, steps: &[(&str, Step)]) -> Result<Vec<Vec<f64>>> {
     let mut rates = vec![Vec::new(); steps.len()];
     for _ in 0..ROUNDS {
         for ((_, step), rates) in steps.iter().zip(&mut rates) {
             rates.push(rate(tasks, step).await?);
         }
     }
+    Ok(rates)
+}
+
+/// Prints the rate of each step, and its ratio to the first step in the same round.
+fn print_ratios(steps: &[(&str, Step)], rates: &[Vec<f64>]) {
     let spread = |mut values: Vec<f64>| {
         values.sort_by(f64::total_cmp);
         (values[0], values[ROUNDS / 2], values[ROUNDS - 1])
     };
-    for ((name, _), own) in steps.iter().zip(&rates) {
+    for ((name, _), own) in steps.iter().zip(rates) {
         let (low, ratio, high) = spread(own.iter().zip(&rates[0]).map(|(a, b)| a / b).collect());
         let rate = spread(own.clone()).1;
         println!("{name:<52} {rate:>9.2}/s  {ratio:.2} ({low:.2} to {high:.2})");
     }
     println!();
-    Ok(())
 }
 
 async fn appends(plain: &quire_client::Database, db: &Arc<dyn Database>) -> Result<()> {
@@ -307,6 +321,8 @@ async fn main() -> Result<()> {
     for part in std::env::args().skip(1) {
         match part.as_str() {
             "appends" => appends(&plain, &db).await?,
+            "streams" => streams::streams(&url, &plain, &db).await?,
+            "follow" => streams::follow(&url, plain.name(), &db).await?,
             "loads" => loads(&plain, &db).await?,
             "queues" => queues(&db).await?,
             "catch-up" => catch_up(&plain, &store).await?,
@@ -314,7 +330,10 @@ async fn main() -> Result<()> {
             // Cargo adds this argument.
             "--bench" => {}
             other if other == url => {}
-            _ => return Err("the parts are appends, loads, queues, catch-up and delay".into()),
+            _ => {
+                let parts = "appends, streams, follow, loads, queues, catch-up and delay";
+                return Err(format!("the parts are {parts}").into());
+            }
         }
     }
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -1,0 +1,378 @@
+"""HTTP/1.1 to the members of a cluster, for `quire.events`.
+
+Requests go to the leader if it is known, and else to any member. A request may take any time. The
+client leaves a silent member only if that member does not answer `/livez` on a new connection.
+
+Invariant: each attempt of a request has the same bytes, and so the same `Idempotency-Key`.
+"""
+
+import collections
+import contextlib
+import functools
+import json
+import math
+import os
+import random
+import sqlite3
+import ssl
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from .credentials import Credentials
+from .errors import REFUSALS, NoLeader, OutcomeUnknown, Refused, Rewound
+from .link import dial, is_tls_refusal, parse_address
+
+T = TypeVar("T")
+
+# Time limit for each step of a new connection.
+_DIAL_SECONDS = 1.5
+# Silence after which the client checks its member, and the time limit for each step of that check.
+_SILENCE_SECONDS = 1.1
+_CHECK_SECONDS = 0.5
+# A member sends a comment on a quiet stream every 15 s.
+_STREAM_SILENCE_SECONDS_MAX = 40.0
+_PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.01, 0.2
+_IDLE_CHANNELS_MAX = 64
+_RECEIVE_BYTES = 64 << 10
+_HEAD_BYTES_MAX = 64 << 10
+ANSWER_BYTES_MAX = 64 << 20
+# After these statuses the client repeats the request. Only a proxy sends 502.
+_REPEATED = (502, 503, 504)
+# After these statuses a write may have been executed.
+_DOUBTFUL = (500, 502, 504)
+_JITTER = random.SystemRandom()
+
+
+class _DeadlinePassed(Exception):
+    pass
+
+
+class Channel:
+    """Connection to one member. After an `OSError`, the caller must close it."""
+
+    def __init__(self, address: str, credentials: Credentials, seconds: float):
+        self.address = address
+        # Runs after each silence, and raises `OSError` to end the wait. `None` ends it at once.
+        self.on_silence: Callable[[], None] | None = None
+        self.headers: dict[str, str] = {}
+        self._socket = dial(address, credentials.ssl_context, seconds)
+        self._silence_seconds = seconds
+        self.heard_at = time.monotonic()
+        self._check_at = self.heard_at + seconds
+        self._process = os.getpid()
+        self._received = bytearray()
+        # Unread bytes of a body that has no chunks. `None` if the connection's end ends it.
+        self._bytes_left: int | None = None
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def watch(self, on_silence: Callable[[], None]) -> None:
+        """Makes the channel wait until `on_silence` fails."""
+        self.on_silence, self._silence_seconds = on_silence, _SILENCE_SECONDS
+        self._note_progress()
+
+    def is_reusable(self) -> bool:
+        """Returns false if the member has closed the idle connection, or after a fork."""
+        if self._process != os.getpid() or self.headers.get("connection") == "close":
+            return False
+        self._socket.settimeout(0)
+        try:
+            self._socket.recv(1)
+        except OSError as error:
+            return isinstance(error, BlockingIOError | ssl.SSLWantReadError)
+        return False
+
+    def ask(self, method: str, path: str, headers: str = "", body: bytes = b"") -> int:
+        """Sends a request, and reads the head of its answer. Returns the status."""
+        target = parse_address(self.address)
+        host, port = target if isinstance(target, tuple) else ("localhost", 80)
+        host = f"[{host}]" if ":" in host else host
+        head = f"{method} {path} HTTP/1.1\r\nHost: {host}:{port}\r\nContent-Length: {len(body)}\r\n"
+        rest = memoryview(f"{head}{headers}\r\n".encode() + body)
+        while rest:
+            rest = rest[self._wait_for(self._socket.send, rest) :]
+        first, *lines = self._read_until(b"\r\n\r\n").decode("latin-1").lower().split("\r\n")
+        if not first.startswith("http/1."):
+            raise ConnectionError("the answer is not HTTP")
+        fields = (line.partition(":") for line in lines)
+        self.headers = {name: value.strip() for name, _, value in fields}
+        length = self.headers.get("content-length")
+        self._bytes_left = None if length is None else _parse_size(length, 10)
+        return _parse_size(first[9:12], 10)
+
+    def read_body(self) -> bytes:
+        body = bytearray()
+        while part := self.read_part():
+            body += part
+            if len(body) > ANSWER_BYTES_MAX:
+                raise ConnectionError("the answer is too large")
+        return bytes(body)
+
+    def read_part(self) -> bytes:
+        """Returns the next bytes of the body, or none at its end."""
+        if self.headers.get("transfer-encoding") == "chunked":
+            size = self._read_until(b"\r\n").partition(b";")[0]
+            return self._read(_parse_size(size, 16) + 2)[:-2]
+        if self._bytes_left is not None:
+            size_left, self._bytes_left = self._bytes_left, 0
+            return self._read(size_left)
+        self.headers["connection"] = "close"
+        if not self._received:
+            self._receive()
+        return self._read(len(self._received))
+
+    def wait_for_part(self, deadline: float) -> bool:
+        """Waits until a stream has more bytes, or has ended. Returns false at the deadline."""
+        with contextlib.suppress(_DeadlinePassed):
+            if not self._received:
+                self._receive(deadline)
+            return True
+        return False
+
+    def _read_until(self, end: bytes) -> bytes:
+        while (length := self._received.find(end)) < 0:
+            if len(self._received) > _HEAD_BYTES_MAX or not self._receive():
+                raise ConnectionError("the member sent no complete answer")
+        return self._read(length + len(end))[:length]
+
+    def _read(self, length: int) -> bytes:
+        while len(self._received) < length:
+            if not self._receive():
+                raise ConnectionError("the member closed the connection")
+        data = bytes(self._received[:length])
+        del self._received[:length]
+        return data
+
+    def _receive(self, deadline: float = math.inf) -> bool:
+        """Returns false at the connection's end."""
+        part = self._wait_for(self._socket.recv, _RECEIVE_BYTES, deadline)
+        self._received += part
+        return bool(part)
+
+    def _wait_for(
+        self, operation: Callable[[Any], T], argument: object, deadline: float = math.inf
+    ) -> T:
+        while True:
+            seconds = min(self._check_at, deadline) - time.monotonic()
+            self._socket.settimeout(max(seconds, 0.001))
+            try:
+                # After a timeout, TLS demands that `send` gets the same bytes again.
+                result = operation(argument)
+            except TimeoutError as error:
+                # With an error number, the system has closed the socket.
+                if self.on_silence is None or error.errno is not None:
+                    raise
+                if time.monotonic() >= self._check_at:
+                    self.on_silence()
+                    self._check_at = time.monotonic() + self._silence_seconds
+                if time.monotonic() >= deadline:
+                    raise _DeadlinePassed from None
+                continue
+            self._note_progress()
+            return result
+
+    def _note_progress(self) -> None:
+        self.heard_at = time.monotonic()
+        self._check_at = self.heard_at + self._silence_seconds
+
+
+def _parse_size(text: str | bytes, base: int) -> int:
+    with contextlib.suppress(ValueError):
+        if 0 <= (size := int(text, base)) <= ANSWER_BYTES_MAX:
+            return size
+    raise ConnectionError("the answer has an impossible number")
+
+
+def _make_refusal(status: int, body: bytes) -> Refused:
+    try:
+        problem = json.loads(body)
+        return REFUSALS.get(problem["code"], Refused)(status, problem)
+    except (ValueError, KeyError, TypeError):
+        message = body[:200].decode(errors="replace")
+        return Refused(status, {"code": f"HTTP_{status}", "message": message})
+
+
+def _is_final(refusal: Refused) -> bool:
+    """Returns true if no earlier attempt was executed. Other errors can precede a key's lookup."""
+    is_judged = refusal.status in (400, 409, 413, 422) or isinstance(refusal, Rewound)
+    return is_judged and refusal.code != "SQLITE_INTERRUPT"
+
+
+class Retries:
+    """Pauses between attempts. The time limit begins at the first failure."""
+
+    def __init__(self, seconds: float):
+        self._seconds = seconds
+        self._deadline: float | None = None
+        self._pause = _PAUSE_SECONDS_MIN
+
+    def pause(self, reason: object) -> None:
+        """Raises `NoLeader` if the time has run out."""
+        now = time.monotonic()
+        if self._deadline is None:
+            self._deadline = now + self._seconds
+        if now >= self._deadline:
+            raise NoLeader(f"no member served the request within {self._seconds:g} s: {reason}")
+        time.sleep(min(_JITTER.uniform(self._pause / 2, self._pause), self._deadline - now))
+        self._pause = min(self._pause * 2, _PAUSE_SECONDS_MAX)
+
+
+class Members:
+    """Addresses of a cluster, and idle connections. Threads may share it."""
+
+    def __init__(self, addresses: list[str], credentials: Credentials, failover_timeout: float):
+        for address in addresses:
+            parse_address(address)
+        self.failover_timeout = failover_timeout
+        self._credentials = credentials
+        # The first address gets the requests. Addresses that failed are last. Threads replace the
+        # list without a lock: a lost change only costs an attempt.
+        self._order = list(dict.fromkeys(addresses))
+        self._must_search = True
+        self._idle: collections.deque[Channel] = collections.deque()
+        self._is_closed = False
+
+    def close(self) -> None:
+        self._is_closed = True
+        while channel := self._pop_idle():
+            channel.close()
+
+    def learn_addresses(self) -> None:
+        """Adds the addresses that the other members announce."""
+        cluster = self.call("GET", "/cluster")
+        others = [it["address"] for it in cluster["members"] if it["id"] != cluster["node"]]
+        self._order = list(dict.fromkeys(self._order + others))
+        self._must_search = True
+
+    def call(self, method: str, path: str, body: object = None, has_key: bool = False) -> Any:
+        """Returns the JSON of the answer. A write without a key must be safe to repeat."""
+        headers = self._credentials.auth_header + "Content-Type: application/json\r\n"
+        if has_key:
+            headers += f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
+        data = b"" if body is None else json.dumps(body, allow_nan=False).encode()
+        retries, in_doubt = Retries(self.failover_timeout), False
+        tls_refusals: set[str] = set()
+        try:
+            while True:
+                address, channel = self._choose(), None
+                try:
+                    channel = self._take(address)
+                    channel.watch(functools.partial(self._check_alive, address))
+                    status = channel.ask(method, path, headers, data)
+                    answer = channel.read_body()
+                except BaseException as error:
+                    if channel is not None:
+                        channel.close()
+                    if not isinstance(error, OSError):
+                        raise
+                    in_doubt |= channel is not None
+                    self._count_tls_refusal(address, error, tls_refusals)
+                    reason: Exception = error
+                else:
+                    self._give_back(channel)
+                    if 200 <= status < 300:
+                        return json.loads(answer)
+                    reason = refusal = _make_refusal(status, answer)
+                    in_doubt = status in _DOUBTFUL or (in_doubt and not _is_final(refusal))
+                    if status not in _REPEATED:
+                        raise refusal
+                self.leave(address)
+                retries.pause(f"{address}: {reason}")
+        except sqlite3.Error as error:
+            if not in_doubt or method == "GET":
+                raise
+            message = f"the write may have been executed, so check the data before a retry: {error}"
+            raise OutcomeUnknown(message) from error
+
+    def open_stream(self, path: str, retries: Retries) -> Channel:
+        """Returns a connection of its own, on which server-sent events follow."""
+        headers = self._credentials.auth_header + "Accept: text/event-stream\r\n"
+        while True:
+            address = self._choose()
+            try:
+                with contextlib.ExitStack() as cleanup:
+                    channel = Channel(address, self._credentials, _DIAL_SECONDS)
+                    cleanup.callback(channel.close)
+                    channel.watch(functools.partial(self._check_stream, channel))
+                    status = channel.ask("GET", path, headers)
+                    if status == 200 and "quire-error" not in channel.headers:
+                        cleanup.pop_all()
+                        return channel
+                    reason: Exception = _make_refusal(status, channel.read_body())
+                    # A stream reports the status 503 as 200, with that header.
+                    if status != 200 and status not in _REPEATED:
+                        raise reason
+            except OSError as error:
+                reason = error
+            self.leave(address)
+            retries.pause(f"{address}: {reason}")
+
+    def leave(self, address: str) -> None:
+        """Makes the next attempt look for the leader, and ask this address last."""
+        self._order = [it for it in self._order if it != address] + [address]
+        self._must_search = True
+
+    def _choose(self) -> str:
+        if self._is_closed:
+            raise sqlite3.ProgrammingError("the database is closed")
+        if self._must_search and len(self._order) > 1:
+            self._must_search = False
+            self._find_leader()
+        return self._order[0]
+
+    def _find_leader(self) -> None:
+        """Moves the leader to the front, and addresses without an answer to the end."""
+        for address in self._order:
+            status = self._probe(address, "/readyz?leader")
+            others = [it for it in self._order if it != address]
+            if status == 200:
+                self._order = [address, *others]
+                return
+            if status is None:
+                self._order = [*others, address]
+
+    def _probe(self, address: str, path: str) -> int | None:
+        """Returns the status of a request on a new connection, or `None` without an answer."""
+        try:
+            with contextlib.closing(Channel(address, self._credentials, _CHECK_SECONDS)) as channel:
+                return channel.ask("GET", path)
+        except OSError:
+            return None
+
+    def _check_alive(self, address: str) -> None:
+        if self._probe(address, "/livez") is None:
+            raise ConnectionError("the member does not answer")
+
+    def _check_stream(self, channel: Channel) -> None:
+        if time.monotonic() - channel.heard_at > _STREAM_SILENCE_SECONDS_MAX:
+            raise ConnectionError("the stream is silent")
+        self._check_alive(channel.address)
+
+    def _count_tls_refusal(self, address: str, error: OSError, refusals: set[str]) -> None:
+        """Fails if half of the addresses refuse. One bad certificate of three must end no call."""
+        if is_tls_refusal(error):
+            refusals.add(address)
+            if 2 * len(refusals) >= len(self._order):
+                message = f"check ca_file and cert_file: {address}: {error}"
+                raise Refused(0, {"code": "TLS_FAILED", "message": message}) from None
+
+    def _take(self, address: str) -> Channel:
+        while channel := self._pop_idle():
+            if channel.address == address and channel.is_reusable():
+                return channel
+            channel.close()
+        return Channel(address, self._credentials, _DIAL_SECONDS)
+
+    def _pop_idle(self) -> Channel | None:
+        try:
+            return self._idle.pop()
+        except IndexError:
+            return None
+
+    def _give_back(self, channel: Channel) -> None:
+        if self._is_closed or len(self._idle) >= _IDLE_CHANNELS_MAX:
+            channel.close()
+        else:
+            self._idle.append(channel)
