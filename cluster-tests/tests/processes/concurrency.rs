@@ -796,6 +796,7 @@ async fn what_a_session_sets_is_its_own() -> Result<()> {
 
 /// Past bug: a program that read one database's file delayed the checkpoints of all databases.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_program_that_reads_a_file_holds_up_that_database_alone() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let names = ["read", "free"];

@@ -183,6 +183,7 @@ async fn the_leaders_page_is_found_by_a_read_and_it_hands_over_first() -> Result
 /// down. The leader tried to hand its leadership to the damaged follower. The follower refused, and
 /// all databases lost their leader.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
     let (mut cluster, _) = start().await?;
     // Restarts all nodes to empty their page caches, so that reads go to the base files.

@@ -123,6 +123,7 @@ async fn wait_until_gone(cluster: &Cluster, name: &str) -> Result<()> {
 /// Two databases are dropped while a member is down, and while idle sessions have them open on the
 /// other members. The member learns of one drop from the log, and of the other from a snapshot.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn the_files_of_a_dropped_database_leave_every_member() -> Result<()> {
     const INSTALLED: &str = "the snapshot is installed";
     let options =
@@ -168,6 +169,7 @@ async fn the_files_of_a_dropped_database_leave_every_member() -> Result<()> {
 /// An operator renames one database, and exchanges the names of two others. All nodes are killed
 /// at once afterwards. In the end each file has the name of its database, and holds its data.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn renamed_databases_keep_their_data_and_their_files_follow() -> Result<()> {
     const AFTER: [(&str, i64); 3] = [("blue", 2), ("green", 1), ("new", 3)];
     let mut cluster = Cluster::start(3).await?;

@@ -176,6 +176,7 @@ async fn a_copy_taken_while_others_write_is_of_one_version() -> Result<()> {
 /// The copy is larger than a frame, and the client reads slowly. The node reads the database in
 /// pieces. It keeps the version of the copy readable while writes and checkpoints continue.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_large_copy_costs_the_node_little_and_keeps_its_version() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client()?;

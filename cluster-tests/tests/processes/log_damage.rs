@@ -146,6 +146,7 @@ async fn without_a_peer_it_waits_and_neither_votes_nor_takes_entries() -> Result
 /// without its log, and is silent until its vote is removed. Then it receives a snapshot and
 /// becomes a voter again.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn what_no_peer_holds_any_more_costs_the_vote_for_a_while() -> Result<()> {
     let options = Options::new(3).set("limits.log_keep_bytes", "1MiB");
     let mut cluster = start(options.set("limits.overlay_bytes", "1MiB")).await?;

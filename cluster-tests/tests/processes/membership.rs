@@ -341,6 +341,7 @@ async fn both_name_the_new_leader_when_a_transfer_is_answered() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_leader_is_removed_and_the_last_voter_is_not() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
     create(&cluster.client()?).await?;
@@ -438,6 +439,7 @@ async fn a_replacement_that_is_not_ready_is_waited_for() -> Result<()> {
 /// An operator removes a dead member and adds no new one. The leader assigns the roles
 /// automatically, and must leave both remaining members their votes.
 #[tokio::test]
+#[ignore = "long"]
 async fn after_a_dead_member_is_removed_a_write_still_needs_two_disks() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     create(&cluster.client()?).await?;
@@ -461,6 +463,7 @@ async fn after_a_dead_member_is_removed_a_write_still_needs_two_disks() -> Resul
 /// One member was added but never started, and another was killed while it joined. The cluster
 /// works without these two members. Both finish joining when they are started.
 #[tokio::test]
+#[ignore = "long"]
 async fn unknown_members_and_half_finished_joins_block_no_change() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(1)).await?;
     create(&cluster.client()?).await?;

@@ -55,6 +55,7 @@ runs! {
 /// Tests the check of the recorded history. Clients read from a member that is cut off from the
 /// others, and the check must report these reads as stale.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn stale_reads_are_found() -> Result<()> {
     let out = tempfile::tempdir()?;
     let plan = Plan {

@@ -45,6 +45,7 @@ async fn wait_for_health(cluster: &Cluster, kind: &str, health: Health, words: &
 /// Past bug: the log grew while the node said that it was healthy. One line of its log had the
 /// error, without the database.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn checkpoints_that_fail_or_are_blocked_show_until_one_succeeds() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut raw = cluster.raw("bad").await?;

@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use cluster_tests::program;
+use cluster_tests::tier::size;
 use cluster_tests::tools::python;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -21,11 +22,14 @@ fn run(command: &mut Command, dir: &str) -> Result<()> {
 #[test]
 #[cfg_attr(lacks = "go", ignore = "needs go")]
 fn the_go_driver() -> Result<()> {
-    run(Command::new("go").args(["test", "-count=1"]).env("CGO_ENABLED", "0"), "go")
+    let short = format!("-short={}", size(true, false, false));
+    run(Command::new("go").args(["test", "-count=1", &short]).env("CGO_ENABLED", "0"), "go")
 }
 
 #[test]
 #[cfg_attr(lacks = "python", ignore = "needs python")]
 fn the_python_client() -> Result<()> {
-    run(Command::new(python()?).args(["-B", "-m", "unittest"]), "python")
+    let quick = ["like_sqlite3", "lost_messages", "credentials", "events", "dialect.Dialect"];
+    let chosen = size(&quick[..], &[], &[]).iter().map(|name| format!("tests.test_{name}"));
+    run(Command::new(python()?).args(["-B", "-m", "unittest"]).args(chosen), "python")
 }

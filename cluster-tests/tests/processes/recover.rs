@@ -172,6 +172,7 @@ async fn of_two_directories_the_newer_one_is_taken() -> Result<()> {
 /// Past bug: the cluster was recovered from one node, because the other two nodes seemed lost. Then
 /// those two returned as a quorum of the old cluster, and both clusters accepted writes.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn old_members_that_come_back_are_told_and_stop() -> Result<()> {
     let (mut cluster, _) = start().await?;
     cluster.kill_all()?;

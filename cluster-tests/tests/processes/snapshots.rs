@@ -165,6 +165,7 @@ async fn a_transfer_goes_on_after_a_kill_in_its_middle() -> Result<()> {
 /// Past bug: a spare (a member without a vote) was removed while it received its first snapshot.
 /// The spare had applied nothing yet, so it took itself for a new node, and joined again.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_spare_that_is_removed_before_its_first_snapshot_does_not_join_again() -> Result<()> {
     let mut cluster = Cluster::start_with(options()).await?;
     create(&cluster).await?;

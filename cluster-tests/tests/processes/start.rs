@@ -52,6 +52,7 @@ fn bytes_in(dir: &Path) -> Result<u64> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_start_replays_the_logs_tail_and_does_not_grow_with_the_database() -> Result<()> {
     let options = Options::new(1).set("limits.log_keep_bytes", "1 MiB");
     let mut cluster = Cluster::start_with(options).await?;

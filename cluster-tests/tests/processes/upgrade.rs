@@ -165,6 +165,7 @@ async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
 // Tests with a dead node.
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
     let mut fleet = Fleet::old().await?;
     let new = fleet.new.clone();
@@ -465,6 +466,7 @@ fn worked_example() -> Result<Vec<(String, String)>> {
 /// Renames a column in two upgrades: the first adds the new name, and the second removes the old
 /// name. Between the upgrades, clients can use both names.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn expand_then_contract() -> Result<()> {
     let example = worked_example()?;
     let files: Vec<(&str, &str)> =

@@ -254,6 +254,7 @@ async fn of_two_members_either_may_stop() -> Result<()> {
 
 /// A stand-by replaces a stopping voter only if the stand-by answers at that moment.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
     create(&cluster.client()?).await?;
@@ -278,6 +279,7 @@ async fn a_silent_stand_by_gets_no_vote() -> Result<()> {
 /// One of three voters is paused. Removing a running voter would leave two voters, of which only
 /// one answers. Then nothing could be committed, so the leader refuses the removal.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_vote_is_not_taken_where_the_rest_has_no_majority() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
     create(&cluster.client()?).await?;

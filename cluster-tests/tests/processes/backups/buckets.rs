@@ -29,6 +29,7 @@ fn quire(store: &Store, cluster: &Cluster, words: &str) -> Result<Output> {
 /// first one's file, and reported a success. Later the store only refuses to delete, and at last it
 /// works. The operator is told the truth at each step.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<()> {
     let (store, cluster) = start(3).await?;
     store.bucket().changes_a_byte = true;

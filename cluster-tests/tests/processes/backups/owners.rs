@@ -179,6 +179,7 @@ async fn a_destination_is_one_however_it_is_spelled() -> Result<()> {
 /// Past bug: after a renaming, the schedule stayed on the old name. An old client made an empty
 /// database of that name, and each run counted as a success without writing a file.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> {
     let cluster = start_with_shop(1).await?;
     let to = cluster.scratch("renamed");

@@ -119,6 +119,7 @@ async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
 /// Past bugs: a transaction counted as idle while its client read a large result. And a client that
 /// did not read the rows of a RETURNING kept the write slot for 30 s.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_transaction_is_idle_only_while_its_client_does_not_read() -> Result<()> {
     const IDLE: Duration = Duration::from_secs(2);
     let options = Options::new(1).set("timeouts.busy", "20s").set("timeouts.idle_writer", "2s");

@@ -119,7 +119,7 @@ async fn run_migration(scenario: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+#[ignore = "long, needs javascript"]
 async fn drizzle_kit_pushes_and_migrates() -> Result<()> {
     run_migration("drizzle-kit").await
 }

@@ -30,6 +30,7 @@ fn the_documents_name_the_metrics_that_exist() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn an_operator_sees_a_slow_statement_a_dead_member_and_a_lost_quorum() -> Result<()> {
     let mut secure = Secure::start(Options::new(3).set("log.slow_statement", "1ms")).await?;
     let (leader, other) =

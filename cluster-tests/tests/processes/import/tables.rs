@@ -107,6 +107,7 @@ async fn a_file_gives_the_rows_of_its_clean_twin() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
     const KEYED: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, name UNIQUE, qty INT)";
     const ENDS: &str = "CREATE TABLE t(name UNIQUE ON CONFLICT ROLLBACK, qty)";

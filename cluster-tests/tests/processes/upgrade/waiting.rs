@@ -117,6 +117,7 @@ async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> 
 ///
 /// Past bug: the successor's gate was shut, so it handed leadership back, and the removal failed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("quire.toml");

@@ -88,6 +88,7 @@ async fn an_option_that_would_be_ignored_is_refused_unless_harmless() -> Result<
 /// A consumer connects just after the leader has died, and is served after the election. Without a
 /// quorum, an EventSource is told to retry: after a 503 it would give up.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_consumer_outlasts_the_loss_of_leaders() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
     let (leader, other) = (cluster.wait_for_leader().await?, follower(&cluster).await?);
