@@ -112,31 +112,39 @@ impl Statement {
     }
 
     /// Binds `params` without a copy, runs `work`, resets the statement. Missing values are NULL.
+    ///
+    /// Integers stay bound. A plan can depend on one, as in `LIMIT ?`, or in `active = ?` with 0 or
+    /// 1. SQLite prepares the statement again whenever such a value changes, also to NULL.
     pub(crate) fn with_params<T>(
         &mut self,
         params: &[Value],
         work: impl FnOnce(&mut Statement) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        struct Bound<'a>(&'a mut Statement);
+        struct Bound<'a>(&'a mut Statement, &'a [Value]);
         impl Drop for Bound<'_> {
             fn drop(&mut self) {
                 self.0.reset();
-                // SAFETY: the statement is open, or null, which SQLite answers with an error.
-                unsafe { ffi::sqlite3_clear_bindings(self.0.0) };
+                for (number, value) in (1..).zip(self.1.iter().take(self.0.parameters())) {
+                    if !matches!(value.as_ref().stored(), ValueRef::Integer(_)) {
+                        // SAFETY: the statement has a parameter, so it is open. It was just reset.
+                        unsafe { ffi::sqlite3_bind_null(self.0.0, number) };
+                    }
+                }
             }
         }
-        let bound = Bound(self);
-        // SAFETY: the parameters outlive `bound`, which clears the bindings.
+        let bound = Bound(self, params);
+        // SAFETY: the parameters outlive `bound`, which unbinds all that are borrowed.
         unsafe { bound.0.bind(params) }?;
         work(bound.0)
     }
 
-    /// Binds `params`. Values beyond the statement's number of parameters are ignored.
+    /// Binds `params`, and NULL for missing ones. Surplus values are ignored.
     ///
     /// # Safety
     /// The values must not move until the bindings are cleared or the statement ends.
     unsafe fn bind(&self, params: &[Value]) -> Result<(), SqlError> {
-        for (number, value) in (1..).zip(params.iter().take(self.parameters())) {
+        let params = params.iter().chain(std::iter::repeat(&Value::Null));
+        for (number, value) in (1..).zip(params.take(self.parameters())) {
             // SAFETY: by the contract above.
             let code = unsafe { self.bind_one(number, value) };
             if code != ffi::SQLITE_OK {
@@ -332,5 +340,43 @@ impl Prepared {
     pub(crate) fn new(sql: &str, statement: Statement, needed: Permission) -> Prepared {
         let bytes = statement.bytes() + sql.len();
         Prepared { sql: sql.into(), statement, needed, bytes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn first_value(statement: &mut Statement, params: &[Value]) -> Option<i64> {
+        let read = statement.with_params(params, |statement| {
+            assert!(statement.step()?);
+            Ok(match statement.value(0) {
+                Some(ValueRef::Integer(integer)) => Some(integer),
+                _ => None,
+            })
+        });
+        read.unwrap()
+    }
+
+    #[test]
+    fn the_same_integers_need_no_new_plan() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        connection.execute_batch("CREATE TABLE t(a, b); INSERT INTO t VALUES(1, 'x')").unwrap();
+        let sql = "SELECT a FROM t WHERE a = ? AND b = ? LIMIT ?";
+        let mut statement = Statement::prepare(&connection, sql).unwrap();
+        for _ in 0..10 {
+            assert_eq!(first_value(&mut statement, &[1.into(), "x".into(), 5.into()]), Some(1));
+        }
+        let counter = ffi::SQLITE_STMTSTATUS_REPREPARE;
+        // SAFETY: the statement is open.
+        assert_eq!(unsafe { ffi::sqlite3_stmt_status(statement.0, counter, 0) }, 1);
+    }
+
+    #[test]
+    fn a_missing_parameter_is_null_and_not_the_one_before() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let mut statement = Statement::prepare(&connection, "SELECT ?").unwrap();
+        assert_eq!(first_value(&mut statement, &[7.into()]), Some(7));
+        assert_eq!(first_value(&mut statement, &[]), None);
     }
 }
