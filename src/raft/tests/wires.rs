@@ -342,6 +342,21 @@ async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_commit_of_a_write_after_a_quiet_time_is_reported_at_once() {
+    for (quiet, lingers) in [(0, true), (10, false)] {
+        let (handler, ..) = handler(2, CLUSTER, true);
+        let (mut client, _) = client(&Pipes::to(&handler));
+        let report = AppendRequest { entries: Vec::new(), ..append_of(6, 10) };
+        let requests = stream::iter([append_of(5, 10), report]).chain(stream::pending());
+        let answers = client.session(requests).await.unwrap();
+        tokio::time::sleep(Duration::from_millis(quiet)).await;
+        let begun = tokio::time::Instant::now();
+        assert_eq!(answers.take(2).count().await, 2);
+        assert_eq!(!begun.elapsed().is_zero(), lingers, "after {quiet} ms");
+    }
+}
+
 /// Both followers lack committed entries, so the append client of each could pause. Only one client
 /// may: the next write needs the other follower for its quorum.
 #[tokio::test(start_paused = true)]

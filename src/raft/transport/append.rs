@@ -16,7 +16,8 @@
 //! After each commit, openraft sends a request without entries, only to report the commit index.
 //! Such a request *lingers*: the client holds it back for [`LINGER`]. Under load, a request with
 //! entries comes within that time and replaces the lingering request. This saves half of all
-//! requests.
+//! requests. The commit of a write after a quiet time is reported at once, because no other write
+//! is likely to follow, and the peer's readers may wait for it.
 //!
 //! If entries are committed before this peer acknowledges them, the quorum does not need this peer.
 //! The client of such a peer *pauses* after a request: it takes no request from openraft for
@@ -95,6 +96,10 @@ struct AppendLink {
     linger: Pin<Box<Sleep>>,
     /// Until this time, requests with entries omit the commit index (see `take`).
     next_commit_at: Instant,
+    /// Time of the last request with entries.
+    entries_at: Instant,
+    /// True from the first entries after a quiet time until the next request.
+    was_quiet: bool,
     pause: Option<(Pin<Box<Sleep>>, OwnedSemaphorePermit)>,
     right_to_pause: Arc<Semaphore>,
     room_bytes: Arc<AtomicU64>,
@@ -123,6 +128,8 @@ impl AppendLink {
             alarm: Box::pin(tokio::time::sleep(limits::PEER_SILENCE_MAX)),
             lingering: None,
             next_commit_at: now,
+            entries_at: now,
+            was_quiet: false,
             pause: None,
             right_to_pause: client.right_to_pause.clone(),
             linger: Box::pin(tokio::time::sleep(LINGER)),
@@ -171,6 +178,10 @@ impl AppendLink {
             } else {
                 self.next_commit_at = now + LINGER;
             }
+            self.was_quiet = now >= std::mem::replace(&mut self.entries_at, now) + LINGER;
+            return self.push(request);
+        }
+        if std::mem::take(&mut self.was_quiet) {
             return self.push(request);
         }
         let until = Instant::now() + LINGER;
