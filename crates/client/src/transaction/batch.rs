@@ -76,16 +76,15 @@ pub(super) fn check_all(
 ) -> Result<Vec<wire::BatchItem>, DriverError> {
     let statements = statements.into_iter().map(|each| each.into().0);
     let statements: Vec<wire::BatchItem> = statements.collect::<Result<_, _>>()?;
-    let mut before = None;
+    let mut before = [None; 2];
     for (number, statement) in (1..).zip(&statements) {
         let now = Some((&statement.sql, statement.params.len()));
-        // Most batches repeat one statement. Skip the check if the text and the number of
-        // parameters are those of the previous statement.
-        if now != before {
+        // Most batches repeat one statement, or two in turn. These are checked once.
+        if !before.contains(&now) {
             let text = statement.sql.as_str().unwrap_or_default();
             check(number, text, statement.params.len())?;
+            before = [before[1], now];
         }
-        before = now;
     }
     Ok(statements)
 }

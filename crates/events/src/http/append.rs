@@ -166,7 +166,7 @@ impl Append {
         let (mut statements, reasons): (Vec<_>, Vec<_>) = self.plan(log).into_iter().unzip();
         let results = statements.len();
         statements.extend([log.select_head(), Statement::new(LAST_TIME).bind(log.id())]);
-        if let Some(Writer { kind, id, .. }) = &self.writer {
+        if let Some(Writer { kind, id, expected_version: None }) = &self.writer {
             statements.push(log.select_version(kind, id));
         }
         let done = match db.write(id, Batch { statements, topics: vec![log.topic()] }).await {
@@ -181,9 +181,16 @@ impl Append {
         let mut content = self.events[self.events.len() - 1].clone();
         content.created_at = from_micros(Done::number(&done, results + 1)?.cast_signed());
         if let Some(source) = &mut content.source {
-            source.version = Some(Done::number(&done, results + 2)?);
+            let read = || Done::number(&done, results + 2);
+            source.version = Some(self.known_version(0).map_or_else(read, Ok)?);
         }
         Ok(answer(&Event { position: Done::number(&done, results)?, content }))
+    }
+
+    /// Returns the version of the event that `later` events follow, if the writer expects one.
+    fn known_version(&self, later: u64) -> Option<u64> {
+        let before = self.writer.as_ref()?.expected_version?;
+        Some(before.saturating_add(self.events.len() as u64 - later))
     }
 
     /// Returns the statements that check the conditions and insert the events.
@@ -209,7 +216,8 @@ impl Append {
             }
         }
         for (event, later) in self.events.iter().zip((0..count).rev()) {
-            plan.push((insert(log, event, later), event.id.as_deref().map(Reason::Duplicate)));
+            let insert = insert(log, event, later).bind(self.known_version(later));
+            plan.push((insert, event.id.as_deref().map(Reason::Duplicate)));
             plan.extend(log.insert_tags(event, later).map(|insert| (insert, None)));
         }
         plan
@@ -283,13 +291,15 @@ fn as_sent(event: &Event) -> NewEvent {
     NewEvent { source, created_at: from_micros(0), ..event.content.clone() }
 }
 
-/// Returns the statement that inserts an event. `later` events follow it up to the head.
+/// Returns the statement that inserts an event. `later` events follow it up to the head. The caller
+/// binds the last parameter: the version, or NULL for the source's next one.
 fn insert(log: &LogTable, event: &NewEvent, later: u64) -> Statement {
     let sql = format!(
         "INSERT INTO ev_event(log_id, seq, event_id, type, source_type, source_id, source_no, \
          created_at, media_type, tags, meta, payload) VALUES(?1, \
          (SELECT head FROM ev_log WHERE id = ?1) - ?2, ?3, ?4, ?5, ?6, \
-         CASE WHEN ?5 IS NOT NULL THEN 1 + coalesce((SELECT source_no FROM ev_event \
+         CASE WHEN ?11 IS NOT NULL OR ?5 IS NULL THEN ?11 \
+         ELSE 1 + coalesce((SELECT source_no FROM ev_event \
          INDEXED BY ev_event_source WHERE log_id = ?1 AND source_type = ?5 AND source_id = ?6 \
          AND source_no IS NOT NULL ORDER BY seq DESC LIMIT 1), 0) END, {}, ?7, ?8, ?9, ?10)",
         log.dialect().now()
