@@ -228,7 +228,7 @@ impl Lease {
         self.held.lose(Loss::Expired)
     }
 
-    /// Keeps the lease through outages, for an owner whose every effect checks the fence.
+    /// Keeps the lease through outages, for an owner that checks the fence in every effect.
     pub(crate) fn outlast_outages(&self) {
         self.held.is_patient.store(true, Ordering::Relaxed);
     }
@@ -304,7 +304,7 @@ pub async fn list(db: &dyn Database) -> Result<Vec<LeaseInfo>, DbError> {
     db.read(ReadLevel::Linearizable, Statement::new(sql)).await?.into_iter().map(info).collect()
 }
 
-/// Ends a lease now, whoever owns it. Returns false if it was released already, or never taken.
+/// Ends the lease of any owner now. Returns false if it was released already, or never taken.
 pub async fn revoke(db: &dyn Database, name: &str) -> Result<bool, DbError> {
     let end = Statement::new(format!("{END} WHERE name = ?1 AND expires_at > 0")).bind(name);
     Ok(db.write(&WriteId::random(), end.into()).await?.iter().any(|done| done.rows > 0))

@@ -75,7 +75,7 @@ macro_rules! operations {
             )*
         }
 
-        /// Like [`OperationVisitor`], for a provider whose methods wait for I/O.
+        /// Like [`OperationVisitor`], for a provider with methods that wait for I/O.
         pub trait AsyncOperationVisitor {
             /// Error that ends the visit of a batch.
             type Error;

@@ -47,7 +47,7 @@ pub(super) async fn all(db: &dyn Database) -> Result<Vec<Reactor>, Error> {
     Ok(all)
 }
 
-/// Returns position, state and name of the checkpoints whose names begin with `prefix`.
+/// Returns position, state and name of the checkpoints that begin with `prefix`.
 async fn checkpoints(db: &dyn Database, prefix: &str) -> Result<Vec<Row>, Error> {
     // Only there may names have another order than their bytes.
     let order = if db.dialect() == Dialect::Postgres { " COLLATE \"C\"" } else { "" };
