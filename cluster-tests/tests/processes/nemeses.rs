@@ -53,22 +53,28 @@ runs! {
 }
 
 /// Tests the check of the recorded history. Clients read from a member that is cut off from the
-/// others, and the check must report these reads as stale.
+/// others, and the check must report these reads as stale. Timing decides whether a run has such a
+/// read, so the test may need several runs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn stale_reads_are_found() -> Result<()> {
     let out = tempfile::tempdir()?;
-    let plan = Plan {
-        stale: true,
-        others: 0,
-        out: out.path().to_owned(),
-        ..Plan::short(Work::Register, Nemesis::Member, 1)
-    };
-    let report = run(&plan).await?;
-    let found = report.violations.iter().any(|violation| violation.contains("register"));
-    anyhow::ensure!(found, "{}: {:?}", report.summary(), report.violations);
-    anyhow::ensure!(out.path().join(plan.name()).join("history.jsonl").is_file());
-    Ok(())
+    let mut quiet = Vec::new();
+    for seed in 1..=8 {
+        let plan = Plan {
+            stale: true,
+            others: 0,
+            out: out.path().to_owned(),
+            ..Plan::short(Work::Register, Nemesis::Member, seed)
+        };
+        let report = run(&plan).await?;
+        if report.violations.iter().any(|violation| violation.contains("register")) {
+            anyhow::ensure!(out.path().join(plan.name()).join("history.jsonl").is_file());
+            return Ok(());
+        }
+        quiet.push(format!("{}: {:?}", report.summary(), report.violations));
+    }
+    anyhow::bail!("{}", quiet.join("\n"))
 }
 
 /// Runs the plan in the environment variable `CHAOS_RUN`. The top of this file has its format.

@@ -8,7 +8,7 @@ use quire_base::planted::VARIABLE;
 fn fails_with(bug: &str, test: &str, complaint: &str) {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.env("QUIRE_BIN", cluster_tests::program().unwrap()).env(VARIABLE, bug);
-    let output = command.arg(test).output().unwrap();
+    let output = command.args([test, "--include-ignored"]).output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(!output.status.success() && said.contains(complaint), "{said}");
 }
