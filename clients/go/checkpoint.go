@@ -72,7 +72,7 @@ type Move struct {
 	// From is the position at which the checkpoint must be.
 	From Position `json:"from"`
 	To   Position `json:"to"`
-	// State is encoded as JSON. It is optional, like the fields below.
+	// State is encoded as JSON. nil erases the saved state. The fields below are optional.
 	State any `json:"state,omitempty"`
 	// Fence names a lease that must still be held.
 	Fence Fence `json:"fence,omitempty"`

@@ -246,7 +246,7 @@ class Cursor:
 
     def execute(self, text: str, parameters=(), /) -> "Cursor":
         statement = self._start(text)
-        answer, last_rowid = self.connection._run(statement, _bind(statement, parameters))
+        answer, last_rowid = self.connection._run(statement, sql.bind(statement, parameters))
         if statement.text:
             self._last_rowid = last_rowid
         if statement.is_dml:
@@ -262,7 +262,7 @@ class Cursor:
         changes = 0
         with self.connection._lock:
             for row in parameters:
-                answer, _ = self.connection._run(statement, _bind(statement, row))
+                answer, _ = self.connection._run(statement, sql.bind(statement, row))
                 changes += answer.changes or 0
         if statement.is_dml:
             self.rowcount = changes
@@ -356,34 +356,6 @@ def _make_standard_cursor(description: tuple) -> sqlite3.Cursor:
     columns = ", ".join(f'0 AS "{name}"' for name in names)
     with contextlib.closing(sqlite3.connect(":memory:")) as memory:
         return memory.execute(f"SELECT {columns} LIMIT 0")
-
-
-def _bind(statement: Statement, parameters) -> list:
-    """Returns the values in the order of the statement's parameters, after their adapters."""
-    if isinstance(parameters, dict):
-        values = [_look_up(parameters, name, n) for n, name in enumerate(statement.parameters, 1)]
-    elif hasattr(parameters, "__getitem__") and hasattr(parameters, "__len__"):
-        if len(parameters) != len(statement.parameters):
-            raise ProgrammingError(
-                "Incorrect number of bindings supplied. The current statement uses "
-                f"{len(statement.parameters)}, and there are {len(parameters)} supplied."
-            )
-        values = [parameters[n] for n in range(len(parameters))]
-    else:
-        raise ProgrammingError("parameters are of unsupported type")
-    return [sqlite3.adapt(value, sqlite3.PrepareProtocol, value) for value in values]
-
-
-def _look_up(parameters: dict, name: str | None, position: int):
-    if name is None:
-        raise ProgrammingError(
-            f"Binding {position} has no name, but you supplied a dictionary (which has only names)."
-        )
-    try:
-        return parameters[name[1:]]
-    except LookupError:
-        message = f"You did not supply a value for binding parameter :{name[1:]}."
-        raise ProgrammingError(message) from None
 
 
 def _check_isolation_level(level: str | None) -> str | None:

@@ -25,6 +25,7 @@ import urllib.parse
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Self
 
+from . import sql, wire
 from .credentials import Credentials, Path, parse_url
 from .errors import (
     CheckpointMoved,
@@ -144,7 +145,8 @@ class Effect(NamedTuple):
     """SQL statement of a checkpoint's commit. With `changes`, it must change this many rows."""
 
     sql: str
-    args: Sequence[Any] = ()
+    # As for `execute`, except that an infinite float raises `ValueError`.
+    args: Sequence[Any] | dict[str, Any] = ()
     changes: int | None = None
 
 
@@ -214,7 +216,7 @@ class Database:
         return [self.log(log["name"], log["kind"]) for log in listed]
 
     def checkpoint(self, name: str, log: "Log | None" = None, part: str = "") -> "Checkpoint":
-        """Loads a checkpoint. Pass its `log` if that is in this database, to notice a restore."""
+        """Loads a checkpoint. Pass its `log` if that is in this database, to check each commit."""
         options = {"part": part} | ({"log": log.name, "kind": log.kind} if log else {})
         path = f"{self._path}/checkpoints/{_quote(name)}{_encode_options(options)}"
         return Checkpoint(self._members, path)
@@ -417,10 +419,7 @@ class Checkpoint:
 
         `state` is any value that `json` can write. `None` keeps the state.
         """
-        statements = [
-            _given(sql=sql, args=[_encode_argument(it) for it in args], changes=changes)
-            for sql, args, changes in effects
-        ]
+        statements = [_encode_effect(effect) for effect in effects]
         state = self.state if state is None else state
         body = _given(to=to, state=state, fence=fence, sql=statements or None)
         self._members.call("PUT", self._path, {"from": self.position} | body, has_key=True)
@@ -548,7 +547,17 @@ def _encode_event(event: NewEvent) -> dict[str, Any]:
     )
 
 
+def _encode_effect(effect: Effect) -> dict[str, Any]:
+    text, args, changes = effect
+    values = sql.bind(sql.parse(text), args)
+    encoded = [_encode_argument(wire.check_value(it, n)) for n, it in enumerate(values, 1)]
+    return _given(sql=text, args=encoded, changes=changes)
+
+
 def _encode_argument(value: object) -> object:
+    if isinstance(value, float) and math.isnan(value):
+        # SQLite stores NaN as NULL.
+        return None
     return {"base64": base64.b64encode(value).decode()} if isinstance(value, bytes) else value
 
 

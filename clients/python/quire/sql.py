@@ -9,6 +9,7 @@ import re
 import sqlite3
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import Any
 
 from .errors import make_error
 
@@ -92,6 +93,34 @@ def split(script: str) -> Iterator[str]:
 def parse(text: str) -> Statement:
     """Describes the only statement of `text`."""
     return _parse_cached(text) if len(text) <= _CACHED_CHARACTERS_MAX else _parse(text)
+
+
+def bind(statement: Statement, parameters: Any) -> list[Any]:
+    """Returns the values in the order of the statement's parameters, after their adapters."""
+    if isinstance(parameters, dict):
+        values = [_look_up(parameters, name, n) for n, name in enumerate(statement.parameters, 1)]
+    elif hasattr(parameters, "__getitem__") and hasattr(parameters, "__len__"):
+        if len(parameters) != len(statement.parameters):
+            raise sqlite3.ProgrammingError(
+                "Incorrect number of bindings supplied. The current statement uses "
+                f"{len(statement.parameters)}, and there are {len(parameters)} supplied."
+            )
+        values = [parameters[n] for n in range(len(parameters))]
+    else:
+        raise sqlite3.ProgrammingError("parameters are of unsupported type")
+    return [sqlite3.adapt(value, sqlite3.PrepareProtocol, value) for value in values]
+
+
+def _look_up(parameters: dict[str, Any], name: str | None, position: int) -> Any:
+    if name is None:
+        raise sqlite3.ProgrammingError(
+            f"Binding {position} has no name, but you supplied a dictionary (which has only names)."
+        )
+    try:
+        return parameters[name[1:]]
+    except LookupError:
+        message = f"You did not supply a value for binding parameter :{name[1:]}."
+        raise sqlite3.ProgrammingError(message) from None
 
 
 def _parse(text: str) -> Statement:

@@ -7,6 +7,7 @@ import hashlib
 import sqlite3
 import struct
 from dataclasses import dataclass, field
+from typing import Any
 
 from .errors import make_error
 
@@ -57,24 +58,32 @@ def _encode_frame(kind: int, body: bytes, schema: int = 0) -> bytes:
     return HEADER.pack(len(body) // WORD, kind, schema, 0) + body
 
 
-def _encode_value(value: object, position: int) -> tuple[int, bytes]:
+def check_value(value: Any, position: int) -> int | float | str | bytes | None:
+    """Returns a parameter as one of SQLite's types, or raises the error of `sqlite3`."""
+    if isinstance(value, int) and not -(1 << 63) <= value < 1 << 63:
+        raise OverflowError("Python int too large to convert to SQLite INTEGER")
+    if value is None or isinstance(value, (int, float, str)):
+        return value
+    try:
+        return bytes(memoryview(value))
+    except TypeError:
+        raise sqlite3.ProgrammingError(
+            f"Error binding parameter {position}: type '{type(value).__name__}' is not supported"
+        ) from None
+
+
+def _encode_value(parameter: object, position: int) -> tuple[int, bytes]:
+    value = check_value(parameter, position)
     if value is None:
         return _NULL, _ZERO
     if isinstance(value, int):
-        if not -(1 << 63) <= value < 1 << 63:
-            raise OverflowError("Python int too large to convert to SQLite INTEGER")
         return _INTEGER, _I64.pack(value)
     if isinstance(value, float):
         return _FLOAT, _F64.pack(value)
     if isinstance(value, str):
         text = value.encode()
         return (_TEXT_WITH_NUL, _encode_blob(text)) if 0 in text else (_TEXT, _encode_text(text))
-    try:
-        return _BLOB, _encode_blob(bytes(memoryview(value)))
-    except TypeError:
-        raise sqlite3.ProgrammingError(
-            f"Error binding parameter {position}: type '{type(value).__name__}' is not supported"
-        ) from None
+    return _BLOB, _encode_blob(value)
 
 
 def encode_statement(sql: str, values: list, has_rows: bool) -> bytes:

@@ -1,7 +1,9 @@
 """`quire.events` on a real node, and on a scripted member that fails in chosen ways."""
 
+import datetime
 import http.server
 import json
+import math
 import threading
 import time
 import unittest
@@ -84,6 +86,23 @@ class OnANode(NodeTest):
         self.assertEqual((stale.position, stale.state), (second, {"n": 1}))
         done.delete()
         self.assertEqual(self.shop.checkpoint("sales").position, events.START)
+
+    def test_an_effect_binds_its_values_as_execute_does(self):
+        self.connect().execute("CREATE TABLE t(v)")
+        done, insert = self.shop.checkpoint("sales"), "INSERT INTO t VALUES (?)"
+        for args, error in [
+            ([2**64 + 1], OverflowError),
+            ([math.inf], ValueError),
+            ([{"base64": "AA=="}], quire.ProgrammingError),
+            ({"a": 5}, quire.ProgrammingError),
+            ({5}, quire.ProgrammingError),
+        ]:
+            self.assertRaises(error, done.commit, "1", [Effect(insert, args)])
+        named = Effect("INSERT INTO t VALUES (:a * :a - :b)", {"b": 1, "a": 5})
+        values = [2**63 - 1, datetime.date(2026, 1, 2), bytearray(b"\xff"), math.nan]
+        done.commit("1", [named, *(Effect(insert, [it]) for it in values)])
+        stored = [it for (it,) in self.query("SELECT v FROM t")]
+        self.assertEqual(stored, [24, 2**63 - 1, "2026-01-02", b"\xff", None])
 
     def test_a_lease_is_renewed_and_its_fence_ends_with_it(self):
         renewed, renew = threading.Semaphore(0), events.Lease.renew

@@ -45,6 +45,7 @@ async fn a_program_uses_events_over_http() -> Result<()> {
         logs::other_writers,
         consumers::streams,
         consumers::checkpoints,
+        consumers::marks,
         consumers::leases,
         operating::restore,
         // This case turns access control on.

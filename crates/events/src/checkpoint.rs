@@ -41,7 +41,7 @@ pub enum Error {
     Db(#[from] DbError),
 }
 
-const IS_NAMED: &str = "name = ?1 AND part = ?2";
+pub(crate) const IS_NAMED: &str = "name = ?1 AND part = ?2";
 
 impl Checkpoint {
     /// Names a checkpoint.
@@ -97,8 +97,11 @@ impl Checkpoint {
             .and(limits::check_size("the checkpoint's state", state_bytes, PAYLOAD_BYTES_MAX))
             .map_err(DbError::Refused)?;
         let mut statements = Vec::from_iter((from == 0).then(|| self.create(dialect)));
+        // A save over HTTP keeps the mark of its position in `failed`.
+        let unmark = if from == to.position { "" } else { ", failed = NULL" };
         let update = format!(
-            "UPDATE ev_checkpoint SET position = ?4, state = ?5 WHERE {IS_NAMED} AND position = ?3"
+            "UPDATE ev_checkpoint SET position = ?4, state = ?5{unmark} \
+             WHERE {IS_NAMED} AND position = ?3"
         );
         statements.push(self.bind(update).bind(from).bind(to.position).bind(to.state).expect(1));
         Ok(statements)

@@ -2,8 +2,10 @@
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, wait_for};
+use quire_events::checkpoint::{Checkpoint, Progress};
 use serde_json::{Value, json};
 
+use super::logs::database;
 use super::{Api, encode, number, one, same, text};
 
 /// A follower loses its connection, and continues at another member. It gets each event once.
@@ -72,7 +74,7 @@ pub(super) async fn checkpoints(_: &Cluster, api: &Api) -> Result<()> {
     same(&api.ok("POST query", "SELECT n FROM total").await?["rows"], &json!([[6]]))?;
     let saved = json!({ "position": first, "state": { "last": first } });
     same(api.ok("GET checkpoints/sum?log=orders", "").await?, saved)?;
-    same(&api.ok("GET checkpoints/sum", "").await?["position"], &json!("1"))?;
+    same(&api.ok("GET checkpoints/sum", "").await?["position"], &json!(first))?;
     api.fails("GET checkpoints/sum?log=typo", "", "404 NO_LOG").await?;
 
     let part = format!("checkpoints/sum?part={}", encode("eu/1"));
@@ -86,6 +88,26 @@ pub(super) async fn checkpoints(_: &Cluster, api: &Api) -> Result<()> {
     let own = format!("checkpoints/{}", encode("conductor:system"));
     api.fails(&format!("PUT {own}"), json!({ "from": 0, "to": 1 }), "400").await?;
     api.fails(&format!("DELETE {own}"), "", "400").await.map(drop)
+}
+
+/// Programs that know only numbers move a checkpoint too. A mark stays only with its own number.
+pub(super) async fn marks(cluster: &Cluster, api: &Api) -> Result<()> {
+    const LOAD: &str = "GET checkpoints/sum";
+    const SAVE: &str = "PUT checkpoints/sum";
+    api.ok("PUT logs/orders", "").await?;
+    let (first, second) = (api.append("Placed").await?, api.append("Paid").await?);
+    api.ok(SAVE, json!({ "from": 0, "to": first })).await?;
+    let (db, checkpoint) = (database(cluster, api)?, Checkpoint::new("sum", ""));
+    same(checkpoint.load(&*db).await?, Progress { position: 1, state: None })?;
+    for (from, position, wanted) in [(1, 1, first.as_str()), (1, 2, "2"), (2, 1, "1")] {
+        checkpoint.save(&*db, from, Progress { position, state: None }, None).await?;
+        same(text(&api.ok(LOAD, "").await?["position"])?, wanted)?;
+    }
+    api.ok(SAVE, json!({ "from": first, "to": second })).await?;
+    api.ok("POST query", "UPDATE ev_checkpoint SET position = 1").await?;
+    same(text(&api.ok(LOAD, "").await?["position"])?, "1")?;
+    same(&api.ok("GET checkpoints/sum?log=orders", "").await?["position"], &json!(first))?;
+    api.ok(SAVE, json!({ "from": first, "to": second })).await.map(drop)
 }
 
 /// A worker pauses for longer than its lease, and another takes over. The first can write nothing.

@@ -18,7 +18,7 @@ use super::{Api, encode, number, one, same, text};
 
 const APPEND: &str = "POST logs/orders";
 
-fn database(cluster: &Cluster, api: &Api) -> Result<Arc<dyn Database>> {
+pub(super) fn database(cluster: &Cluster, api: &Api) -> Result<Arc<dyn Database>> {
     Ok(Arc::new(db::Cluster::new(cluster.client()?.database(&api.database))))
 }
 
@@ -123,6 +123,11 @@ pub(super) async fn repeats(cluster: &Cluster, api: &Api) -> Result<()> {
     for other in [with_ids(["a", "b"], 6), with_ids(["b", "a"], 5), with_ids(["b", "c"], 5), body] {
         api.fails(APPEND, other, "409 DUPLICATE_EVENT").await?;
     }
+    let twice = api.fails(APPEND, with_ids(["c", "c"], 5), "400 BAD_REQUEST").await?;
+    same(text(&twice["message"])?, "events 1 and 2 have the same id c")?;
+    let spaced = with_ids(["a", "b"], 5).to_string().replace(":5", ": 5");
+    let refusal = api.fails(APPEND, spaced, "409 DUPLICATE_EVENT").await?;
+    ensure!(text(&refusal["message"])?.contains("with other content"), "{refusal}");
     same(api.numbers("").await?, [1, 2, 3, 4, 5])
 }
 

@@ -26,8 +26,7 @@ pub(super) async fn restore(cluster: &Cluster, api: &Api) -> Result<()> {
 
     let read = format!("GET logs/orders?after={lost}");
     same(&api.fails(&read, "", "410 REWOUND").await?["head"], &json!(1))?;
-    api.append("New").await?;
-    api.append("New").await?;
+    let (second, third) = (api.append("New").await?, api.append("New").await?);
     while let Some((name, data)) = stream.read().await? {
         ensure!(name != "message", "the stream went on after a restore: {data}");
     }
@@ -41,7 +40,18 @@ pub(super) async fn restore(cluster: &Cluster, api: &Api) -> Result<()> {
     body["none_since"] = json!([{ "query": [{ "types": ["Closed"] }], "after": lost }]);
     api.fails("POST logs/orders", body, "410 REWOUND").await?;
     let save = json!({ "from": "0", "to": lost });
-    api.fails("PUT checkpoints/mailer?log=orders", save, "410 REWOUND").await?;
+    api.fails("PUT checkpoints/mailer?log=orders", &save, "410 REWOUND").await?;
+
+    // Without its log, a checkpoint takes the lost position. Its reader gets the mark back.
+    api.ok("PUT checkpoints/mailer", &save).await?;
+    for load in ["GET checkpoints/mailer", "GET checkpoints/mailer?log=orders"] {
+        same(text(&api.ok(load, "").await?["position"])?, lost.as_str())?;
+    }
+    api.ok("PUT checkpoints/mailer", json!({ "from": lost, "to": second })).await?;
+    let stale = json!({ "from": lost, "to": third });
+    api.fails("PUT checkpoints/mailer", &stale, "409 CHECKPOINT_MOVED").await?;
+    api.fails("PUT checkpoints/mailer?log=orders", &stale, "410 REWOUND").await?;
+    api.ok("PUT checkpoints/mailer?log=orders", json!({ "from": second, "to": third })).await?;
 
     let successor = api.ok("POST leases/mailer", "").await?;
     ensure!(successor["number"].as_u64() > owner["number"].as_u64(), "{owner} {successor}");

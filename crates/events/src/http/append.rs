@@ -102,6 +102,19 @@ impl EventBody {
     }
 }
 
+/// Refuses two events with the same id.
+fn check_ids(events: &[NewEvent]) -> Result<(), Refusal> {
+    for (later, event) in events.iter().enumerate() {
+        if let Some(id) = &event.id
+            && let Some(earlier) = events[..later].iter().position(|it| it.id == event.id)
+        {
+            let why = format!("events {} and {} have the same id {id}", earlier + 1, later + 1);
+            return Err(Refusal::bad(why));
+        }
+    }
+    Ok(())
+}
+
 /// Meaning of a statement that is unmet, or finds a duplicate.
 #[derive(Clone, Copy)]
 enum Reason<'a> {
@@ -138,6 +151,7 @@ impl Append {
             let numbered = |why: String| Refusal::bad(format!("event {}: {why}", index + 1));
             events.push(event.into_event(writer.as_ref()).map_err(numbered)?);
         }
+        check_ids(&events)?;
         for ConditionBody { query, after } in conditions {
             none_since.push((json::filters(query)?, json::position(&after)?));
         }
@@ -254,13 +268,16 @@ impl Append {
                 Refusal { detail, ..Refusal::new(409, "WRONG_VERSION", why) }
             }
             Reason::Duplicate(id) => {
-                let why = format!("the log has an event with the id {id} already");
+                let why = format!(
+                    "the log has an event with the id {id} already, with other content or from \
+                     another append: a repeat must have the same events, byte for byte"
+                );
                 Refusal::new(409, "DUPLICATE_EVENT", why)
             }
         })
     }
 
-    /// Returns the last event, if the log has all events in their order, with equal content.
+    /// Returns the last event, if the log has all events in their order, byte for byte.
     async fn find_repeated(
         &self,
         db: &dyn Database,

@@ -1,4 +1,4 @@
-//! `/db/DB/checkpoints/NAME`.
+//! `/db/DB/checkpoints/NAME`. The column `failed` holds the saved position with its mark.
 //!
 //! *Invariant*: the client's SQL is committed only together with a move of the checkpoint to a
 //! higher position. So that SQL takes effect once.
@@ -14,7 +14,7 @@ use serde_json::value::RawValue;
 use super::refusal::{CONDITION_FAILED, Refusal};
 use super::url::Options;
 use super::{json, logs};
-use crate::checkpoint::{Checkpoint, Progress};
+use crate::checkpoint::{Checkpoint, IS_NAMED, Progress};
 use crate::db::{Database, DbError, Statement, Value, WriteId};
 use crate::feed::{Kind, Position, SqlFeed};
 use crate::lease::Fence;
@@ -76,6 +76,10 @@ fn value(arg: Json) -> Option<Value> {
     }
 }
 
+fn if_marked(position: Position) -> Option<Position> {
+    position.time_bits().is_some().then_some(position)
+}
+
 /// A checkpoint, and the log of its position if the client has named that log.
 pub(super) struct Place {
     checkpoint: Checkpoint,
@@ -98,13 +102,33 @@ impl Place {
 
     pub(super) async fn load(self, db: Arc<dyn Database>) -> Result<String, Refusal> {
         let feed = self.open(&db).await?;
-        let Progress { position, state } = self.checkpoint.load(&*db).await?;
-        let position = match feed {
-            Some(feed) => feed.position(position).await?,
-            None => Position::unmarked(position),
+        let select = format!("SELECT position, state, failed FROM ev_checkpoint WHERE {IS_NAMED}");
+        let mut row = db.read_one(self.checkpoint.bind(select)).await?;
+        let saved = row.as_mut().map_or(Ok(None), |row| row.take::<Option<String>>(2))?;
+        let saved = saved.and_then(|text| text.parse::<Position>().ok());
+        let Progress { position, state } = Progress::from_row(row)?;
+        // Other programs may move the number alone.
+        let position = match (saved.filter(|it| it.number() == position), feed) {
+            (Some(saved), _) => saved,
+            (None, Some(feed)) => feed.position(position).await?,
+            (None, None) => Position::unmarked(position),
         };
         let state = json::bytes_field("state", state.as_deref().unwrap_or(b"null"), true);
         Ok(format!(r#"{{"position":"{position}",{state}}}"#))
+    }
+
+    /// Returns a statement that is unmet if the number of `at` is saved with another mark.
+    fn check_mark(&self, at: Position) -> Statement {
+        let other = format!(
+            "SELECT 1 FROM ev_checkpoint WHERE {IS_NAMED} AND failed LIKE ?3 AND failed <> ?4"
+        );
+        let any_mark = format!("{}-%", at.number());
+        self.checkpoint.bind(other).bind(any_mark).bind(at.to_string()).expect(0)
+    }
+
+    fn save_mark(&self, at: Position) -> Statement {
+        let update = format!("UPDATE ev_checkpoint SET failed = ?3 WHERE {IS_NAMED}");
+        self.checkpoint.bind(update).bind(if_marked(at).map(|it| it.to_string()))
     }
 
     pub(super) async fn remove(self, db: &dyn Database, id: &WriteId) -> Result<String, Refusal> {
@@ -117,7 +141,7 @@ impl Place {
 
 pub(super) struct Save {
     place: Place,
-    from: u64,
+    from: Position,
     to: Position,
     state: Option<Bytes>,
     fence: Option<Fence>,
@@ -127,10 +151,10 @@ pub(super) struct Save {
 impl Save {
     pub(super) fn parse(place: Place, body: &[u8]) -> Result<Save, Refusal> {
         let body: SaveBody = json::parse(body)?;
-        let (from, to) = (json::position(&body.from)?.number(), json::position(&body.to)?);
+        let (from, to) = (json::position(&body.from)?, json::position(&body.to)?);
         let effects = body.sql.into_iter().flatten().map(StatementBody::into_statement);
         let effects = effects.collect::<Result<Vec<_>, _>>()?;
-        if !effects.is_empty() && to.number() <= from {
+        if !effects.is_empty() && to.number() <= from.number() {
             return Err(Refusal::bad(
                 "with sql, to must be above from, or the SQL could run twice",
             ));
@@ -143,13 +167,18 @@ impl Save {
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
         let Save { place, from, to, state, fence, effects } = self;
         let feed = place.open(&db).await?;
-        let mut statements = Vec::new();
+        let (mut statements, mut in_log) = (Vec::new(), Vec::<u64>::new());
         if let Some(feed) = &feed {
-            statements.push(feed.check(to).await?);
+            for position in if_marked(from).into_iter().chain([to]) {
+                statements.push(feed.check(position).await?);
+                in_log.push(position.number());
+            }
         }
         statements.extend(fence.map(|fence| fence.check(db.dialect())));
         let (checks, progress) = (statements.len(), Progress { position: to.number(), state });
-        statements.extend(place.checkpoint.statements(db.dialect(), from, progress)?);
+        statements.extend(if_marked(from).map(|from| place.check_mark(from)));
+        statements.extend(place.checkpoint.statements(db.dialect(), from.number(), progress)?);
+        statements.push(place.save_mark(to));
         let own_statements = statements.len();
         statements.extend(effects);
         let failed = match db.write(id, statements.into()).await {
@@ -158,7 +187,9 @@ impl Save {
             Err(error) => return Err(Refusal { own_statements, ..Refusal::from(error) }),
         };
         Err(match feed {
-            Some(feed) if failed == 0 => Refusal::rewound(to.number(), feed.head().await?.number()),
+            Some(feed) if failed < in_log.len() => {
+                Refusal::rewound(in_log[failed], feed.head().await?.number())
+            }
             _ if failed < checks => Refusal::fenced(),
             _ if failed < own_statements => {
                 let why = format!("the checkpoint is not at position {from}: read it again");
