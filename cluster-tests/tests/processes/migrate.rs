@@ -110,6 +110,7 @@ async fn a_down_section_never_runs() -> Result<()> {
         "-----\n-- Up\n-----\n$;\n-----\n-- Down\n-----\n!",
         "$\n---- create above / drop below ----\n!",
         "BEGIN IMMEDIATE; COMMIT; -- down\nBEGIN TRANSACTION; $; COMMIT;\n\u{1a}",
+        "-- Revert: the last file\nSELECT 1;\n-- Down votes count\n-- Undo the discount\n$",
         "$ WHERE unicode('\r-- migrate:down\n') = 13",
     ]) {
         let sql = text.replace('$', "UPDATE t SET n = n + 1").replace('!', DOWN);
@@ -148,6 +149,11 @@ async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
         ("3.sql", "\nBEGIN; DELETE FROM t;", "3.sql: the BEGIN in line 2 has no COMMIT"),
         ("3.sql", "BEGIN\nDELETE FROM t; COMMIT;", "3.sql: statement 1 (line 1"),
         ("3.sql", "DELETE FROM t;\n-- Down\nDROP TABLE t;", "3.sql: line 2 may begin a down"),
+        ("3.sql", "-- Up\nSELECT 1;\n-- DOWN (rollback)\nDROP TABLE t;", "line 3 may begin"),
+        ("3.sql", "-- Up\nSELECT 1;\n-- Down migration for t\nDROP TABLE t;", "line 3 may begin"),
+        ("3.sql", "-- Up\nSELECT 1;\n-- To roll back:\nDROP TABLE t;", "line 3 may begin"),
+        ("3.sql", "-- Up\nSELECT 1;\n-- Down drops t\nDROP TABLE t;", "line 3 may begin"),
+        ("3.sql", "-- Up: add t\nSELECT 1;\n-- Down: drop t\nDROP TABLE t;", "line 3 may begin"),
         ("3.sql", "/* note\nDELETE FROM t;", "3.sql: the /* comment in line 1 is never closed"),
     ] {
         folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND), (file, sql)])?;
@@ -189,6 +195,24 @@ async fn a_rebuild_keeps_child_rows_and_is_checked() -> Result<()> {
     for (rest, words) in [
         ("ALTER TABLE p RENAME TO o; ALTER TABLE q RENAME TO p; DROP TABLE o", "FOREIGN KEY"),
         ("DROP TABLE p", "deletes or changes the rows of c"),
+        (
+            "CREATE TABLE s AS SELECT * FROM c WHERE id = 2; DROP TABLE p;
+             ALTER TABLE q RENAME TO p; INSERT INTO c SELECT * FROM s",
+            "deletes or changes the rows of c",
+        ),
+        (
+            "CREATE TABLE s AS SELECT count(*) FROM c; DROP TABLE p;
+             ALTER TABLE q RENAME TO p; INSERT INTO c SELECT * FROM s",
+            "deletes or changes the rows of c",
+        ),
+        (
+            "DELETE FROM c; ALTER TABLE p RENAME TO o; ALTER TABLE q RENAME TO p; DROP TABLE o",
+            "FOREIGN KEY of c without its table o",
+        ),
+        (
+            "PRAGMA foreign_keys = OFF; DELETE FROM p; PRAGMA foreign_key_check",
+            "a row of c lacks its row in p",
+        ),
     ] {
         fs::write(format!("{dir}/5.sql"), format!("{copy} {rest}"))?;
         refused(&cluster.quire(&["migrate", name, dir])?, words)?;
@@ -197,6 +221,11 @@ async fn a_rebuild_keeps_child_rows_and_is_checked() -> Result<()> {
         "DROP TABLE p; CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p SELECT * FROM q";
     fs::write(format!("{dir}/5.sql"), copy)?;
     fs::write(format!("{dir}/6.sql"), back)?;
+    for (number, select) in [(7, "* FROM c"), (8, "id FROM p WHERE id NOT IN (SELECT id FROM c)")] {
+        let save = format!("DROP TABLE IF EXISTS q; CREATE TABLE s AS SELECT {select};");
+        let sql = format!("{save} {bare} INSERT INTO c SELECT * FROM s; DROP TABLE s");
+        fs::write(format!("{dir}/{number}.sql"), sql)?;
+    }
     run(cluster, &["migrate", name, dir])?;
     assert_eq!(integer(cluster, name, "SELECT count(*) FROM c JOIN p USING (id)").await?, 2);
     Ok(())

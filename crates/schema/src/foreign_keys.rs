@@ -50,6 +50,8 @@ pub(super) struct ForeignKeys {
     wants_off: bool,
     /// True while the update wants foreign keys off, but the server has left them on.
     is_stuck: bool,
+    /// Tables that the file drops or alters, in lower case, except parents that were missing before.
+    touched: Vec<String>,
 }
 
 impl ForeignKeys {
@@ -64,6 +66,38 @@ impl ForeignKeys {
         tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
         self.before = Some(check_all(tx).await?);
         Ok(())
+    }
+
+    /// Notes the tables that `text` may take away, for [`ForeignKeys::check_parents`].
+    pub(super) async fn watch_parents(
+        &mut self,
+        tx: &mut dyn Tx,
+        text: &str,
+    ) -> Result<(), DatabaseError> {
+        let missing = missing_parents(tx).await?;
+        self.touched = sql::pieces(text)
+            .flat_map(|piece| statement::tables(piece.text))
+            .filter(|(how, _)| matches!(how, Use::Drop | Use::Alter))
+            .map(|(_, table)| table.to_ascii_lowercase())
+            .filter(|table| missing.iter().all(|(_, parent)| parent != table))
+            .collect();
+        Ok(())
+    }
+
+    /// Fails if the file has taken away a parent table. SQLite's check passes an empty child.
+    pub(super) async fn check_parents(&self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+        if self.touched.is_empty() {
+            return Ok(());
+        }
+        let missing = missing_parents(tx).await?;
+        match missing.iter().find(|(_, parent)| self.touched.contains(parent)) {
+            Some((child, parent)) => Err(DatabaseError::refused(format!(
+                "the file leaves a FOREIGN KEY of {child} without its table {parent}: in a \
+                 rebuild, rename the copy and not the old table; otherwise drop or rebuild \
+                 {child} too"
+            ))),
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn set(&mut self, tx: &mut dyn Tx, on: bool) -> Result<(), DatabaseError> {
@@ -191,6 +225,26 @@ pub(super) async fn changed_by_drop(
                  WHERE t.type = 'table' AND k.\"table\" = ?1 COLLATE NOCASE \
                  AND t.name <> ?1 COLLATE NOCASE AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
     rows(tx, query, params![parent]).await
+}
+
+/// Returns each child table that refers to a missing table, with that name in lower case.
+async fn missing_parents(tx: &mut dyn Tx) -> Result<Vec<(String, String)>, DatabaseError> {
+    let query = "SELECT t.name, lower(k.\"table\") \
+                 FROM sqlite_master t, pragma_foreign_key_list(t.name) k WHERE t.type = 'table' \
+                 AND lower(k.\"table\") NOT IN \
+                 (SELECT lower(name) FROM sqlite_master WHERE type = 'table')";
+    rows(tx, query, params![]).await
+}
+
+/// Runs a file's own `PRAGMA foreign_key_check`, and fails if it finds a row.
+pub(super) async fn run_check(tx: &mut dyn Tx, pragma: &str) -> Result<(), DatabaseError> {
+    let found = rows::<(String, Option<i64>, String, i64)>(tx, pragma, params![]).await?;
+    match found.first() {
+        Some((child, _, parent, _)) => Err(DatabaseError::refused(format!(
+            "FOREIGN KEY constraint failed: a row of {child} lacks its row in {parent}"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Checks table by table, because one mismatch ends a check of the whole database.

@@ -156,6 +156,37 @@ pub(super) fn tables(statement: &str) -> Vec<(Use, &str)> {
     found
 }
 
+/// True when a statement reads `table` outside of NOT IN and NOT EXISTS, which yield none of its rows.
+pub(super) fn takes_rows(statement: &str, table: &str) -> bool {
+    let tokens = tokens(statement);
+    // One entry for each open parenthesis.
+    let mut negated = Vec::new();
+    for (at, token) in tokens.iter().enumerate() {
+        if token.is("(") {
+            negated.push(matches!(&tokens[..at], [.., a, b] if a.is("NOT") && b.is("IN EXISTS")));
+        } else if token.is(")") {
+            negated.pop();
+        } else if token.is("FROM JOIN")
+            && !negated.contains(&true)
+            && split_name(&tokens[at + 1..]).is_some_and(|it| it.0.eq_ignore_ascii_case(table))
+        {
+            return true;
+        }
+    }
+    false
+}
+
+/// True when a statement stores a row for each row that it reads.
+pub(super) fn copies_all(statement: &str) -> bool {
+    const PARTIAL: &str = "VIEW VALUES UPDATE WHERE JOIN DISTINCT GROUP LIMIT EXCEPT INTERSECT";
+    const AGGREGATES: &str =
+        "avg count group_concat json_group_array json_group_object max min string_agg sum total";
+    let tokens = tokens(statement);
+    tokens.iter().filter(|token| token.is("SELECT")).count() == 1
+        && !tokens.iter().any(|token| token.is(PARTIAL))
+        && !tokens.windows(2).any(|pair| pair[0].is(AGGREGATES) && pair[1].is("("))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

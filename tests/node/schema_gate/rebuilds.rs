@@ -67,9 +67,11 @@ async fn each_form_of_a_rebuild_keeps_the_child_rows() {
         "CREATE TABLE saved AS SELECT * FROM child; {REBUILD}
          INSERT INTO child SELECT * FROM saved; DROP TABLE saved;"
     );
+    let completed =
+        refilled.replace("* FROM child", "id FROM parent WHERE id NOT IN (SELECT id FROM child)");
     let spelled = format!("pragma main.\"FOREIGN_KEYS\"('no'); {REPLACE}");
-    let forms: [&str; 7] =
-        [&prisma, &drizzle, &alembic, through_temp, moved_aside, &refilled, &spelled];
+    let forms: [&str; 8] =
+        [&prisma, &drizzle, &alembic, through_temp, moved_aside, &refilled, &completed, &spelled];
     let trio = Trio::start().await;
     for (at, update) in forms.into_iter().enumerate() {
         for database in both(&trio, &format!("form{at}")).await {

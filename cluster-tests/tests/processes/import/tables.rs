@@ -177,13 +177,17 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
     let desk = Desk::new("types").await?;
     let late = format!("zip\n{}01\n", "1\n".repeat(500));
     let late_rows = "'1' ".repeat(500) + "'01'";
+    let borrowed = "warning: column b: numbers were read with the decimal comma of another column \
+                    (1, first in line 2: \"1.200 as 1200\")";
     let codes = "a,b,c,d\n007,+49,12E3,12345678901234567890\n";
     for (text, expected) in [
         ("a,b,c\n1,1,x\n,2.5,\"\"\n", Ok(("1,1.0,'x' NULL,2.5,''", "a INTEGER, b REAL, c TEXT"))),
         (codes, Ok(("'007','+49','12E3','12345678901234567890'", ""))),
         (&late, Ok((&late_rows, "zip TEXT"))),
         ("a\n9007199254740993\n0.5\n", Ok(("9007199254740993 0.5", "a NUMERIC"))),
-        ("a;b;c\n1,5;1.200;x,y\n", Ok(("1.5,1200,'x,y'", "decimal commas"))),
+        ("a;b;c\n1,5;1.200;x,y\n", Ok(("1.5,1200,'x,y'", borrowed))),
+        ("Customers,May 2026,\nname,city,land\nann,rome,it\n", Err("may be a title")),
+        ("name,qty\ntea,1\nqty,name\n2,salt\n", Err("line 3 repeats the header in another order")),
         ("a\n1\nn/a\n", Ok(("'1' 'n/a'", "warning: column a: the type is TEXT"))),
         ("a\n31/01/2026\n", Ok(("'31/01/2026'", "warning: column a: dates stayed"))),
         ("a,b\n x,1\n", Ok(("' x',1", "warning: column a: values kept the blanks"))),
@@ -204,6 +208,11 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
     ] {
         desk.check(NEW, "import", text, expected).await?;
     }
+    for text in ["a,pw\n1,2\n", r#"{"a":1,"pw":2}"#] {
+        desk.check(NEW, "import --ignore PW", text, Ok(("1", ""))).await?;
+        desk.check(NEW, "import --ignore pwd", text, Err(r#"the file has "a", "pw""#)).await?;
+    }
+    desk.check(NEW, "import --skip 5", "a,b\n1,2\n", Err("--skip 5 leaves no row")).await?;
     let (digits, rows) = ("import --date-format a=%d%m%y", "'2026-01-31',150675");
     desk.check(NEW, digits, "a,b\n310126,150675\n", Ok((rows, ""))).await?;
     assert_eq!(desk.load("import --date-format %d%m%y", b"a\n1")?.status.code(), Some(2));

@@ -43,6 +43,11 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     for &at in numeric.iter().filter(|_| finds_mark) {
         decimals[at] = seen[at].decimal(numeric.iter().map(|at| seen[*at]), layout.separator)?;
     }
+    let borrows_mark: Vec<bool> = seen
+        .iter()
+        .zip(&decimals)
+        .map(|(seen, mark)| finds_mark && mark.is_some() && !seen.has_comma)
+        .collect();
     let mut was_made_text = vec![false; seen.len()];
     for (at, seen) in seen.iter().enumerate().filter(|_| finds_types) {
         let fit = if finds_mark && decimals[at].is_some() { seen.comma } else { seen.plain };
@@ -69,12 +74,27 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
                 if let Some(remark) = remark.or(is_cause.then_some(Remark::MadeText)) {
                     remarks.add(remark, Some(at), record.line, field.0);
                 }
+                if borrows_mark[at]
+                    && let Some(text) = conversion(field.0, &value)
+                {
+                    remarks.add(Remark::BorrowedMark, Some(at), record.line, &text);
+                }
                 row.push(value);
             }
             emit(record.line, &mut row)
         })
     };
     Ok(Plan { columns, detected, rows: Box::new(rows) })
+}
+
+/// Shows the number that a text with a point or a comma has become.
+fn conversion(text: &str, value: &Value) -> Option<String> {
+    match value {
+        _ if !text.contains(['.', ',']) => None,
+        Value::Integer(number) => Some(format!("{text} as {number}")),
+        Value::Float(number) => Some(format!("{text} as {number}")),
+        _ => None,
+    }
 }
 
 type Visit<'a> = &'a mut dyn FnMut(&Record, &mut Remarks) -> Result<()>;
@@ -96,7 +116,12 @@ impl CsvFile {
         if first.is_empty() && !options.all_rows {
             first = Record::default();
         }
-        ensure!(first.width() > 0 || options.as_sqlite3 && !table.is_empty(), "the file is empty");
+        if first.width() == 0 && (!options.as_sqlite3 || table.is_empty()) {
+            match options.skip {
+                Some(skip @ 1..) => bail!("--skip {skip} leaves no row of the file"),
+                _ => bail!("the file is empty"),
+            }
+        }
         // Blanks around names, or after each separator, are layout.
         let mut bare = (0..first.width()).map(|at| first.field(at)).filter(|field| !field.1);
         let is_padded = match layout.has_header {
@@ -158,6 +183,12 @@ impl CsvFile {
                 remarks.add(Remark::RepeatedHeader, None, line, "");
                 continue;
             }
+            if may_repeat && has_all(first, &record) && has_all(&record, first) {
+                bail!(
+                    "line {line} repeats the header in another order: import each part by itself, \
+                     or use --all-rows if the line is data"
+                );
+            }
             if record.spans_lines
                 && let Some(text) = record.texts().find(|it| self.holds_rows(it))
             {
@@ -193,6 +224,8 @@ impl CsvFile {
             "" => format!("c{}", at + 1),
             name => name.to_owned(),
         };
+        let names: Vec<String> = (0..first.width()).map(new_name).collect();
+        options.check_ignored(&names)?;
         // Spreadsheets add columns with neither a name nor a value.
         let is_spare = |at: usize| {
             let is_needed = if *has_header {
@@ -202,7 +235,7 @@ impl CsvFile {
             };
             name(at).trim().is_empty() && seen[at].values == 0 && !is_needed
         };
-        let is_stored = |at: &usize| !is_spare(*at) && !options.ignores(&new_name(*at));
+        let is_stored = |at: &usize| !is_spare(*at) && !options.ignores(&names[*at]);
         let fields: Vec<usize> = (0..first.width()).filter(is_stored).collect();
         ensure!(fields.len() <= COLUMNS_MAX, "{}, too many for a table", self.describe(first));
         ensure!(!fields.is_empty() || first.width() == 0, "the file has no column to store");
@@ -212,12 +245,12 @@ impl CsvFile {
             let by_name = column::find(table, name(at)).filter(|_| *has_header);
             columns.push(match by_name.or(by_position.then_some(position)) {
                 Some(found) => Column { default: None, ..table[found].clone() },
-                None if table.is_empty() => Column::new(&new_name(at), "TEXT"),
+                None if table.is_empty() => Column::new(&names[at], "TEXT"),
                 None if *has_header => bail!(
                     "the header in line {} has {}, but the table's columns are {}: use --ignore \
                      COLUMN, --header to go by position, or --no-header if the line is data",
                     first.line,
-                    excerpt(&new_name(at)),
+                    excerpt(&names[at]),
                     column::names(table)
                 ),
                 None => bail!("{}, but the table has {}", self.describe(first), table.len()),
@@ -226,6 +259,11 @@ impl CsvFile {
         column::check_unique(&columns, first.line)?;
         Ok((fields, columns))
     }
+}
+
+/// True when `record` has each text of `other`, at any position.
+fn has_all(record: &Record, other: &Record) -> bool {
+    other.texts().all(|text| record.texts().any(|it| field::repeats(text, it)))
 }
 
 fn is_totals(text: &str) -> bool {

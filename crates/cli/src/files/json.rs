@@ -42,12 +42,20 @@ struct Seen {
 pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Plan> {
     let (mut columns, mut seen) = (Vec::<Column>::new(), Vec::<Seen>::new());
     let (mut keys, mut rows) = (HashMap::<String, usize>::new(), 0);
+    let mut names = Vec::<String>::new();
     scan(&mut *open()?, &mut |_, object| {
         rows += 1;
-        for (key, raw) in object.iter().filter(|(key, _)| !options.ignores(key)) {
+        for (key, raw) in object {
+            if options.ignores(key) {
+                if !names.iter().any(|name| name.trim().eq_ignore_ascii_case(key.trim())) {
+                    names.push(key.clone());
+                }
+                continue;
+            }
             if !keys.contains_key(key) {
                 ensure!(keys.len() < COLUMNS_MAX, "the file has too many keys for a table");
                 keys.insert(key.clone(), place(key, table, &mut columns)?);
+                names.push(key.clone());
                 seen.resize_with(columns.len(), Seen::default);
             }
             let (column, seen) = (&columns[keys[key]], &mut seen[keys[key]]);
@@ -70,6 +78,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         !columns.is_empty() || rows == 0 && !table.is_empty(),
         "the file is empty: it has no keys"
     );
+    options.check_ignored(&names)?;
     let is_new = table.is_empty();
     for (column, seen) in columns.iter_mut().zip(&seen) {
         column.default.take_if(|_| seen.rows == rows);

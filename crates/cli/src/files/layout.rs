@@ -222,6 +222,17 @@ impl<'a> Sample<'a> {
                 })
                 .map_or(Ok(0), doubt)
             }
+            // A spreadsheet pads a title with empty fields.
+            0 if self.table.is_empty()
+                && !options.as_sqlite3
+                && top[0].field(self.width - 1) == ("", false)
+                && top
+                    .get(1)
+                    .is_some_and(|next| next.filled().count() > top[0].filled().count())
+                && has_words(1) =>
+            {
+                doubt(1)
+            }
             0 => Ok(0),
             _ if is_table
                 && has_words(at)

@@ -2,13 +2,13 @@
 
 use std::io::BufRead;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use quire_client::Value;
 use quire_text::Encoding;
 
 use super::column::Column;
-use super::remarks::Remarks;
+use super::remarks::{Remarks, excerpt};
 use super::spelling::{self, Decimal};
 
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
@@ -79,6 +79,19 @@ impl Options {
     /// Returns the columns that are named with a form of dates.
     pub fn date_columns(&self) -> impl Iterator<Item = &str> {
         self.date_format.iter().filter_map(|(name, _)| name.as_deref())
+    }
+
+    /// Fails if `--ignore` has a name that is not among the file's `names`, unless the file is empty.
+    pub(super) fn check_ignored(&self, names: &[String]) -> Result<()> {
+        for ignored in &self.ignore {
+            ensure!(
+                names.is_empty() || names.iter().any(|it| ignored.eq_ignore_ascii_case(it.trim())),
+                "--ignore {} matches no column: the file has {}",
+                excerpt(ignored),
+                names.iter().map(|name| excerpt(name)).collect::<Vec<_>>().join(", ")
+            );
+        }
+        Ok(())
     }
 
     pub(super) fn ignores(&self, name: &str) -> bool {

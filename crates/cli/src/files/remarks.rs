@@ -15,6 +15,7 @@ pub enum Remark {
     MadeText,
     Mixed,
     LostDigits,
+    BorrowedMark,
     NotBlob,
     Literal,
     Padded,
@@ -39,6 +40,9 @@ impl Remark {
             Remark::Mixed => ("texts stand among numbers", ""),
             Remark::LostDigits => {
                 ("numbers lost leading zeros or last digits", "; a TEXT column keeps them")
+            }
+            Remark::BorrowedMark => {
+                ("numbers were read with the decimal comma of another column", "; see --decimal")
             }
             Remark::NotBlob => ("values stayed text in a BLOB column", ""),
             Remark::Literal => ("values were read as NULL or as bytes", "; quotes keep them text"),

@@ -22,7 +22,7 @@ pub(super) struct Seen {
     pub plain: Fit,
     pub comma: Fit,
     /// True after a number that only this mark explains.
-    has_comma: bool,
+    pub has_comma: bool,
     has_point: bool,
     /// The first number that both marks explain, with its line.
     doubtful: Option<(u64, String)>,

@@ -50,6 +50,10 @@ enum Marker {
     /// A word such as `Down`, which may also be an ordinary comment.
     PlainUp,
     PlainDown,
+    /// A heading with more words, such as `Down: undo it`.
+    DownHeading,
+    /// Any other comment that begins with `Down`.
+    DownProse,
 }
 
 impl Marker {
@@ -68,9 +72,33 @@ impl Marker {
             | ["goose" | "migrate", "down"] => Marker::PlainDown,
             // With a semicolon it is a statement that was commented out.
             ["rollback"] if !text.contains(';') => Marker::PlainDown,
+            _ if text.trim_end().ends_with(';') => return None,
+            _ if is_down_heading(&text) => Marker::DownHeading,
+            ["down", ..] => Marker::DownProse,
             _ => return None,
         })
     }
+}
+
+/// True when the first phrase of a comment in lower case says no more than "down".
+fn is_down_heading(text: &str) -> bool {
+    const DOWN: &str = "down downgrade rollback undo revert reverse";
+    const FILLERS: &str = "above back begin below change changes here how it migrate migration \
+                           migrations part run script section sql start statements step steps the \
+                           this to";
+    let mut text = text.replace("roll back", "rollback").replace("roll-back", "rollback");
+    for end in [" -", " for ", " of "] {
+        text = text.replace(end, ":");
+    }
+    let is_word = |word: &&str| word.contains(char::is_alphabetic) && !is_listed(word, FILLERS);
+    for phrase in text.split(|c: char| ":;,.([/=|–—\n".contains(c)) {
+        let words: Vec<&str> =
+            phrase.split(|c: char| !c.is_alphanumeric()).filter(is_word).collect();
+        if !words.is_empty() {
+            return words.iter().all(|word| is_listed(word, DOWN));
+        }
+    }
+    false
 }
 
 /// Returns the SQL of the down section. A plain marker counts if the file begins with an up marker.
@@ -96,9 +124,16 @@ fn down_tokens(text: &str) -> Result<Vec<&str>, Error> {
                 (is_down, begins_with_up) = (false, true);
             }
             Some(Marker::Up) => is_down = false,
-            Some(Marker::Down) => is_down = true,
-            Some(Marker::PlainDown) if stands_alone && begins_with_up => is_down = true,
-            Some(Marker::PlainDown) if stands_alone && !is_down => {
+            Some(Marker::Down) => (is_down, unclear) = (true, None),
+            Some(Marker::PlainDown) if stands_alone && begins_with_up => {
+                (is_down, unclear) = (true, None);
+            }
+            // A first comment describes the file, which may undo an earlier one.
+            Some(Marker::DownHeading) if last.is_none() && !begins_with_up => {}
+            Some(Marker::DownProse) if !begins_with_up => {}
+            Some(Marker::PlainDown | Marker::DownHeading | Marker::DownProse)
+                if stands_alone && !is_down =>
+            {
                 unclear.get_or_insert_with(|| before.matches('\n').count() + 1);
             }
             _ => {}

@@ -11,30 +11,34 @@ use std::ops::RangeBounds;
 use crate::statement::{self, Use};
 use quire_client::sql;
 
-/// Uses of tables in a file, each with the number of its statement.
-pub(super) struct Rebuilds<'a>(Vec<(usize, Use, &'a str)>);
+pub(super) struct Rebuilds<'a> {
+    /// Uses of tables in a file, each with the number of its statement, from 1.
+    uses: Vec<(usize, Use, &'a str)>,
+    texts: Vec<&'a str>,
+}
 
 impl<'a> Rebuilds<'a> {
     pub(super) fn of(text: &'a str) -> Rebuilds<'a> {
-        let mut uses = Vec::new();
+        let (mut uses, mut texts) = (Vec::new(), Vec::new());
         for (number, piece) in (1..).zip(sql::pieces(text)) {
+            texts.push(piece.text);
             // The statements in a trigger do not run with the file.
             if !sql::words(piece.text).take(3).any(|word| statement::is_listed(word, "TRIGGER")) {
                 let tables = statement::tables(piece.text);
                 uses.extend(tables.into_iter().map(|(how, table)| (number, how, table)));
             }
         }
-        Rebuilds(uses)
+        Rebuilds { uses, texts }
     }
 
     fn has(&self, numbers: impl RangeBounds<usize>, how: Use, table: &str) -> bool {
-        let mut uses = self.0.iter();
+        let mut uses = self.uses.iter();
         uses.any(|it| numbers.contains(&it.0) && it.1 == how && it.2.eq_ignore_ascii_case(table))
     }
 
     /// Returns the first table that a statement names, and how the statement uses that table.
     fn subject(&self, number: usize) -> Option<(Use, &'a str)> {
-        let first = self.0.get(self.0.partition_point(|it| it.0 < number));
+        let first = self.uses.get(self.uses.partition_point(|it| it.0 < number));
         first.filter(|it| it.0 == number).map(|it| (it.1, it.2))
     }
 
@@ -68,23 +72,41 @@ impl<'a> Rebuilds<'a> {
         };
         let is_rebuilt = self.has(number.., Use::RenameTo, table)
             || self.has(number.., Use::Create, table)
-                && (is_copied || self.0.iter().any(is_filled))
-            || self.0.iter().any(was_replaced);
+                && (is_copied || self.uses.iter().any(is_filled))
+            || self.uses.iter().any(was_replaced);
         is_rebuilt.then_some(table)
     }
 
-    /// True when the file copies the rows of `child` before a statement, and inserts them again
-    /// afterwards. Such a file expects that the statement empties `child`.
-    pub(super) fn refills(&self, number: usize, child: &str) -> bool {
-        // The copy goes into a table that the file reads afterwards.
-        let is_copy = |&(at, how, name): &(usize, Use, &str)| {
-            how == Use::Read
-                && at < number
-                && name.eq_ignore_ascii_case(child)
-                && self.subject(at).is_some_and(|(_, copy)| self.has(number.., Use::Read, copy))
+    /// Returns the statements before `number` that read `child`, each with the table that it fills.
+    fn copies(&self, number: usize, child: &str) -> Vec<(&'a str, &'a str)> {
+        let reads = self.uses.iter().filter(|it| it.0 < number && it.1 == Use::Read);
+        let reads = reads.filter(|it| it.2.eq_ignore_ascii_case(child));
+        reads.filter_map(|it| Some((self.texts[it.0 - 1], self.subject(it.0)?.1))).collect()
+    }
+
+    /// True when the file saves rows of `child` before a statement, and inserts into `child`
+    /// afterwards. Such a file may expect that the statement empties `child`.
+    pub(super) fn may_refill(&self, number: usize, child: &str) -> bool {
+        let is_used = |(text, copy): (&str, &str)| {
+            statement::takes_rows(text, child) && self.has(number.., Use::Read, copy)
         };
-        self.0.iter().any(is_copy)
+        self.copies(number, child).into_iter().any(is_used)
             && self.has(number.., Use::Insert, child)
             && !self.has(.., Use::Drop, child)
+    }
+
+    /// True when the file saves all rows of `child` before a statement, and inserts them all again.
+    fn refills(&self, number: usize, child: &str) -> bool {
+        let comes_back = |(text, copy): (&str, &str)| {
+            statement::copies_all(text)
+                && self.uses.iter().any(|&(at, how, name)| {
+                    at > number
+                        && how == Use::Insert
+                        && name.eq_ignore_ascii_case(child)
+                        && self.has(at..=at, Use::Read, copy)
+                        && statement::copies_all(self.texts[at - 1])
+                })
+        };
+        self.may_refill(number, child) && self.copies(number, child).into_iter().any(comes_back)
     }
 }

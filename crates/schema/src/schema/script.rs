@@ -82,6 +82,7 @@ impl<'a> Script<'a> {
             self.keys.watch(self.tx).await?;
             self.lasting.push("defer_foreign_keys".to_owned());
         }
+        self.keys.watch_parents(self.tx, text).await?;
         self.run(text).await
     }
 
@@ -91,7 +92,9 @@ impl<'a> Script<'a> {
         let restored = self.restore().await;
         done?;
         restored.within(self.file)?;
-        match self.keys.check(self.tx).await.within(self.file)? {
+        let mismatch = self.keys.check(self.tx).await.within(self.file)?;
+        self.keys.check_parents(self.tx).await.within(self.file)?;
+        match mismatch {
             Some(mismatch) => self.doubt(&mismatch).within(self.file),
             None => Ok(()),
         }
@@ -162,7 +165,7 @@ impl<'a> Script<'a> {
         }
         if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::children(self.tx, Some(table)).await?;
-            let is_refilled = children.iter().any(|child| rebuilds.refills(number, child));
+            let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
             if !children.is_empty() && !is_refilled {
                 tracing::info!(file = self.file, table, "a table is rebuilt: its child rows stay");
                 self.keys.set(self.tx, false).await?;
@@ -206,6 +209,9 @@ impl<'a> Script<'a> {
             return Ok(0);
         }
         let name = pragma.name;
+        if is_listed(name, "foreign_key_check") {
+            return foreign_keys::run_check(self.tx, text).await.map(|()| 0);
+        }
         if is_listed(name, HARMLESS) {
             tracing::info!(file = self.file, name, "a migration skips this PRAGMA");
             return Ok(0);
