@@ -17,12 +17,10 @@ use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::Snapshot;
 
-use super::archive::{self, Found};
-use super::file::is_sound;
-use super::format::Header;
-use super::owner::{cluster_name, schedule_name};
-use super::place::{Place, PlaceError, blocking};
-use super::retention::{NOT_REMOVED, Retention};
+use quire_backup::archive::{self, Found};
+use quire_backup::owner::{cluster_name, schedule_name};
+use quire_backup::retention::{NOT_REMOVED, Retention};
+use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
 
 /// Name in a schedule that stands for all databases.
 pub(super) const ALL: &str = "*";
@@ -57,7 +55,7 @@ pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
     let of = member.clone();
     let work = std::panic::AssertUnwindSafe(async move { carry_out(&of, job).await });
     let (task, result) = work.catch_unwind().remote_handle();
-    member.clients.spawn(task);
+    quire_base::spawn_on(&member.clients, task);
     match result.await {
         Ok(done) => done.map_err(|error| format!("{error:#}")),
         Err(_) => Err("the backup panicked: this is a bug".to_owned()),
@@ -102,7 +100,8 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
                 not_removed = not_removed.or(run.remove_old(&header, earlier).await.err());
             }
             Err(error) => {
-                let is_down = error.is::<PlaceError>() && run.archive.list().await.is_err();
+                let is_down =
+                    error.is::<PlaceError>() && archive::databases(&run.archive).await.is_err();
                 let error = error.context(format!("database {name}"));
                 if is_down {
                     return Err(error);
@@ -161,14 +160,16 @@ impl Run {
         }
         header.schedule = Some(self.schedule.clone());
         let (file, bytes) =
-            archive::add_after(&self.archive, &earlier, &mut header, pieces(snapshot)).await?;
+            archive::add_after(&self.archive, &earlier, &mut header, pieces(snapshot).boxed())
+                .await?;
         tracing::info!(database = %name, version = header.version, %file, bytes, "made a backup");
         Ok(Some((header, earlier)))
     }
 
     /// Returns the position of this schedule's newest backup, if that backup is recent.
     fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[Found]) -> Option<usize> {
-        let (now, cluster) = (UNIX_EPOCH + member.env().clock.unix(), cluster_name(member));
+        let (now, cluster) =
+            (UNIX_EPOCH + member.env().clock.unix(), cluster_name(member.network().cluster()));
         let is_own = |header: &Header| {
             (&header.cluster, header.schedule.as_ref()) == (&cluster, Some(&self.schedule))
                 && header.database == name.as_str()
@@ -196,7 +197,7 @@ pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseNam
     let size = (u32::try_from(page_size).unwrap_or(0), point.page_count);
     let now = member.env().clock.unix();
     let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
-    header.cluster = cluster_name(member);
+    header.cluster = cluster_name(member.network().cluster());
     header
 }
 

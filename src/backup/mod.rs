@@ -1,35 +1,18 @@
-//! Backups. A backup is one compressed file with one version of one database.
+//! Backups. The crate `quire-backup` has their files and places.
 //!
 //! | file | content |
 //! |---|---|
-//! | `format` | the bytes of a backup file |
-//! | `place` | a file or directory on this machine, or in an S3 bucket |
-//! | `file` | writes a backup file, and reads it with all checks |
-//! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
-//! | `archive` | a directory of backups: names and listing |
-//! | `owner` | decides which cluster a backup belongs to |
-//! | `retention` | removes old backups |
-//! | `destination` | the spellings of a schedule's place |
 //! | `job` | a member makes a backup for the leader |
 //! | `schedule` | the leader stores schedules, and starts their jobs |
 //!
-//! This module does not restore. A restore is an import of the pages that `file` reads.
-//!
-//! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
-//! after a new one of its cluster was read back and matched its digest. Credentials are never
-//! replicated.
+//! *Invariant*: credentials are never replicated.
 
-pub mod archive;
-mod destination;
-mod file;
-mod format;
 pub(crate) mod job;
-pub(crate) mod owner;
-mod place;
-pub(crate) mod retention;
 pub(crate) mod schedule;
-pub(crate) mod stream;
 
-pub use file::{BackupReader, write};
-pub use format::{Header, MAGIC};
-pub use place::Place;
+pub use quire_backup::{BackupReader, Header, MAGIC, Place, write};
+
+/// A directory of backups, with one directory for each database.
+pub mod archive {
+    pub use quire_backup::archive::{Backup, add, backups, databases};
+}

@@ -17,8 +17,8 @@ use crate::sqlite::{AllRows, Cancel, Value};
 use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
-use super::destination;
 use super::job::{self, ALL, Job};
+use quire_backup::destination;
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS backup_schedules(database TEXT, destination TEXT, \
     every_ms INTEGER, keep INTEGER, succeeded_ms INTEGER DEFAULT 0, member INTEGER DEFAULT 0, \

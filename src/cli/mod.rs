@@ -1,32 +1,32 @@
-//! The command line, and the commands that need the node's code. `quire-cli` has the others.
+//! The command line, and the commands that need the node's code. `quire-cli` and `quire-admin` have
+//! the others.
 //!
 //! Exit code 0 means success, and 1 means that the operation failed. Exit code 2 means that the
 //! user must first fix the command line, the configuration or the machine. Examples are an address
 //! in use and a data directory of another cluster. An error is one line on stderr. Logs go to
 //! stderr, and results to stdout.
 //!
-//! *Invariant*: only these two read the command line and decide exit codes. All other code
+//! *Invariant*: only these read the command line and decide exit codes. All other code
 //! prints nothing, with one exception: if an application embeds a node and has set up no logging,
 //! the node prints the reason of a fatal error.
 
-mod backup;
 mod cert;
 mod recover;
-mod restore;
 mod salvage;
 mod serve;
-mod users;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
+use crate::access::Accounts;
 use crate::node::NodeError;
 use crate::sqlite::functions;
-pub use quire_cli::ask;
-use quire_cli::cluster::members::ClusterCommand;
-use quire_cli::process::{CommandError, block_on, note};
-use quire_cli::{Command, args, credentials, logging};
+pub use quire_admin::ask;
+use quire_admin::cluster::members::ClusterCommand;
+use quire_admin::process::{CommandError, note};
+use quire_admin::{Command as Admin, NodeRules, args, credentials, logging};
+use quire_cli::Command;
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
 #[derive(Debug, Parser)]
@@ -46,19 +46,9 @@ enum Action {
     Serve(Box<serve::ServeArgs>),
     #[command(flatten)]
     Client(Command),
-    /// Make, list, verify and schedule backups
-    Backup(backup::BackupArgs),
-    /// Make databases from backups
-    Restore(restore::RestoreArgs),
-    /// Add, list and remove users and their tokens
-    User(users::AdminArgs<users::UserCommand>),
-    /// Turn access control on or off
-    Access(users::AdminArgs<users::AccessCommand>),
     /// Make a cluster's secret, print its CA, or issue a client certificate
     #[command(subcommand)]
     Cert(cert::CertCommand),
-    /// Turn the recording of a database's changes on or off
-    Changes(users::AdminArgs<users::ChangesCommand>),
     /// Copy the undamaged data out of a stopped node's data directory
     Salvage(salvage::SalvageArgs),
 }
@@ -83,7 +73,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
     match cli.command {
         // A node's environment may name credentials for the commands that run next to it later.
-        Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Config(_)) => {}
+        Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Admin(Admin::Config(_))) => {}
         Action::Client(Command::Up(_)) => logging::start_client(log)?,
         _ => {
             cli.credentials.load()?;
@@ -92,17 +82,25 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     }
     match cli.command {
         Action::Serve(args) => serve::run(&args, log)?,
-        Action::Backup(args) => block_on(backup::run(&args))??,
-        Action::Restore(args) => block_on(restore::run(&args))??,
-        Action::Client(Command::Cluster(ClusterCommand::Recover(args))) => recover::run(&args)?,
-        Action::Client(command) => return quire_cli::run(command, log, functions::register),
-        Action::User(args) => block_on(args.run(users::user))??,
-        Action::Access(args) => block_on(args.run(users::access))??,
+        Action::Client(Command::Admin(Admin::Cluster(ClusterCommand::Recover(args)))) => {
+            recover::run(&args)?
+        }
+        Action::Client(command) => {
+            let node = NodeRules { functions: functions::register, check_accounts };
+            return quire_cli::run(command, log, node);
+        }
         Action::Cert(command) => cert::run(&command)?,
-        Action::Changes(args) => block_on(args.run(users::changes))??,
         Action::Salvage(args) => salvage::run(&args)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn check_accounts(file: &[u8]) -> anyhow::Result<()> {
+    #[derive(serde::Deserialize)]
+    struct Saved {
+        accounts: Accounts,
+    }
+    Ok(serde_json::from_slice::<Saved>(file)?.accounts.check()?)
 }
 
 fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {

@@ -135,7 +135,7 @@ impl Member {
         let [proposer, outcomes] = spawn_proposer(&self.leader);
         let recovery = quire_base::spawn(self.reads.clone().await_recovery());
         let disk = quire_base::spawn(self.disk_space.clone().run());
-        let rounds = self.clients.spawn(self.reads.clone().run_rounds());
+        let rounds = quire_base::spawn_on(&self.clients, self.reads.clone().run_rounds());
         let lead = quire_base::spawn(self.leader.clone().run());
         let repair = quire_base::spawn(self.repair.clone().run());
         let roles = quire_base::spawn(self.membership.clone().manage_roles());

@@ -278,7 +278,7 @@ impl Core {
         let core = self.clone();
         let change = change(core.clone());
         // A separate task runs the change, so it is finished even if the caller stops waiting.
-        let task = self.runtime.spawn(async move {
+        let task = quire_base::spawn_on(&self.runtime, async move {
             let _alone = alone;
             if core.is_joint() {
                 core.change(Change::AddVoterIds(BTreeSet::new()), true).await?;

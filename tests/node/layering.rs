@@ -11,6 +11,9 @@ use regex::{Captures, Regex};
 const ORDER: [&str; 10] =
     ["metrics", "tls", "sqlite", "raft", "member", "backup", "access", "server", "node", "cli"];
 
+/// Places of the commands, which no node or simulation runs.
+const COMMANDS: [&str; 2] = ["admin", "cli"];
+
 /// Words that made comments, names and messages hard to understand.
 const FORBIDDEN: [&str; 10] = [
     "mend", "anew", "whose", "farewell", "heir", "in vain", "for ever", "somebody", "nobody",
@@ -85,7 +88,7 @@ fn some_code_has_one_place() {
             }
         };
         only("unsafe {", place == "sqlite");
-        only("std::fs::File", place == "disk" || place == "cli");
+        only("std::fs::File", place == "disk" || COMMANDS.contains(&place.as_str()));
         only("Instant::now()", place != "store" && place != "sqlite" || path.ends_with("tests.rs"));
         only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
         only("rusqlite::", place != "raft");
@@ -136,7 +139,7 @@ fn the_words_are_plain() {
 fn a_simulation_can_be_repeated() {
     let mut wrong = Vec::new();
     for Source { path, place, text } in sources() {
-        if place == "cli" || path.contains("/tests/") {
+        if COMMANDS.contains(&place.as_str()) || path.contains("/tests/") {
             continue;
         }
         let lines: Vec<&str> = text.lines().map(str::trim).collect();

@@ -26,6 +26,14 @@ pub fn spawn<T: Send + 'static>(
     tokio::spawn(futures::FutureExt::boxed(task))
 }
 
+/// Like [`spawn`], on another runtime.
+pub fn spawn_on<T: Send + 'static>(
+    runtime: &tokio::runtime::Handle,
+    task: impl Future<Output = T> + Send + 'static,
+) -> tokio::task::JoinHandle<T> {
+    runtime.spawn(futures::FutureExt::boxed(task))
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Executor {
     /// Production: a thread for each lane, a pool for blocking work.

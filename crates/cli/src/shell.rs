@@ -28,7 +28,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 
-use crate::escape;
+use quire_output::escape;
+
 pub use args::SqlArgs;
 use runner::{ScriptEnd, Shell, report};
 

@@ -22,8 +22,7 @@ mod streams;
 
 use std::sync::Arc;
 
-use axum::extract::State;
-use axum::response::Response;
+use axum_core::response::Response;
 use futures::FutureExt as _;
 
 use super::http::forward::Unanswered;
@@ -43,7 +42,7 @@ use streams::{Baton, Stream, StreamEnd};
 const CLOSED: &str =
     r#"{"results":[{"type":"ok","response":{"type":"close"}}],"baton":null,"base_url":null}"#;
 
-pub(super) async fn pipeline(State(streams): State<Arc<Streams>>, call: HttpRequest) -> Answer {
+pub(super) async fn pipeline(streams: Arc<Streams>, call: HttpRequest) -> Answer {
     call.admit().await?;
     let pipeline: Arc<Pipeline> = Arc::new(call.read_json().await?);
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
@@ -91,7 +90,7 @@ fn fail_each(
     typed(JSON, format!(r#"{{"results":[{results}],"baton":"{baton}","base_url":null}}"#))
 }
 
-pub(super) async fn cursor(State(streams): State<Arc<Streams>>, call: HttpRequest) -> Answer {
+pub(super) async fn cursor(streams: Arc<Streams>, call: HttpRequest) -> Answer {
     call.admit().await?;
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;

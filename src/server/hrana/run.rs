@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::http::StatusCode;
+use hyper::http::StatusCode;
 
 use crate::member::Failure;
 use crate::member::session::Answer;

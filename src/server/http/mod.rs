@@ -3,6 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `routes` | the table of routes, and their handlers |
+//! | `router` | finds the handler of a request |
 //! | `request` | one request: its caller, its body, and the way to the leader |
 //! | `options` | options of a URL: flags, and those that must not be ignored |
 //! | `forward` | a follower passes a request on to the leader |
@@ -24,6 +25,7 @@ mod options;
 pub(super) mod output;
 pub(super) mod problem;
 pub(super) mod request;
+mod router;
 mod routes;
 pub(super) mod sink;
 pub(super) mod statement;
@@ -34,21 +36,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::response::IntoResponse as _;
-use hyper::service::{Service as _, service_fn};
+use axum_core::body::Body;
+use axum_core::response::IntoResponse as _;
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::service::TowerToHyperService;
 use tokio::sync::watch;
 
 use crate::metrics::{Histogram, series};
 use quire_base::limits;
 
 use super::context::ConnectionContext;
+use super::hrana::Streams;
 use super::net::accepted::{Accepted, Counted, Origin};
 use super::net::sockets::CLOSED_FOR_ANOTHER;
 use request::{HttpConnection, Services, UnreadBody};
+use router::Router;
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -58,7 +61,7 @@ const REQUESTS_MAX: u32 = 128;
 
 pub(super) struct Http {
     services: Arc<Services>,
-    router: TowerToHyperService<axum::Router>,
+    router: Router,
     /// Durations of requests that run SQL, and of all others.
     durations: [Histogram; 2],
 }
@@ -71,7 +74,7 @@ impl Http {
         let durations = &context.member.metrics().request_duration_seconds;
         let durations =
             ["sql", "other"].map(|kind| series(durations, &[("door", "http"), ("kind", kind)]));
-        let router = TowerToHyperService::new(routes::router(&context.member));
+        let router = Router::new(routes::routes(), Streams::new(&context.member));
         let services = Arc::new(Services { context, stopping, forwarder: Default::default() });
         Arc::new(Http { services, router, durations })
     }
@@ -118,22 +121,20 @@ impl Http {
         self: Arc<Http>,
         connection: Arc<HttpConnection>,
         mut request: hyper::Request<hyper::body::Incoming>,
-    ) -> Result<axum::response::Response, Infallible> {
+    ) -> Result<axum_core::response::Response, Infallible> {
         let clock = &self.services.context.member.env().clock;
         let began = clock.monotonic();
         if let Err(problem) = routes::skip_empty_parts(request.uri_mut()) {
             return Ok(problem.into_response());
         }
         let is_sql = routes::runs_sql(request.uri().path());
-        let (mut head, body) = request.into_parts();
+        let (head, body) = request.into_parts();
         let (version, body) = (head.version, UnreadBody::new(Body::new(body)));
-        head.extensions.insert(connection);
-        head.extensions.insert(body.clone());
-        let response = self.router.call(hyper::Request::from_parts(head, Body::empty())).await;
+        let response = self.router.answer(connection, head, body.clone()).await;
         body.discard(&self.services.context.access, version).await;
         let took = clock.monotonic().saturating_sub(began);
         self.durations[usize::from(!is_sql)].observe(took.as_secs_f64());
-        response
+        Ok(response)
     }
 }
 

@@ -10,7 +10,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use axum::http::StatusCode;
+use hyper::http::StatusCode;
 
 use crate::server::admin::tables;
 use crate::server::client::Once;

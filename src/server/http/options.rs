@@ -3,7 +3,7 @@
 //!
 //! *Invariant*: an unknown option is refused only if ignoring it would change or lose data.
 
-use axum::http::{Method, Uri};
+use hyper::http::{Method, Uri};
 
 use super::problem::Problem;
 

@@ -7,8 +7,9 @@
 use std::io;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum_core::body::Body;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
 use crate::sqlite::json;
@@ -78,8 +79,16 @@ pub(crate) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Out
 where
     F: Future<Output = Result<Output, Problem>> + Send + 'static,
 {
-    let (pieces, mut received) = mpsc::channel(1);
+    let (pieces, received) = mpsc::channel(1);
     let work = work(Output { bytes: Vec::with_capacity(512), pieces, has_begun: false });
+    send_while_made(content_type, Box::pin(work), received).await
+}
+
+async fn send_while_made(
+    content_type: &'static str,
+    work: BoxFuture<'static, Result<Output, Problem>>,
+    mut received: mpsc::Receiver<Bytes>,
+) -> Answer {
     let mut work = Box::pin(async move {
         let mut output = work.await?;
         if output.has_begun {

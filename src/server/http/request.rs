@@ -9,18 +9,17 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::extract::{FromRequest, FromRequestParts as _, RawPathParams, Request};
-use axum::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN};
-use axum::http::request::Parts;
-use axum::http::uri::Authority;
-use axum::http::{HeaderValue, Method, StatusCode, Version, header::AsHeaderName};
-use axum::response::Response;
+use axum_core::body::Body;
+use axum_core::response::Response;
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Body as _;
+use hyper::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::http::{HeaderValue, Method, Request, StatusCode, Version, header::AsHeaderName};
 use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
@@ -80,7 +79,7 @@ pub(crate) struct HttpConnection {
 }
 
 /// The body of a request, until a route takes it.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(crate) struct UnreadBody(Arc<Mutex<Option<Body>>>);
 
 /// A request. Clones share it.
@@ -134,16 +133,14 @@ impl UnreadBody {
     }
 }
 
-impl<S: Send + Sync> FromRequest<S> for HttpRequest {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, _: &S) -> Result<HttpRequest, Problem> {
-        let (mut head, _) = request.into_parts();
-        let connection: Arc<HttpConnection> =
-            head.extensions.remove().ok_or_else(Problem::not_leader)?;
-        let path = RawPathParams::from_request_parts(&mut head, &()).await;
-        let path = path.map_err(|_| Problem::bad("BAD_REQUEST", "the path is not UTF-8"))?;
-        let name = path.iter().next().map(|(_, name)| name.to_owned());
+impl HttpRequest {
+    /// Checks the head of a request, and identifies its caller.
+    pub(super) async fn new(
+        connection: Arc<HttpConnection>,
+        head: Parts,
+        name: Option<String>,
+        unread: UnreadBody,
+    ) -> Result<HttpRequest, Problem> {
         let forwarded =
             head.headers.get(CALLER_HEADER).filter(|_| connection.origin == Origin::Member);
         let is_forwarded = forwarded.is_some();
@@ -163,7 +160,7 @@ impl<S: Send + Sync> FromRequest<S> for HttpRequest {
         };
         let context = connection.services.context.clone();
         Ok(HttpRequest(Arc::new(RequestParts {
-            unread: head.extensions.remove().unwrap_or_default(),
+            unread,
             connection,
             head,
             client: Client { context, caller, origin, protocol: Protocol::Http },

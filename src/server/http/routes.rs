@@ -7,87 +7,62 @@ mod files;
 mod query;
 mod state;
 
-use std::sync::Arc;
+use hyper::http::Uri;
 
-use axum::Router;
-use axum::http::{StatusCode, Uri};
-use axum::routing::{MethodRouter, delete, get, post, put};
-
-use crate::member::Member;
-use crate::server::hrana::{self, Streams};
+use crate::server::hrana;
 
 use super::problem::Problem;
+use super::router::{Route, delete, get, hrana, post, public, put};
 
-fn routes() -> Vec<(&'static str, MethodRouter<Arc<Streams>>)> {
+pub(super) fn routes() -> Vec<Route> {
     vec![
-        ("/livez", get(state::live)),
-        ("/readyz", get(state::ready)),
-        ("/openapi.json", get(state::openapi)),
-        ("/version", get(state::version)),
-        ("/cluster", get(state::cluster)),
-        ("/cluster/loss", delete(admin::clear_losses)),
-        ("/metrics", get(state::metrics)),
-        ("/slow", get(state::slow)),
-        ("/db", get(admin::list_databases)),
-        ("/db/{name}", put(admin::create_database).delete(admin::drop_database)),
-        ("/db/{name}/query", post(query::query)),
+        ("/livez", vec![public(state::live)]),
+        ("/readyz", vec![public(state::ready)]),
+        ("/openapi.json", vec![public(state::openapi)]),
+        ("/version", vec![get(state::version)]),
+        ("/cluster", vec![get(state::cluster)]),
+        ("/cluster/loss", vec![delete(admin::clear_losses)]),
+        ("/metrics", vec![get(state::metrics)]),
+        ("/slow", vec![get(state::slow)]),
+        ("/db", vec![get(admin::list_databases)]),
+        ("/db/{name}", vec![put(admin::create_database), delete(admin::drop_database)]),
+        ("/db/{name}/query", vec![post(query::query)]),
         (
             "/db/{name}/changes",
-            get(changes::consume).put(changes::turn_on).delete(changes::turn_off),
+            vec![get(changes::consume), put(changes::turn_on), delete(changes::turn_off)],
         ),
-        ("/db/{name}/logs", get(events::serve)),
-        ("/db/{name}/logs/{id}", get(events::serve).put(events::serve).post(events::serve)),
+        ("/db/{name}/logs", vec![get(events::serve)]),
+        ("/db/{name}/logs/{id}", vec![get(events::serve), put(events::serve), post(events::serve)]),
         (
             "/db/{name}/checkpoints/{id}",
-            get(events::serve).put(events::serve).delete(events::serve),
+            vec![get(events::serve), put(events::serve), delete(events::serve)],
         ),
-        ("/db/{name}/leases", get(events::serve)),
-        ("/db/{name}/leases/{id}", post(events::serve).put(events::serve).delete(events::serve)),
-        ("/db/{name}/file", get(files::get_file).put(files::put_file)),
-        ("/db/{name}/backup", get(files::get_backup).put(files::put_backup)),
-        ("/db/{name}/v2", get(state::live)),
-        ("/db/{name}/v3", get(state::live)),
-        ("/db/{name}/v2/pipeline", post(hrana::pipeline)),
-        ("/db/{name}/v3/pipeline", post(hrana::pipeline)),
-        ("/db/{name}/v3/cursor", post(hrana::cursor)),
-        ("/v2", get(state::live)),
-        ("/v3", get(state::live)),
-        ("/v2/pipeline", post(hrana::pipeline)),
-        ("/v3/pipeline", post(hrana::pipeline)),
-        ("/v3/cursor", post(hrana::cursor)),
-        ("/users", get(admin::list_users)),
-        ("/users/{name}", put(admin::put_user).delete(admin::remove_user)),
-        ("/users/{name}/tokens", post(admin::add_token)),
-        ("/tokens/{id}", delete(admin::remove_token)),
-        ("/accounts", get(admin::export_accounts).put(admin::import_accounts)),
-        ("/access", put(admin::set_access)),
-        ("/invitations", post(admin::invite)),
-        ("/members/{id}/certificate", put(admin::rename_certificate)),
+        ("/db/{name}/leases", vec![get(events::serve)]),
+        (
+            "/db/{name}/leases/{id}",
+            vec![post(events::serve), put(events::serve), delete(events::serve)],
+        ),
+        ("/db/{name}/file", vec![get(files::get_file), put(files::put_file)]),
+        ("/db/{name}/backup", vec![get(files::get_backup), put(files::put_backup)]),
+        ("/db/{name}/v2", vec![public(state::live)]),
+        ("/db/{name}/v3", vec![public(state::live)]),
+        ("/db/{name}/v2/pipeline", vec![hrana(hrana::pipeline)]),
+        ("/db/{name}/v3/pipeline", vec![hrana(hrana::pipeline)]),
+        ("/db/{name}/v3/cursor", vec![hrana(hrana::cursor)]),
+        ("/v2", vec![public(state::live)]),
+        ("/v3", vec![public(state::live)]),
+        ("/v2/pipeline", vec![hrana(hrana::pipeline)]),
+        ("/v3/pipeline", vec![hrana(hrana::pipeline)]),
+        ("/v3/cursor", vec![hrana(hrana::cursor)]),
+        ("/users", vec![get(admin::list_users)]),
+        ("/users/{name}", vec![put(admin::put_user), delete(admin::remove_user)]),
+        ("/users/{name}/tokens", vec![post(admin::add_token)]),
+        ("/tokens/{id}", vec![delete(admin::remove_token)]),
+        ("/accounts", vec![get(admin::export_accounts), put(admin::import_accounts)]),
+        ("/access", vec![put(admin::set_access)]),
+        ("/invitations", vec![post(admin::invite)]),
+        ("/members/{id}/certificate", vec![put(admin::rename_certificate)]),
     ]
-}
-
-pub(super) fn router(member: &Member) -> Router {
-    let router =
-        routes().into_iter().fold(Router::new(), |router, (path, to)| router.route(path, to));
-    let wrong_method = || async {
-        let why = "this path does not take this method: see /openapi.json";
-        Problem::new(StatusCode::METHOD_NOT_ALLOWED, "NO_ROUTE", why)
-    };
-    router
-        .fallback(no_route)
-        .method_not_allowed_fallback(wrong_method)
-        .with_state(Streams::new(member))
-}
-
-async fn no_route(uri: Uri) -> Problem {
-    let why = match uri.path() {
-        // A client has resolved `v2/pipeline` against a URL without a slash at its end.
-        "/db/v2/pipeline" | "/db/v3/pipeline" | "/db/v3/cursor" => {
-            "the URL must end with a slash: /db/NAME/"
-        }
-        _ => "this is Quire, and it has no such path: see /openapi.json",
-    };
-    Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", why)
 }
 
 pub(super) fn runs_sql(path: &str) -> bool {

@@ -122,7 +122,7 @@ impl Dispatcher {
         let mut accepted = Accepted { stream, permit, caller, origin };
         match visitor {
             Visitor::Peer { name } => {
-                self.consensus.clone().spawn(async move {
+                quire_base::spawn_on(&self.consensus.clone(), async move {
                     accepted.stream.move_here().ok()?;
                     (self.first_word(&mut accepted).await? == PREAMBLE).then_some(())?;
                     self.serve_peer(accepted, name).await
@@ -237,7 +237,7 @@ impl Dispatcher {
         F: Future<Output = Option<()>> + Send + 'static,
     {
         let clients = self.context.clients.as_ref().unwrap_or(&self.consensus).clone();
-        clients.spawn(async move {
+        quire_base::spawn_on(&clients, async move {
             accepted.stream.move_here().ok()?;
             Box::pin(serve(self, accepted)).await
         });

@@ -323,6 +323,23 @@ async fn each_role_against_each_request_of_the_binary_protocol() -> Result<()> {
     logged(&secure.cluster, 1, "a client broke the protocol").await
 }
 
+/// A load balancer probes with HEAD, and a library encodes a name. Both must find their route, with
+/// its role.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_is_found_by_head_and_by_an_encoded_path() -> Result<()> {
+    let secure = Secure::start(Options::new(1)).await?;
+    let (mut admin, mut stranger) = (secure.as_admin().await?, secure.http(1, "")?);
+    let live = stranger.send("HEAD /livez", "").await?;
+    assert_eq!((live.status, live.body.len()), (200, 0));
+    assert_eq!(live.headers["content-length"], "3");
+    assert_eq!(stranger.send("HEAD /users", "").await?.status, 401);
+    assert_eq!(admin.send("POST /db/shop/file", "").await?.headers["allow"], "GET,HEAD,PUT");
+    admin.ok("PUT /db/%73hop", "").await?;
+    assert_eq!(admin.rows("shop", "SELECT 1").await?, json!([[1]]));
+    admin.send("GET /db/shop/logs/%ff", "").await?.refuses(400, "BAD_REQUEST")?;
+    admin.send("GET /db/shop/none", "").await?.refuses(404, "NO_ROUTE")
+}
+
 /// The OpenAPI document is the table: each operation there names its role.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_role_against_each_route_of_the_openapi_document() -> Result<()> {

@@ -95,6 +95,7 @@ async fn a_file_gives_the_rows_of_its_clean_twin() -> Result<()> {
         ("Stock,\nname,qty\ntea,1\nsalt,2\n", "skipped the title \"Stock\""),
         ("Stock, May\n# all shops\n\nname;qty\ntea;1\nsalt;2\n", "header in line 4"),
         ("name,qty\ntea,1\n\u{feff}name,qty\nsalt,2\n", "warning: repeated headers"),
+        ("name,qty\ntea,1\nNAME,Qty\nsalt,2\n", "warning: repeated headers"),
     ];
     let wide = (utf16("name\tqty\r\ntea\t1\r\nsalt\t2\r\n"), "UTF-16LE");
     for (text, words) in forms.map(|(text, words)| (text.into(), words)).into_iter().chain([wide]) {

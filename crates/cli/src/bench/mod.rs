@@ -23,13 +23,13 @@ use anyhow::{Context, Result};
 use clap::{Args, ValueEnum as _};
 use indicatif::{ProgressBar, ProgressStyle};
 
+use quire_admin::args::LogArgs;
+use quire_admin::process::{CommandError, block_on_detached, say};
+use quire_admin::run::local::{self, LocalCluster};
+use quire_admin::run::ports;
+use quire_admin::run::signals::StopSignals;
 use quire_base::ReadLevel;
 
-use super::args::LogArgs;
-use super::process::{CommandError, block_on_detached, say};
-use super::run::local::{self, LocalCluster};
-use super::run::ports;
-use super::run::signals::StopSignals;
 use baseline::LocalFile;
 use measure::Figures;
 use report::Measurement;

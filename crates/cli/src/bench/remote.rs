@@ -27,7 +27,7 @@ const OPERATION_MAX: Duration = Duration::from_secs(30);
 
 fn client(addresses: &[String], connections_max: usize) -> Result<Client> {
     let options = Options { connections_max, call_timeout: OPERATION_MAX, ..Options::default() };
-    Ok(Client::new(addresses.iter().cloned(), crate::credentials::apply(options))?)
+    Ok(Client::new(addresses.iter().cloned(), quire_admin::credentials::apply(options))?)
 }
 
 /// Recreates the table `bench`, and fills it with `ROWS_BEFORE` rows.

@@ -9,10 +9,10 @@ use comfy_table::{Cell, CellAlignment};
 use serde::Serialize;
 
 use quire_base::ReadLevel;
+use quire_output::table::with_header;
 
 use super::measure::Figures;
 use super::workload::{Case, Workload};
-use crate::table::with_header;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Measurement {

@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 
+use quire_admin::data::database::ClusterArgs;
+use quire_admin::process::unless_interrupted;
 use quire_base::sql::{self, lexer::quoted};
 use quire_client::{Options, Session, params};
 use quire_disk::directory_of;
 
-use super::database::ClusterArgs;
 use super::import::rows::Table;
-use super::import::unless_interrupted;
 use super::sql_dump::{self, Selection};
 use crate::files::column::Column;
 use crate::files::input::Format;
@@ -60,7 +60,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
     let session = &mut client.database(&args.database).session();
     match file {
         Some(path) => unless_interrupted(to_file(args, format, session, path)).await,
-        None => match write(args, format, session, &mut crate::escape::stdout()).await {
+        None => match write(args, format, session, &mut quire_output::escape::stdout()).await {
             // `quire export .. | head` is no error.
             Err(error)
                 if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) =>
@@ -144,7 +144,7 @@ async fn write(
     let mut rows = session.query_stream(&query, params![]).await?;
     let columns = table.map(|table| table.columns).unwrap_or_else(|| {
         let mut names = rows.columns().to_vec();
-        crate::table::make_unique(&mut names);
+        quire_output::table::make_unique(&mut names);
         names.iter().map(|name| Column::new(name, "")).collect()
     });
     let (mut text, mut guarded) = (String::new(), 0);

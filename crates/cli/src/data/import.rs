@@ -12,20 +12,20 @@ mod source;
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use bytes::Bytes;
+use anyhow::{Context as _, Result, ensure};
 use bytesize::ByteSize;
 use clap::Args;
-use tokio::signal::unix::{SignalKind, signal};
 
+use quire_admin::data::Functions;
+use quire_admin::data::database::{ClusterArgs, explain, is_missing_database};
+use quire_admin::data::erasures::{Erasures, RepeatArgs};
+use quire_admin::data::upload::upload;
+use quire_admin::process::{say, unless_interrupted};
 use quire_base::DatabaseName;
-use quire_client::{Client, DriverError, Import, ImportTarget};
+use quire_client::ImportTarget;
 
-use super::database::{ClusterArgs, explain, is_missing_database};
-use super::erasures::{Erasures, RepeatArgs};
 use crate::files::input::{Format, Input, name_of};
 use crate::files::plan::Options;
-use crate::process::{note, progress_bar, say};
 use rows::{Load, Table};
 use source::Source;
 
@@ -56,9 +56,6 @@ pub struct ImportArgs {
     #[command(flatten)]
     options: Options,
 }
-
-/// Adds the SQL functions of a node to a connection.
-pub type Functions = fn(&rusqlite::Connection) -> rusqlite::Result<()>;
 
 pub(crate) async fn run(args: &ImportArgs, functions: Functions) -> Result<()> {
     if let Some(table) = &args.table {
@@ -133,77 +130,4 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
     let plural = if rows == 1 { "" } else { "s" };
     say(format_args!("{database}: imported {rows} row{plural} into {name}"));
     Ok(())
-}
-
-/// Imports the pages that `next` returns, and shows the progress. Returns the number of bytes.
-/// A restore has a `digest`. It only warns if the database fails its check.
-pub async fn upload(
-    client: &Client,
-    target: ImportTarget,
-    digest: Option<u128>,
-    next: impl AsyncFnMut() -> Result<Option<Bytes>>,
-) -> Result<u64> {
-    let (name, bytes) =
-        (target.name.clone(), u64::from(target.pages) * u64::from(target.page_size));
-    let mut import =
-        unless_interrupted(async { client.import(target).await.map_err(explain) }).await?;
-    let mut is_finishing = false;
-    let sent = unless_interrupted(async {
-        let progress = send(&mut import, bytes, next).await?;
-        progress.set_message("checking");
-        is_finishing = true;
-        match digest {
-            Some(_) => Ok(import.finish_leniently(digest).await?),
-            None => Ok(import.finish(None).await.map(|()| None)?),
-        }
-    });
-    let error = match sent.await {
-        Ok(finding) => {
-            finding.inspect(|it| {
-                note(format_args!("warning: {name} is back as it was, with a fault: {it}"))
-            });
-            return Ok(bytes);
-        }
-        Err(error) => error,
-    };
-    let is_refused = matches!(error.downcast_ref(), Some(DriverError::Sqlite { .. }));
-    // If this fails, the leader removes the import after `timeouts.import`.
-    let _ = tokio::time::timeout(CANCEL_MAX, import.cancel()).await;
-    if is_finishing && !is_refused {
-        bail!("{UNKNOWN} {name} was imported ({error:#}): see `quire database list`");
-    }
-    Err(anyhow!("{error:#}{UNCHANGED}"))
-}
-
-/// End of the error of an upload that had no effect.
-pub const UNCHANGED: &str = "; nothing was changed";
-
-/// Start of the error of an upload that may have had its effect.
-pub(super) const UNKNOWN: &str = "it is unknown if";
-
-/// Time limit for removing a failed import.
-const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);
-
-async fn send(
-    import: &mut Import,
-    bytes: u64,
-    mut next: impl AsyncFnMut() -> Result<Option<Bytes>>,
-) -> Result<indicatif::ProgressBar> {
-    let progress = progress_bar(bytes);
-    while let Some(pages) = next().await? {
-        let bytes = pages.len() as u64;
-        import.send(pages).await?;
-        progress.inc(bytes);
-    }
-    Ok(progress)
-}
-
-/// Runs `work`. Ctrl-C and SIGTERM end it with an error, so that the caller can clean up.
-pub async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        done = work => done,
-        Some(()) = terminate.recv() => bail!("terminated"),
-        Ok(()) = tokio::signal::ctrl_c() => bail!("interrupted"),
-    }
 }

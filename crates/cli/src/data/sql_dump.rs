@@ -13,8 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use quire_base::sql::{self, lexer};
 use quire_client::{Session, Value};
-
-use crate::literal;
+use quire_output::literal;
 
 /// Most columns of a result in SQLite.
 const COLUMNS_MAX: usize = 2000;

@@ -14,13 +14,13 @@ use std::fmt::Write as _;
 use quire_base::codec::hexadecimal;
 use quire_client::Value;
 use quire_client::wire::ValueRef;
+use quire_output::table::is_formula;
 
 use super::column::{Column, Kind};
 use super::layout::{SEPARATORS, is_data};
 use super::plan::Options;
 use super::remarks::Remark;
 use super::spelling::{self, Amount, Decimal};
-use crate::table::is_formula;
 
 const NULL: &str = "\\N";
 
@@ -129,11 +129,13 @@ fn from_hexadecimal(text: &str) -> Option<Vec<u8>> {
     pairs.iter().map(|&[high, low]| u8::try_from(half(high)? << 4 | half(low)?).ok()).collect()
 }
 
-/// True when a field has the text of a header's field. Joined files repeat their header, with its
-/// byte order mark.
+/// True when a field has the text of a header's field, in any letter case. Joined files repeat
+/// their header, with its byte order mark.
 pub(super) fn repeats(field: &str, name: &str) -> bool {
     let is_edge = |c: char| c == '"' || c.is_whitespace() || quire_text::is_invisible(c);
-    field.trim_matches(is_edge) == name.trim_matches(is_edge)
+    let (field, name) = (field.trim_matches(is_edge), name.trim_matches(is_edge));
+    field.eq_ignore_ascii_case(name)
+        || !name.is_ascii() && field.to_lowercase() == name.to_lowercase()
 }
 
 /// True when a row that repeats these names is no data.
@@ -156,8 +158,9 @@ pub fn write_header(out: &mut String, columns: &[Column], guards: bool) {
 pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], guards: bool) -> u64 {
     let options = Options { guarded: guards, ..Options::default() };
     let cells = || row.iter().map(|value| value.as_ref().stored()).zip(columns);
-    let is_like_header = is_telling(cells().map_while(|(value, column)| match value {
-        ValueRef::Text(text) => str::from_utf8(text).ok().filter(|it| repeats(it, &column.name)),
+    let is_name = |text: &&str| columns.iter().any(|column| repeats(text, &column.name));
+    let is_like_header = is_telling(cells().map_while(|(value, _)| match value {
+        ValueRef::Text(text) => str::from_utf8(text).ok().filter(is_name),
         _ => Some(""),
     }));
     if row.iter().all(|value| *value == Value::Null) {

@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail, ensure};
 use indicatif::ProgressBar;
 
+use quire_admin::process::progress_bar;
 use quire_base::sql::{self, Verb, lexer};
 use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_text::{Encoding, Reader};
-
-use crate::process::progress_bar;
 
 const HEAD_BYTES: u64 = 64 << 10;
 

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use quire_admin::args::{ServerArgs, parse_wait};
 use quire_client::{Client, Options, ReadLevel, Session};
-
-use crate::args::{ServerArgs, parse_wait};
-use crate::table::Mode;
+use quire_output::table::Mode;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct SqlArgs {
@@ -53,7 +52,7 @@ pub struct SqlArgs {
 impl SqlArgs {
     fn options(&self) -> Options {
         // Temporary tables and pragmas belong to a connection, so all statements use the same one.
-        crate::credentials::apply(Options {
+        quire_admin::credentials::apply(Options {
             connections_max: 1,
             call_timeout: self.timeout,
             create: self.create,

@@ -3,7 +3,10 @@
 use anyhow::{Result, bail, ensure};
 use clap::ValueEnum as _;
 
+use quire_admin::data::database::{self, DatabaseCommand};
 use quire_client::Value;
+use quire_output::literal;
+use quire_output::table::Mode;
 
 use super::command::{self, Command, options, switch};
 use super::csv;
@@ -11,10 +14,7 @@ use super::parameters::Parameters;
 use super::redirect::Redirect;
 use super::runner::{Shell, create_if_missing};
 use super::script::Script;
-use crate::data::database::{self, DatabaseCommand};
 use crate::data::sql_dump::{self, Selection};
-use crate::literal;
-use crate::table::Mode;
 
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') \
     AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND name NOT LIKE '\\_quire\\_%' ESCAPE '\\' \

@@ -14,9 +14,9 @@ use reedline::{
 };
 
 use quire_client::sql;
+use quire_output::literal::KEYWORDS;
 
 use super::command;
-use crate::literal::KEYWORDS;
 
 /// Table, view and column names, shared with the shell.
 pub(crate) type Names = Arc<Mutex<Vec<String>>>;

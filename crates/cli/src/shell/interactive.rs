@@ -7,14 +7,14 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use reedline::Signal;
 
+use quire_admin::data::database::is_missing_database;
 use quire_client::{Value, params};
+use quire_output::escape;
 
 use super::args::SqlArgs;
 use super::editor::{self, Names, ShellPrompt};
 use super::pager::{self, Pager};
 use super::runner::{ScriptEnd, Shell, advice, report};
-use crate::data::database::is_missing_database;
-use crate::escape;
 
 const COMPLETIONS: &str = "SELECT name FROM sqlite_schema WHERE type IN ('table', 'view') \
     UNION SELECT c.name FROM sqlite_schema s, pragma_table_info(s.name) c \

@@ -6,8 +6,7 @@ use anyhow::{Result, ensure};
 
 use quire_base::sql::{self, PARAMETERS_MAX};
 use quire_client::{DriverError, Session, Value};
-
-use crate::literal;
+use quire_output::literal;
 
 #[derive(Default)]
 pub(super) struct Parameters(BTreeMap<String, Value>);

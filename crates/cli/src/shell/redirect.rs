@@ -7,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::escape;
-use crate::table::Output;
+use quire_output::escape;
+use quire_output::table::Output;
 
 pub(super) struct Redirect {
     /// A path, or `|` and a command.

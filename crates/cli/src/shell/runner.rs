@@ -4,8 +4,12 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::time::Instant;
 
+use quire_admin::data::database::is_missing_database;
+use quire_admin::process::progress_bar;
 use quire_client::sql::{self, Piece};
 use quire_client::{Client, DriverError, Session, params};
+use quire_output::escape;
+use quire_output::table::Output;
 
 use super::args::SqlArgs;
 use super::command::Command;
@@ -13,10 +17,6 @@ use super::pager;
 use super::parameters::Parameters;
 use super::redirect::Redirect;
 use super::script::{self, Script, Step};
-use crate::data::database::is_missing_database;
-use crate::escape;
-use crate::process::progress_bar;
-use crate::table::Output;
 
 /// Deepest nesting of `.read`.
 const READ_DEPTH_MAX: usize = 10;

@@ -12,13 +12,14 @@ use bytes::BytesMut;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Connection, types};
 
-use super::{ScriptEnd, Shell, SqlArgs};
-use crate::args::ServerArgs;
-use crate::table::Mode;
+use quire_admin::args::ServerArgs;
 use quire_client::ReadLevel;
 use quire_client::wire::{
     End, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
 };
+use quire_output::table::Mode;
+
+use super::{ScriptEnd, Shell, SqlArgs};
 
 struct Server {
     address: String,

@@ -1,6 +1,6 @@
 //! Requests that manage databases, users and tokens. The leader carries them out and logs them.
 
-use axum::http::StatusCode;
+use hyper::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -8,8 +8,8 @@
 
 use std::time::Duration;
 
-use axum::http::header::{ACCEPT, CACHE_CONTROL};
-use axum::http::{HeaderValue, StatusCode};
+use hyper::http::header::{ACCEPT, CACHE_CONTROL};
+use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::access::Need;

@@ -8,9 +8,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
-use axum::response::IntoResponse as _;
+use axum_core::response::IntoResponse as _;
 use bytes::Bytes;
+use hyper::http::StatusCode;
 use quire_events::http::{self, Call, Follower, Refusal};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -10,20 +10,20 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
-use axum::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
-use axum::http::{HeaderValue, StatusCode};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
+use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
+use hyper::http::{HeaderValue, StatusCode};
 
 use crate::access::Need;
 use crate::backup::job::{header_of, pieces};
-use crate::backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use crate::backup::{self, Header};
 use crate::member::Failure;
 use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
+use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use quire_base::memory::Held;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
@@ -81,7 +81,7 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
     let mut response = respond(content_type, send).await?;
     for (name, value) in headers {
         response.headers_mut().extend(
-            HeaderValue::try_from(value).map(|it| (axum::http::HeaderName::from_static(name), it)),
+            HeaderValue::try_from(value).map(|it| (hyper::http::HeaderName::from_static(name), it)),
         );
     }
     Ok(response)

@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use axum::http::header::{ACCEPT, CONTENT_TYPE};
-use axum::http::{HeaderValue, StatusCode};
 use base64::Engine as _;
+use hyper::http::header::{ACCEPT, CONTENT_TYPE};
+use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::member::Failure;

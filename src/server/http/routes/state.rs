@@ -2,12 +2,9 @@
 //!
 //! *Invariant*: every answer is this node's own, and comes even without a leader.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use axum::extract::Request;
-use axum::http::StatusCode;
-use axum::response::{IntoResponse as _, Response};
+use hyper::http::{StatusCode, Uri};
 use serde_json::json;
 
 use crate::access::Need;
@@ -16,7 +13,7 @@ use crate::member::Concern;
 use crate::metrics::{Gauge, Series, series};
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, JSON, json, typed};
-use crate::server::http::request::{HttpConnection, HttpRequest};
+use crate::server::http::request::HttpRequest;
 use quire_base::{ReadLevel, address};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -26,28 +23,21 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 /// Number of databases that have a series of their own. The others share the label `other`.
 const DATABASE_SERIES_MAX: usize = 100;
 
-pub(super) async fn live() -> Response {
-    typed("text/plain", "ok\n")
+pub(super) fn live(_: &ConnectionContext, _: &Uri) -> Answer {
+    Ok(typed("text/plain", "ok\n"))
 }
 
 /// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
-pub(super) async fn ready(request: Request) -> Response {
-    let Some(connection) = request.extensions().get::<Arc<HttpConnection>>() else {
-        return live().await;
-    };
-    let context = &connection.services.context;
-    let must_lead = match crate::server::http::options::flag(request.uri(), "leader") {
-        Ok(must_lead) => must_lead,
-        Err(problem) => return problem.into_response(),
-    };
+pub(super) fn ready(context: &ConnectionContext, uri: &Uri) -> Answer {
+    let must_lead = crate::server::http::options::flag(uri, "leader")?;
     let follows = || {
         (must_lead && context.member.leading_term().is_err())
             .then(|| "this node does not lead".into())
     };
-    let Some(why) = why_not_ready(context).or_else(follows) else { return live().await };
+    let Some(why) = why_not_ready(context).or_else(follows) else { return live(context, uri) };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    response
+    Ok(response)
 }
 
 fn why_not_ready(context: &ConnectionContext) -> Option<String> {
@@ -59,8 +49,8 @@ fn why_not_ready(context: &ConnectionContext) -> Option<String> {
     status.why.or(status.wrong).or_else(no_leader).or_else(no_rules)
 }
 
-pub(super) async fn openapi() -> Response {
-    typed(JSON, include_str!("../openapi.json"))
+pub(super) fn openapi(_: &ConnectionContext, _: &Uri) -> Answer {
+    Ok(typed(JSON, include_str!("../openapi.json")))
 }
 
 pub(super) async fn version(call: HttpRequest) -> Answer {
@@ -78,7 +68,7 @@ pub(super) async fn cluster(call: HttpRequest) -> Answer {
     let secret = context.tls.as_ref().and_then(|tls| tls.secret());
     Ok(json(&json!({
         "node": context.member.id(),
-        "cluster": crate::backup::owner::cluster_name(&context.member),
+        "cluster": quire_backup::owner::cluster_name(context.member.network().cluster()),
         "term": status.term,
         "leader": context.member.leadership().leader.map(|(id, _)| id),
         "members": status.members.iter().map(member).collect::<Vec<_>>(),

@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
+use quire_admin::process::{note, progress_bar};
 use quire_base::sql::lexer::{is_any, quoted};
 use quire_client::{DriverError, Session, Value, params};
 use quire_text::{Encoding, Reader};
@@ -21,7 +22,6 @@ use crate::files::input::{Format, Input, name_of};
 use crate::files::plan::{Options, Plan, Rows};
 use crate::files::remarks::Remarks;
 use crate::files::{csv, json};
-use crate::process::{note, progress_bar};
 
 /// Size of one INSERT. The node keeps a statement with this many parameters prepared.
 const BATCH_VALUES: usize = 4000;

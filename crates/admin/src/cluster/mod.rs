@@ -1,0 +1,8 @@
+//! Commands that inspect a cluster, and change its members and users.
+
+pub(super) mod digest;
+pub(super) mod health;
+pub mod members;
+pub(super) mod sessions;
+pub(super) mod top;
+pub mod users;

@@ -1,0 +1,16 @@
+//! Commands that manage databases, their backups, their schemas and their events.
+
+pub(super) mod backup;
+pub mod database;
+pub(super) mod dump;
+pub mod erasures;
+pub(super) mod events;
+pub(super) mod leases;
+pub(super) mod migrate;
+pub(super) mod projections;
+pub(super) mod restore;
+pub(super) mod schema;
+pub mod upload;
+
+/// Adds the SQL functions of a node to a connection.
+pub type Functions = fn(&rusqlite::Connection) -> rusqlite::Result<()>;

@@ -1,0 +1,162 @@
+//! An *archive* is a directory of backups. It has one directory for each database, with files such
+//! as `shop/2026-12-17T130400Z-v123456.db.zst`: the time in UTC, and the database's version.
+//!
+//! *Invariant*: only files with such names are listed or removed. The backup that was just made is
+//! never removed, even if a wrong clock makes it look old.
+
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{Stream, StreamExt as _};
+
+use quire_base::DatabaseName;
+
+use super::format::Header;
+use super::place::{Place, PlaceError, blocking};
+use super::retention::Retention;
+
+const SUFFIX: &str = ".db.zst";
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Headers that are read at the same time.
+const READS_MAX: usize = 16;
+
+/// A backup in an archive.
+pub struct Backup {
+    pub file: Place,
+    pub taken: SystemTime,
+    pub version: u64,
+    /// Size of the file.
+    pub bytes: u64,
+}
+
+/// A backup with its header, or with the reason why the header cannot be read.
+pub struct Found {
+    pub backup: Backup,
+    pub header: Result<Header>,
+}
+
+/// Returns the names of the directories that can hold backups, sorted.
+pub async fn databases(archive: &Place) -> Result<Vec<DatabaseName>> {
+    let directories = archive.list().await?.into_iter().filter(|entry| entry.bytes.is_none());
+    let mut names: Vec<_> = directories.filter_map(|it| DatabaseName::new(&it.name).ok()).collect();
+    names.sort();
+    Ok(names)
+}
+
+/// Returns the backups of a database, the oldest first.
+pub async fn backups(archive: &Place, database: &DatabaseName) -> Result<Vec<Backup>> {
+    let directory = archive.join(database.as_str());
+    let backup = |entry: super::place::Entry| {
+        let (taken, version) = parse_name(&entry.name)?;
+        let file = directory.join(&entry.name);
+        Some(Backup { file, taken, version, bytes: entry.bytes? })
+    };
+    let mut backups: Vec<Backup> = directory.list().await?.into_iter().filter_map(backup).collect();
+    backups.sort_by_key(|backup| (backup.taken, backup.version));
+    Ok(backups)
+}
+
+/// Like [`backups`], with the headers.
+pub fn survey<'a>(
+    archive: &'a Place,
+    database: &'a DatabaseName,
+) -> BoxFuture<'a, Result<Vec<Found>>> {
+    Box::pin(async move {
+        async fn read(backup: Backup) -> Found {
+            let header = super::file::read_header(&backup.file, backup.bytes).await;
+            Found { backup, header: header.map(|(header, _)| header) }
+        }
+        let reads: Vec<_> = backups(archive, database).await?.into_iter().map(read).collect();
+        let mut found: Vec<Found> =
+            futures::stream::iter(reads).buffered(READS_MAX).collect().await;
+        // Another cluster may have removed one of its backups meanwhile.
+        found.retain(|it| !it.header.as_ref().is_err_and(PlaceError::is_missing));
+        Ok(found)
+    })
+}
+
+/// Adds a backup. With `keep`, then removes the oldest backups of this database until that many are
+/// left. Backups of other clusters stay. Returns the new file and its size. May move the header's
+/// time forward by some seconds.
+pub async fn add(
+    archive: &Place,
+    header: &mut Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+    keep: Option<u64>,
+) -> Result<(Place, u64)> {
+    let earlier = match keep {
+        Some(_) => survey(archive, &DatabaseName::new(&header.database)?).await?,
+        None => Vec::new(),
+    };
+    let added = write_next(archive, &earlier, header, pieces).await?;
+    if let Some(keep) = keep {
+        Retention { keep, of_any_cluster: false }.apply(header, earlier).await?;
+    }
+    Ok(added)
+}
+
+/// Adds a backup, and removes none. Its header notes which of `earlier` are of other clusters.
+pub fn add_after<'a>(
+    archive: &'a Place,
+    earlier: &'a [Found],
+    header: &'a mut Header,
+    pieces: BoxStream<'a, Result<Bytes>>,
+) -> BoxFuture<'a, Result<(Place, u64)>> {
+    Box::pin(write_next(archive, earlier, header, pieces))
+}
+
+async fn write_next(
+    archive: &Place,
+    earlier: &[Found],
+    header: &mut Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<(Place, u64)> {
+    let headers: Vec<&Header> = earlier.iter().filter_map(|it| it.header.as_ref().ok()).collect();
+    header.foreign_until = header.find_foreign(&headers);
+    let database = DatabaseName::new(&header.database)?;
+    // Versions begin again after an import, so only the time tells backups apart and orders them.
+    let (present, mut taken) =
+        (backups(archive, &database).await?, humantime::parse_rfc3339(&header.taken)?);
+    while present.iter().any(|backup| backup.taken == taken) {
+        tokio::time::sleep(SECOND).await;
+        taken += SECOND;
+    }
+    header.taken = humantime::format_rfc3339_seconds(taken).to_string();
+    let name = format!("{}-v{}{SUFFIX}", header.taken.replace(':', ""), header.version);
+    let file = archive.join(database.as_str()).join(&name);
+    let upload = file.create().await?.unless_present();
+    let bytes = super::file::write_with(upload, &file, header, pieces).await?;
+    Ok((file, bytes))
+}
+
+/// Writes, reads and removes a small file, to find out if backups would work.
+pub fn probe<'a>(archive: &'a Place, name: &'a str) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        if let Place::Local(path) = archive.clone() {
+            // There, the directory of a database's backups could take the name of a node's file.
+            let is_inside = move || {
+                let mut above = path.ancestors();
+                Ok(above.any(|dir| dir.join("node.toml").is_file() && dir.join("log").is_dir()))
+            };
+            ensure!(!blocking(is_inside).await?, "{archive} is in the data directory of a node");
+        }
+        let file = archive.join(name);
+        let mut upload = file.create().await?;
+        upload.write(name.into()).await?;
+        upload.finish().await?;
+        let read = async { file.read(0..1).await.and(archive.list().await) }.await;
+        read.and(file.remove().await)
+    })
+}
+
+fn parse_name(name: &str) -> Option<(SystemTime, u64)> {
+    let (time, version) = name.strip_suffix(SUFFIX)?.split_once("Z-v")?;
+    let (hour, minute, second) = (time.get(..13)?, time.get(13..15)?, time.get(15..)?);
+    let taken = humantime::parse_rfc3339(&format!("{hour}:{minute}:{second}Z")).ok()?;
+    Some((taken, version.parse().ok()?))
+}

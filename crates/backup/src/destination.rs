@@ -1,0 +1,54 @@
+//! The destination of a schedule as text. One place has many spellings.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::time::Duration;
+
+use super::place::blocking;
+
+/// Time limit for looking at directories. A network disk may hang.
+const LOOK_MAX: Duration = Duration::from_secs(5);
+
+/// Returns a destination without repeated and final slashes, and without `.` parts.
+pub fn plain(text: &str) -> String {
+    let (start, path) = match (text.strip_prefix("s3://"), text.strip_prefix('/')) {
+        (Some(path), _) => ("s3://", path),
+        (_, Some(path)) => ("/", path),
+        _ => return text.to_owned(),
+    };
+    let parts: Vec<&str> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
+    format!("{start}{}", parts.join("/"))
+}
+
+/// Returns for each of `others` whether it is the place `text`. Links, `..` and mounts are followed
+/// as this machine sees them.
+pub async fn find_same(text: &str, others: Vec<String>) -> Vec<bool> {
+    let text = plain(text);
+    let by_text: Vec<bool> = others.iter().map(|other| plain(other) == text).collect();
+    let compare = blocking(move || {
+        let identity = |path: &str| {
+            let found = path.starts_with('/').then(|| std::fs::metadata(path).ok()).flatten();
+            found.map(|it| (it.dev(), it.ino()))
+        };
+        let own = identity(&text);
+        let is_same = |it: &String| plain(it) == text || own.is_some() && identity(it) == own;
+        Ok(others.iter().map(is_same).collect())
+    });
+    tokio::time::timeout(LOOK_MAX, compare).await.ok().and_then(Result::ok).unwrap_or(by_text)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_place_has_one_plain_spelling() {
+        for (text, plain) in [
+            ("//x/./bk//", "/x/bk"),
+            ("/", "/"),
+            ("/x/../bk", "/x/../bk"),
+            ("s3://b//q/", "s3://b/q"),
+            ("s3://b/", "s3://b"),
+            ("x//bk", "x//bk"),
+        ] {
+            assert_eq!(super::plain(text), plain);
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Writes a backup file, and reads one with all checks. At most a few frames are in memory.
+//!
+//! *Invariant*: [`BackupReader::next`] returns `None` only after all pages have matched the
+//! header's digest. An error about the file says where the file is damaged.
+
+use std::pin::pin;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use bytes::Bytes;
+use futures::Stream;
+use futures::future::BoxFuture;
+
+use quire_store::pages::page_hash;
+
+use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
+use super::place::{Place, PlaceError, Upload, blocking};
+use super::stream::BackupEncoder;
+
+/// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
+/// After an error there is no file, unless the error says so.
+pub async fn write(
+    file: &Place,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<u64> {
+    write_with(file.create().await?, file, header, pieces).await
+}
+
+/// Like [`write`], with an upload to `file` that has begun.
+pub(super) async fn write_with(
+    mut upload: Upload,
+    file: &Place,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<u64> {
+    if let Err(error) = write_frames(&mut upload, header, pieces).await {
+        upload.abort().await;
+        return Err(error);
+    }
+    upload.finish().await?;
+    let verified = match BackupReader::open(file).await {
+        Ok(reader) if reader.header != *header => {
+            bail!("another program has written {file} at the same moment: try again")
+        }
+        Ok(reader) => reader.verify().await,
+        Err(error) => Err(error),
+    };
+    match verified {
+        // Nothing says that the file is damaged, and it may be the only backup.
+        Err(error) if error.is::<PlaceError>() => {
+            Err(error).context("the backup is written, but it cannot be read back")
+        }
+        Err(error) => match file.remove().await {
+            Ok(()) => Err(error),
+            Err(refusal) => bail!("{error:#}; the file cannot be removed ({refusal:#})"),
+        },
+        verified => verified,
+    }
+}
+
+/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its place fails.
+pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
+    Box::pin(async move {
+        match async { BackupReader::open(file).await?.verify().await }.await {
+            Ok(_) => Ok(true),
+            Err(error) if PlaceError::is_missing(&error) => Ok(false),
+            Err(error) if error.is::<PlaceError>() => Err(error),
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::warn!(target: "quire::backup::file", error, "a backup is damaged, and does not count");
+                Ok(false)
+            }
+        }
+    })
+}
+
+/// Reads the header of a backup with `size` bytes. Returns the header and its length.
+pub(super) async fn read_header(file: &Place, size: u64) -> Result<(Header, u64)> {
+    ensure!(size > 0, "{file} is cut short: it is empty");
+    let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
+    Header::decode(&start).map_err(|why| anyhow!("{file} {why}"))
+}
+
+async fn write_frames(
+    upload: &mut Upload,
+    header: &Header,
+    pieces: impl Stream<Item = Result<Bytes>>,
+) -> Result<()> {
+    let pieces = pin!(pieces);
+    let mut encoder = BackupEncoder::new(header, pieces)?;
+    while let Some(frame) = encoder.next().await? {
+        upload.write(frame).await?;
+    }
+    Ok(())
+}
+
+pub struct BackupReader {
+    file: Place,
+    size: u64,
+    header: Header,
+    frames: std::vec::IntoIter<Frame>,
+    /// Offset of the next frame in the file.
+    offset: u64,
+    /// Number and digest of the pages that were read.
+    pages: u32,
+    digest: u128,
+}
+
+impl BackupReader {
+    /// Opens a backup, and checks its header and its closing frame.
+    pub async fn open(file: &Place) -> Result<BackupReader> {
+        let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;
+        let (header, offset) = read_header(file, size).await?;
+        let closing_at = size.saturating_sub(format::closing_bytes(header.frames())).max(offset);
+        let closing = file.read(closing_at..size).await?;
+        let Some(frames) = format::decode_closing(&closing) else {
+            ensure!(
+                format::is_closed(&closing),
+                "{file} is cut short or damaged at its end, at byte {size}: it has no closing frame"
+            );
+            bail!("{file} is damaged in its closing frame, in the bytes {closing_at} to {size}");
+        };
+        let listed: u64 = frames.iter().map(|frame| u64::from(frame.bytes)).sum();
+        let is_valid = frames.len() as u64 == header.frames()
+            && frames.iter().all(|frame| frame.bytes <= COMPRESSED_BYTES_MAX);
+        ensure!(is_valid, "{file} is damaged: its closing frame at byte {closing_at} is wrong");
+        let reader = BackupReader {
+            file: file.clone(),
+            size,
+            header,
+            frames: frames.into_iter(),
+            offset,
+            pages: 0,
+            digest: 0,
+        };
+        if offset + listed != closing_at {
+            // Bytes are missing or added. Reading finds the first frame that they affect.
+            reader.verify().await?;
+            bail!("{file} is damaged: it has extra bytes at byte {}", offset + listed);
+        }
+        Ok(reader)
+    }
+
+    pub fn header(&self) -> &Header {
+        &self.header
+    }
+
+    /// Returns the next whole pages, or `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<Bytes>> {
+        let Header { page_size, pages, digest, .. } = self.header;
+        let (file, page_size) = (&self.file, usize::try_from(page_size)?);
+        let Some(frame) = self.frames.next() else {
+            ensure!(self.digest == digest, "{file} is damaged: its pages do not match its digest");
+            return Ok(None);
+        };
+        let (from, to) = (self.offset, self.offset + u64::from(frame.bytes));
+        let count = (pages - self.pages).min(u32::try_from(FRAME_BYTES / page_size)?);
+        let (first, last) = (self.pages + 1, self.pages + count);
+        let compressed = file.read(from..to.min(self.size)).await?;
+        let read = blocking(move || {
+            let pages = format::decompress(&compressed, frame, count as usize * page_size);
+            Ok(pages.map(|pages| {
+                let hashes = (first..=last).zip(pages.chunks(page_size));
+                (hashes.fold(0, |sum, (number, page)| sum ^ page_hash(number, page)), pages)
+            }))
+        });
+        let Some((digest, pages)) = read.await? else {
+            bail!(
+                "{file} is damaged in the bytes {from} to {to}, which hold the pages {first} to \
+                 {last}"
+            );
+        };
+        (self.offset, self.pages, self.digest) = (to, last, self.digest ^ digest);
+        Ok(Some(pages.into()))
+    }
+
+    /// Reads and checks all remaining pages. Returns the file's size.
+    pub async fn verify(mut self) -> Result<u64> {
+        while self.next().await?.is_some() {}
+        Ok(self.size)
+    }
+}

@@ -1,0 +1,34 @@
+//! Backups. A backup is one compressed file with one version of one database.
+//!
+//! | file | content |
+//! |---|---|
+//! | `format` | the bytes of a backup file |
+//! | `place` | a file or directory on this machine, or in an S3 bucket |
+//! | `file` | writes a backup file, and reads it with all checks |
+//! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
+//! | `archive` | a directory of backups: names and listing |
+//! | `owner` | decides which cluster a backup belongs to |
+//! | `retention` | removes old backups |
+//! | `destination` | the spellings of a schedule's place |
+//!
+//! Programs use this crate through `quire::backup`.
+//! It does not restore. A restore is an import of the pages that `file` reads.
+//!
+//! The functions that the node calls return boxed futures. An `async fn` is compiled again in each
+//! crate that awaits it.
+//!
+//! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
+//! after a new one of its cluster was read back and matched its digest.
+
+pub mod archive;
+pub mod destination;
+mod file;
+mod format;
+pub mod owner;
+mod place;
+pub mod retention;
+pub mod stream;
+
+pub use file::{BackupReader, is_sound, write};
+pub use format::{Header, MAGIC};
+pub use place::{Place, PlaceError, blocking};

@@ -1,0 +1,416 @@
+//! A file or directory on this machine, or in an S3-compatible bucket. The address and the
+//! credentials of a bucket come from this process's environment (`AWS_*`).
+//!
+//! *Invariant*: a new file appears whole and durable, or not at all. Every call has a time limit.
+
+use std::fmt;
+use std::fs;
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, bail};
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::client::HttpError;
+use object_store::path::Path as Key;
+use object_store::{
+    BackoffConfig, ClientConfigKey, ObjectStore, ObjectStoreExt as _, RetryConfig, WriteMultipart,
+};
+use tempfile::NamedTempFile;
+
+use quire_base::{Executor, limits};
+use quire_disk::directory_of;
+
+/// Size of the parts of an upload. S3 takes 10,000 parts, so a backup may have 80 GiB.
+const UPLOAD_PART_BYTES: usize = 8 << 20;
+
+/// Parts of an upload that are sent at the same time.
+const UPLOAD_PARTS_MAX: usize = 2;
+
+/// Start and end of the name of an unfinished file in a directory.
+const PARTIAL: (&str, &str) = (".quire-", ".partial");
+
+/// An unfinished file that has not changed for this long belongs to a process that was killed.
+const PARTIAL_AGE_MAX: Duration = Duration::from_secs(3600);
+
+/// Time for which a request is repeated while a store is busy or away, and the longest pause.
+const RETRY_FOR: Duration = Duration::from_secs(90);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Repetitions of the first request to a store.
+const FIRST_RETRIES: usize = 5;
+
+/// Failure of a disk or a store. It says nothing about the content of a file.
+#[derive(Debug, thiserror::Error)]
+#[error("{text}")]
+pub struct PlaceError {
+    text: String,
+    is_missing: bool,
+}
+
+impl PlaceError {
+    /// True when `error` says that a file does not exist.
+    pub(super) fn is_missing(error: &anyhow::Error) -> bool {
+        error.downcast_ref().is_some_and(|it: &PlaceError| it.is_missing)
+    }
+}
+
+#[derive(Clone)]
+pub enum Place {
+    Local(PathBuf),
+    Bucket { store: Arc<dyn ObjectStore>, bucket: String, key: Key },
+}
+
+/// Entry of a directory.
+pub(super) struct Entry {
+    pub(super) name: String,
+    /// Size of a file. `None` for a directory.
+    pub(super) bytes: Option<u64>,
+}
+
+/// A file that is being written.
+pub(super) struct Upload {
+    place: Place,
+    sink: Sink,
+    may_replace: bool,
+}
+
+enum Sink {
+    /// Dropping the file removes it.
+    Local(Arc<NamedTempFile>, PathBuf),
+    Bucket(WriteMultipart),
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Place::Local(path) => path.display().fmt(f),
+            Place::Bucket { bucket, key, .. } => write!(f, "s3://{bucket}/{key}"),
+        }
+    }
+}
+
+/// Runs `work` on a thread that may block.
+pub async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let done = Executor::Threads.blocking(work).await;
+    done.unwrap_or_else(|| Err(io::Error::other("the program is stopping")))
+}
+
+impl Place {
+    /// Reads a path, or `s3://bucket/key`.
+    pub fn parse(text: &str) -> BoxFuture<'_, Result<Place>> {
+        Box::pin(async move {
+            let Some((scheme, rest)) = text.split_once("://") else {
+                // These are an unset variable, standard output, and a typing error.
+                if text.is_empty() || text == "-" || text.starts_with("s3:") {
+                    bail!("`{text}`: write a path, or s3://bucket/prefix");
+                }
+                return Ok(Place::Local(text.into()));
+            };
+            let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
+            let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+            if scheme != "s3" || bucket.is_empty() || !bucket.bytes().all(is_name) {
+                bail!("{text}: write the path of a directory, or s3://bucket/prefix");
+            }
+            let key = Key::parse(key).map_err(|error| anyhow!("{text}: {error}"))?;
+            let name = bucket.to_owned();
+            // Connecting reads the machine's certificates.
+            let stores = blocking(move || Ok(connect(&name))).await?;
+            let (hasty, patient) = stores.map_err(|error| anyhow!("{text}: {error}"))?;
+            let inside = key.clone().join(".quire-probe");
+            let place = Place::Bucket { store: Arc::new(patient), bucket: bucket.to_owned(), key };
+            // A wrong address or missing credentials must show at once. Any answer will do.
+            let contact = async {
+                match hasty.head(&inside).await.map_err(anyhow::Error::from) {
+                    Err(error) if error.chain().any(|cause| cause.is::<HttpError>()) => Err(error),
+                    _ => Ok(()),
+                }
+            };
+            place.within(contact).await?;
+            Ok(place)
+        })
+    }
+
+    pub fn join(&self, name: &str) -> Place {
+        match self.clone() {
+            Place::Local(path) => Place::Local(path.join(name)),
+            Place::Bucket { store, bucket, key } => {
+                Place::Bucket { store, bucket, key: key.join(name) }
+            }
+        }
+    }
+
+    /// Waits for `call` at most [`limits::BACKUP_STALL_MAX`]. An error names this place.
+    async fn within<T, E: Into<anyhow::Error>>(
+        &self,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Result<T> {
+        let (text, is_missing) = match tokio::time::timeout(limits::BACKUP_STALL_MAX, call).await {
+            Ok(Ok(done)) => return Ok(done),
+            Ok(Err(error)) => {
+                let error = error.into();
+                let on_disk = error.downcast_ref().map(io::Error::kind);
+                let is_missing = on_disk == Some(io::ErrorKind::NotFound)
+                    || matches!(error.downcast_ref(), Some(object_store::Error::NotFound { .. }));
+                (format!("{self}: {}", explain(&error)), is_missing)
+            }
+            Err(_) => (format!("{self} does not answer"), false),
+        };
+        Err(PlaceError { text, is_missing }.into())
+    }
+
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        path: &Path,
+        work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let path = path.to_owned();
+        self.within(blocking(move || work(&path))).await
+    }
+
+    /// Returns the size of this file, or `None` if there is no such file.
+    pub async fn size(&self) -> Result<Option<u64>> {
+        match self {
+            Place::Local(path) => {
+                let size = |path: &Path| match fs::metadata(path) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+                    found => found.map(|found| found.is_file().then_some(found.len())),
+                };
+                self.on_disk(path, size).await
+            }
+            Place::Bucket { key, .. } if key.as_ref().is_empty() => Ok(None),
+            Place::Bucket { store, key, .. } => {
+                let size = async {
+                    match store.head(key).await {
+                        Err(object_store::Error::NotFound { .. }) => Ok(None),
+                        // S3 says the same about a missing file, if a key may list only a prefix.
+                        Err(denied @ object_store::Error::PermissionDenied { .. }) => {
+                            let listed = store.list_with_delimiter(key.parent().as_ref()).await;
+                            let mut files = listed.map_err(|_| denied)?.objects.into_iter();
+                            Ok(files.find(|it| it.location == *key).map(|it| it.size))
+                        }
+                        found => found.map(|found| Some(found.size)),
+                    }
+                };
+                self.within(size).await
+            }
+        }
+    }
+
+    pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes> {
+        match self {
+            _ if range.is_empty() => Ok(Bytes::new()),
+            Place::Local(path) => {
+                let mut bytes = vec![0; usize::try_from(range.end - range.start)?];
+                let read = move |path: &Path| {
+                    let file = fs::OpenOptions::new().read(true).open(path)?;
+                    file.read_exact_at(&mut bytes, range.start).map(|()| bytes.into())
+                };
+                self.on_disk(path, read).await
+            }
+            Place::Bucket { store, key, .. } => self.within(store.get_range(key, range)).await,
+        }
+    }
+
+    /// Lists this directory. A missing directory is empty.
+    pub(super) async fn list(&self) -> Result<Vec<Entry>> {
+        match self {
+            Place::Local(path) => self.on_disk(path, list_directory).await,
+            Place::Bucket { store, key, .. } => {
+                let found = self.within(store.list_with_delimiter(Some(key))).await?;
+                let files = found.objects.into_iter().map(|it| (it.location, Some(it.size)));
+                let all = files.chain(found.common_prefixes.into_iter().map(|key| (key, None)));
+                let entry =
+                    |(key, bytes): (Key, _)| Some(Entry { name: key.filename()?.into(), bytes });
+                Ok(all.filter_map(entry).collect())
+            }
+        }
+    }
+
+    /// Removes this file, if it exists.
+    pub(super) async fn remove(&self) -> Result<()> {
+        let removed = match self {
+            Place::Local(path) => self.on_disk(path, |path| fs::remove_file(path)).await,
+            Place::Bucket { store, key, .. } => self.within(store.delete(key)).await,
+        };
+        removed.or_else(|error| if PlaceError::is_missing(&error) { Ok(()) } else { Err(error) })
+    }
+
+    /// Begins to write this file. Creates missing directories, for this user only.
+    pub(super) async fn create(&self) -> Result<Upload> {
+        let sink = match self {
+            Place::Local(path) => {
+                Sink::Local(Arc::new(self.on_disk(path, create_partial).await?), path.clone())
+            }
+            Place::Bucket { store, key, .. } => {
+                let upload = self.within(store.put_multipart(key)).await?;
+                Sink::Bucket(WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES))
+            }
+        };
+        Ok(Upload { place: self.clone(), sink, may_replace: true })
+    }
+}
+
+impl Upload {
+    /// Makes [`Upload::finish`] fail if the file exists, where the file system can tell.
+    pub(super) fn unless_present(self) -> Upload {
+        Upload { may_replace: false, ..self }
+    }
+
+    pub(super) async fn write(&mut self, bytes: Vec<u8>) -> Result<()> {
+        match &mut self.sink {
+            Sink::Local(file, _) => {
+                let file = file.clone();
+                self.place.within(blocking(move || file.as_file().write_all(&bytes))).await
+            }
+            Sink::Bucket(parts) => {
+                self.place.within(parts.wait_for_capacity(UPLOAD_PARTS_MAX)).await?;
+                parts.put(bytes.into());
+                Ok(())
+            }
+        }
+    }
+
+    /// Makes the file durable and gives it its name.
+    pub(super) async fn finish(self) -> Result<()> {
+        match self.sink {
+            Sink::Local(file, path) => {
+                let may_replace = self.may_replace;
+                let finish = move |path: &Path| {
+                    let file = Arc::into_inner(file).ok_or(io::ErrorKind::ResourceBusy)?;
+                    file.as_file().sync_all()?;
+                    give_name(file, path, may_replace)?;
+                    sync_directory(directory_of(path))
+                };
+                self.place.on_disk(&path, finish).await
+            }
+            Sink::Bucket(parts) => self.place.within(parts.finish()).await.map(drop),
+        }
+    }
+
+    /// Removes what was written. An error is ignored, because the file has no name yet.
+    pub(super) async fn abort(self) {
+        if let Sink::Bucket(parts) = self.sink {
+            let _ = self.place.within(parts.abort()).await;
+        }
+    }
+}
+
+fn give_name(mut file: NamedTempFile, path: &Path, may_replace: bool) -> io::Result<()> {
+    if !may_replace {
+        match file.persist_noclobber(path) {
+            Ok(_) => return Ok(()),
+            Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => {
+                return Err(failed.error);
+            }
+            // Some file systems can only rename.
+            Err(failed) => file = failed.file,
+        }
+    }
+    Ok(file.persist(path).map(drop)?)
+}
+
+/// Returns two clients of a bucket. The first gives up soon, and the second is patient.
+fn connect(bucket: &str) -> Result<(AmazonS3, AmazonS3)> {
+    // rustls prefers aws-lc for its post-quantum key exchange: see docs/decisions/0034.
+    #[allow(deprecated)]
+    let provider = rustls::crypto::ring::default_provider();
+    // An error means that this process has a provider of cryptography already.
+    let _ = provider.install_default();
+    // Some stores lack the request that deletes many files.
+    let mut builder =
+        AmazonS3Builder::from_env().with_bucket_name(bucket).with_disable_bulk_delete(true);
+    let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
+    let endpoint = endpoints.iter().find_map(|key| Some((key, builder.get_config_value(key)?)));
+    // The library panics if it cannot build a request from its settings.
+    if let Some((key, endpoint)) = endpoint {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
+        let is_http = ["http://", "https://"].iter().any(|start| endpoint.starts_with(start));
+        if !is_http || !endpoint.bytes().all(is_plain) || reqwest::Url::parse(&endpoint).is_err() {
+            bail!("{} is {endpoint:?}: write it as https://host:port", key.as_ref().to_uppercase());
+        }
+        if endpoint.starts_with("http://") {
+            builder = builder.with_allow_http(true);
+        }
+    }
+    for key in [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::Token, AmazonS3ConfigKey::Region]
+    {
+        let value = builder.get_config_value(&key).unwrap_or_default();
+        if !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-./=@_".contains(&byte)) {
+            bail!("{} has a quote, a space or a line end: remove it", key.as_ref().to_uppercase());
+        }
+    }
+    if std::env::var_os("AWS_TIMEOUT").is_none() {
+        // The library's default of 30 s is too short for a part on a slow link.
+        builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m");
+    }
+    let hasty = RetryConfig { max_retries: FIRST_RETRIES, ..RetryConfig::default() };
+    let backoff = BackoffConfig { max_backoff: RETRY_PAUSE_MAX, ..BackoffConfig::default() };
+    let patient = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR };
+    Ok((builder.clone().with_retry(hasty).build()?, builder.with_retry(patient).build()?))
+}
+
+/// Shortens an error to its cause. The errors of a bucket have a whole request and XML in them.
+fn explain(error: &anyhow::Error) -> String {
+    let (all, cause) = (error.to_string(), error.root_cause().to_string());
+    let tag = |name| Some(all.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
+    match (tag("Code"), tag("Message")) {
+        (Some(code), Some(message)) => format!("{code}: {message}"),
+        _ if all.contains("/latest/api/token") => {
+            "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned()
+        }
+        _ => cause,
+    }
+}
+
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    fs::OpenOptions::new().read(true).open(directory)?.sync_all()
+}
+
+/// Creates a directory and its parents durably.
+fn create_directory(directory: &Path) -> io::Result<()> {
+    if directory.exists() {
+        return Ok(());
+    }
+    create_directory(directory_of(directory))?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    sync_directory(directory_of(directory))
+}
+
+/// Creates the unfinished file for `path`. Also removes the unfinished files of killed processes.
+fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
+    let (directory, (prefix, suffix)) = (directory_of(path), PARTIAL);
+    create_directory(directory)?;
+    for Entry { name, .. } in list_directory(directory)? {
+        let path = directory.join(&name);
+        let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();
+        if name.starts_with(prefix) && name.ends_with(suffix) && age() > Some(PARTIAL_AGE_MAX) {
+            // Another member may have removed the file first.
+            let _ = fs::remove_file(&path);
+        }
+    }
+    tempfile::Builder::new().prefix(prefix).suffix(suffix).tempfile_in(directory)
+}
+
+fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
+    let entries = match fs::read_dir(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut found = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        // Skips names that are not UTF-8, and files that were removed meanwhile.
+        if let (Ok(name), Ok(about)) = (entry.file_name().into_string(), entry.path().metadata()) {
+            found.push(Entry { name, bytes: about.is_file().then_some(about.len()) });
+        }
+    }
+    Ok(found)
+}

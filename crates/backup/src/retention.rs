@@ -1,0 +1,68 @@
+//! Removes the oldest backups of a database, after a new one was read back.
+//!
+//! *Invariant*: only backups that the new one [owns](super::owner) are counted or removed, unless
+//! the operator asks for more. A backup that is found damaged does not count.
+
+use anyhow::{Context as _, Result};
+use futures::future::BoxFuture;
+
+use super::archive::Found;
+use super::file::is_sound;
+use super::format::Header;
+use super::place::PlaceError;
+
+/// Start of the error of a retention. The new backup is good in spite of this error.
+pub const NOT_REMOVED: &str = "old backups cannot be removed";
+
+/// Reading all kept backups would cost too much. One is read for each that is to be removed, the
+/// newest first. More are read up to this number, if the database has at most this size.
+const CHECKED_MAX: usize = 4;
+const CHECKED_BYTES_MAX: u64 = 16 << 20;
+
+#[derive(Clone, Copy)]
+pub struct Retention {
+    /// Number of backups to keep, with the new one.
+    pub keep: u64,
+    /// True when every backup counts, also one of another cluster or with a damaged header.
+    pub of_any_cluster: bool,
+}
+
+impl Retention {
+    /// Applies the retention to the backups before `newest`. Returns the number of backups that it
+    /// has left alone, because they belong to another cluster or schedule, or to an unknown one.
+    pub fn apply(self, newest: &Header, earlier: Vec<Found>) -> BoxFuture<'_, Result<usize>> {
+        Box::pin(async move { self.remove_surplus(newest, earlier).await.context(NOT_REMOVED) })
+    }
+
+    async fn remove_surplus(self, newest: &Header, earlier: Vec<Found>) -> Result<usize> {
+        let (mut own, mut foreign, mut unread) = (Vec::new(), 0, None);
+        for Found { backup, header } in earlier {
+            match header {
+                Ok(header) if newest.owns(&header) => own.push(backup.file),
+                _ if self.of_any_cluster => own.push(backup.file),
+                Err(error) if error.is::<PlaceError>() => unread = Some(error),
+                _ => foreign += 1,
+            }
+        }
+        let wanted = usize::try_from(self.keep.saturating_sub(1)).unwrap_or(usize::MAX);
+        let checked = match own.len().saturating_sub(wanted) {
+            surplus if surplus > 0 && newest.bytes() <= CHECKED_BYTES_MAX => {
+                surplus.max(CHECKED_MAX)
+            }
+            surplus => surplus,
+        };
+        let (mut kept, mut removed) = (0, Vec::new());
+        while let Some(file) = own.pop() {
+            if kept < wanted && (kept >= checked || is_sound(&file).await?) {
+                kept += 1;
+            } else {
+                removed.push(file);
+            }
+        }
+        // The oldest goes first, because a store may lock young files.
+        while let Some(file) = removed.pop() {
+            file.remove().await?;
+        }
+        unread.map_or(Ok(foreign), Err)
+    }
+}

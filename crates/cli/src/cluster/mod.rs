@@ -1,7 +1,0 @@
-//! Commands that inspect a cluster and change its members.
-
-pub(super) mod digest;
-pub(super) mod health;
-pub mod members;
-pub(super) mod sessions;
-pub(super) mod top;
