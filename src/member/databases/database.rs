@@ -5,7 +5,7 @@
 //! it was opened.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::ThreadId;
 use std::time::Duration;
 
@@ -25,11 +25,11 @@ use super::write::{SlotGuard, WriteSlot};
 use crate::member::{Failure, MemberOptions};
 
 /// Set of statement shapes. A shape is the hash of a statement's text without its literals. The set
-/// is a table of fixed size: if two shapes map to the same index, the newer rebuckets the older.
+/// is a table of fixed size: if two shapes map to the same index, the newer replaces the older.
 struct Shapes {
     buckets: Box<[AtomicU64]>,
-    /// True once any shape was added.
-    any: AtomicBool,
+    /// Number of buckets that hold a shape.
+    used: AtomicU64,
 }
 
 impl Shapes {
@@ -37,11 +37,15 @@ impl Shapes {
 
     fn new() -> Shapes {
         let buckets = (0..Shapes::COUNT).map(|_| AtomicU64::new(0)).collect();
-        Shapes { buckets, any: AtomicBool::new(false) }
+        Shapes { buckets, used: AtomicU64::new(0) }
     }
 
     fn bucket(&self, shape: u64) -> Option<&AtomicU64> {
         self.buckets.get(usize::try_from(shape % Self::COUNT as u64).unwrap_or(0))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.used.load(Ordering::Relaxed) == 0
     }
 
     fn has(&self, shape: u64) -> bool {
@@ -49,12 +53,15 @@ impl Shapes {
     }
 
     fn set(&self, shape: u64, is_one: bool) {
-        if let Some(known) = self.bucket(shape)
-            && (is_one || known.load(Ordering::Relaxed) == shape)
-        {
-            known.store(if is_one { shape } else { 0 }, Ordering::Relaxed);
+        use Ordering::Relaxed;
+        let Some(known) = self.bucket(shape).filter(|_| shape != 0) else { return };
+        if is_one {
+            if known.swap(shape, Relaxed) == 0 {
+                self.used.fetch_add(1, Relaxed);
+            }
+        } else if known.compare_exchange(shape, 0, Relaxed, Relaxed).is_ok() {
+            self.used.fetch_sub(1, Relaxed);
         }
-        self.any.fetch_or(is_one, Ordering::Relaxed);
     }
 }
 
@@ -234,9 +241,9 @@ impl Database {
     }
 
     /// Returns true if a statement of this shape ran too long on a thread that serves sockets. To
-    /// save work, the closure `shape` is called only if some statement was ever marked as slow.
+    /// save work, the closure `shape` is called only while some statement is marked as slow.
     pub fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
-        self.slow.any.load(Ordering::Relaxed) && self.slow.has(shape())
+        !self.slow.is_empty() && self.slow.has(shape())
     }
 
     /// Notes that a statement of this shape is slow, or is slow no longer.
@@ -330,5 +337,23 @@ impl Database {
         if epoch == self.store.epoch() && is_clean {
             self.own.put(Borrowed { connection, epoch });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Shapes;
+
+    /// A busy machine makes a statement slow once. Later statements must not keep paying for that.
+    #[test]
+    fn a_set_is_empty_again_without_its_last_shape() {
+        let (shapes, rival) = (Shapes::new(), 7 + Shapes::COUNT as u64);
+        for (shape, is_one) in [(7, true), (7, true), (rival, true), (7, false), (8, false)] {
+            shapes.set(shape, is_one);
+            assert!(!shapes.is_empty());
+        }
+        assert!(shapes.has(rival) && !shapes.has(7));
+        shapes.set(rival, false);
+        assert!(shapes.is_empty());
     }
 }

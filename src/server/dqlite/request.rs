@@ -55,7 +55,7 @@ pub(crate) enum Progress {
 
 /// Source of the remaining messages of an answer.
 enum More {
-    Rows(RowsSink),
+    Rows(Box<RowsSink>),
     Dump(Dumping),
 }
 

@@ -18,6 +18,7 @@ use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
 
+/// It is boxed, or each future on the way of a query would copy it.
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
     held: Held,
@@ -39,8 +40,8 @@ pub(crate) struct RowsSink {
 impl RowsSink {
     /// Creates an empty sink. Without `takes_nul`, a text with a NUL is sent as a blob: the client
     /// would take the NUL for the end of the text.
-    pub(crate) fn new(takes_nul: bool, account: &Arc<Account>) -> RowsSink {
-        RowsSink {
+    pub(crate) fn new(takes_nul: bool, account: &Arc<Account>) -> Box<RowsSink> {
+        Box::new(RowsSink {
             held: account.hold_nothing(),
             encoder: RowsEncoder::new([]),
             names_bytes: 0,
@@ -50,7 +51,7 @@ impl RowsSink {
             full: false,
             delivery: Delivery::Hold,
             takes_nul,
-        }
+        })
     }
 
     /// Takes the messages that were encoded since the previous call. More messages follow.
@@ -94,7 +95,7 @@ impl RowsSink {
     }
 }
 
-impl RowSink for RowsSink {
+impl RowSink for Box<RowsSink> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         let columns: smallvec::SmallVec<[_; 8]> = columns.iter().collect();
         self.names_bytes = columns.iter().map(|column| column.name.len()).sum();
@@ -117,7 +118,8 @@ impl RowSink for RowsSink {
             })
             .collect();
         self.begin_message();
-        match self.encoder.row(&mut self.out, &shown) {
+        let RowsSink { encoder, out, .. } = &mut **self;
+        match encoder.row(out, &shown) {
             Ok(Batch::More) => Ok(()),
             Ok(Batch::Full) => self.end_part(),
             Err(_) => Err(SqlError::new(ffi::SQLITE_TOOBIG, wire::code::TOO_BIG_TEXT)),

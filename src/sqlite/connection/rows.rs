@@ -38,11 +38,14 @@ impl<'a> Columns<'a> {
     }
 
     pub(crate) fn iter(self) -> impl Iterator<Item = Column<'a>> {
-        let (statement, listed) = match self.0 {
-            Source::Statement(statement) => (Some(statement), &[][..]),
-            Source::Listed(listed) => (None, listed),
+        let (mut prepared, mut listed) = match self.0 {
+            Source::Statement(statement) => (Some(statement.columns()), [].iter()),
+            Source::Listed(listed) => (None, listed.iter()),
         };
-        statement.into_iter().flat_map(Statement::columns).chain(listed.iter().copied())
+        std::iter::from_fn(move || match &mut prepared {
+            Some(columns) => columns.next(),
+            None => listed.next().copied(),
+        })
     }
 }
 

@@ -65,7 +65,10 @@ impl State {
 /// Skips blanks, comments and semicolons before the first statement.
 pub fn skip_blank(text: &str) -> &str {
     let mut rest = text;
-    while let Some((Token::Blank { .. } | Token::Semicolon, len)) = token(rest) {
+    // Each statement comes here several times, so its first word is not read to its end.
+    while !rest.as_bytes().first().is_some_and(u8::is_ascii_alphabetic)
+        && let Some((Token::Blank { .. } | Token::Semicolon, len)) = token(rest)
+    {
         rest = rest.get(len..).unwrap_or_default();
     }
     rest

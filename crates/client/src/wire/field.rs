@@ -76,7 +76,7 @@ impl<'a> Fields<'a> {
 
     /// Reads a text and drops its NUL.
     pub(super) fn text(&mut self, field: &'static str) -> Result<&'a [u8], WireError> {
-        let len = self.0.rest().iter().position(|&b| b == 0).ok_or(WireError::Truncated(field))?;
+        let len = find_nul(self.0.rest()).ok_or(WireError::Truncated(field))?;
         let text = self.bytes(len, field)?;
         // The padding includes the NUL, so it has at least one byte.
         self.bytes(WORD - len % WORD, field)?;
@@ -88,6 +88,11 @@ impl<'a> Fields<'a> {
         let len = usize::try_from(len).map_err(|_| WireError::Truncated(field))?;
         self.padded(len, 0, field)
     }
+}
+
+/// Faster than a loop: `CStr` searches word by word.
+fn find_nul(bytes: &[u8]) -> Option<usize> {
+    std::ffi::CStr::from_bytes_until_nul(bytes).ok().map(std::ffi::CStr::count_bytes)
 }
 
 /// Returns the number of bytes that pad `len` to a multiple of [`WORD`].
@@ -102,7 +107,7 @@ pub(crate) fn len_u64(len: usize) -> u64 {
 /// Appends a text, a NUL and padding. A text has no length field, so it cannot contain a NUL. Like
 /// dqlite, this function cuts `text` at its first NUL.
 pub(super) fn put_text(out: &mut BytesMut, text: &[u8]) {
-    let text = text.split(|&b| b == 0).next().unwrap_or_default();
+    let text = find_nul(text).and_then(|at| text.get(..at)).unwrap_or(text);
     out.put_slice(text);
     out.put_bytes(0, WORD - text.len() % WORD);
 }

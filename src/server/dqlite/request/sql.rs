@@ -123,7 +123,7 @@ impl DqliteConnection {
 
     pub(super) fn rows(
         &mut self,
-        answer: Result<Answer<RowsSink>, ClientError>,
+        answer: Result<Answer<Box<RowsSink>>, ClientError>,
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Progress, Refusal> {
