@@ -129,6 +129,8 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
 fn a_cut_during_the_repair_of_a_cut() {
     let log = tempfile::NamedTempFile::new().unwrap();
     let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
+    // With only one subscriber, the thread of another test could turn an event off for all threads.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let _logging = tracing::subscriber::set_default(subscriber);
     let run = run_checkpoints();
     let calls = run.disk.calls();

@@ -214,6 +214,8 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
         .config(&file)
         .set("limits.log_keep_bytes", "32 MiB")
         .set("limits.overlay_bytes", "8 MiB");
+    // The large tests stall their common disk for seconds. An election would end this connection.
+    let options = options.set("timeouts.election_min", "5s").set("timeouts.election_max", "6s");
     let cluster = Cluster::start_with(options).await?;
     let mut raw = cluster.raw("shop").await?;
     raw.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;

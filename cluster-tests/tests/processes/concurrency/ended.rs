@@ -308,7 +308,15 @@ impl Stage {
         let make = async |row: &Row| {
             let more = if row.way == FULL.name { MORE } else { "" };
             let database = self.client.database(&row.database);
-            database.execute_batch(&format!("{TABLES}; {more}")).await.map(drop)
+            for sql in TABLES.split(';').chain([more]).filter(|sql| !sql.is_empty()) {
+                // A stalled disk can exceed the short statement timeout. That changes nothing.
+                wait_for("the tables", async || match database.execute(sql, ()).await {
+                    Err(DriverError::Sqlite { code: 9, .. }) => Ok(None),
+                    done => Ok(Some(done)),
+                })
+                .await??;
+            }
+            anyhow::Ok(())
         };
         // Creating all tables at once would exceed the statement timeout.
         stream::iter(rows.iter().map(Ok)).try_for_each_concurrent(TABLES_AT_ONCE, make).await?;
