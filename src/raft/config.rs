@@ -3,19 +3,18 @@
 //! # Timing, as openraft computes it
 //!
 //! Below, `h` is the heartbeat interval and `[min, max)` is the range of the election timeout.
-//! openraft checks its timers once per *tick*, which is `h * 13/64`.
 //!
 //! - A *lease* is the time in which a follower helps no other node to become leader. It lasts
 //!   `max`, on leader and followers. A follower renews the lease when a request of the leader
 //!   *arrives*. The leader's lease runs from the *sending* of the newest request that a quorum has
 //!   acknowledged.
-//! - A follower acknowledges a request, even a heartbeat, only after all earlier appends are on its
-//!   disk.
+//! - A follower acknowledges a request when the request's last entry is on its disk. A heartbeat
+//!   names an entry that is there already. The leader sends no further heartbeat before the answer.
 //! - A leader without a lease refuses writes (`LeaseExpired`) but stays leader. It accepts writes
 //!   again when acknowledgements arrive.
 //! - A follower campaigns when `lease + timeout` have passed since the leader's last request. It
 //!   draws the timeout from `[min, max)` for each campaign. So it waits at least `max + min`, and
-//!   at most `2 * max` and a tick.
+//!   at most `2 * max`.
 //! - A campaign is a pre-vote, then a vote: two round trips and one fsync at each end. Then the new
 //!   leader's first entry has to be committed.
 //! - A campaign fails if the votes split or if voters refuse because their leases have not expired.
@@ -88,7 +87,7 @@ impl RaftTimeouts {
     /// Longest time from the last message of a killed leader to the second campaign.
     #[cfg(test)]
     fn failover_max(&self) -> Duration {
-        self.lease() + 2 * self.election_max + self.heartbeat * 13 / 64
+        self.lease() + 2 * self.election_max
     }
 }
 
@@ -100,9 +99,8 @@ pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError
         election_timeout_min: millis(timeouts.election_min),
         election_timeout_max: millis(timeouts.election_max),
 
-        // Must be off. With this setting a restarted leader would continue in its old term, without
-        // committing a new first entry. It might not know which entries were committed before the
-        // restart, so its linearizable reads could miss acknowledged writes.
+        // Must be off. With this setting a restarted leader would campaign at once, without a
+        // pre-vote, and even if `Core` has forbidden its campaigns.
         enable_leader_restore: Some(planted(Bug::LeaderRestored)),
         // Without a pre-vote, a node back from a partition raises the term of a healthy cluster.
         enable_pre_vote: Some(true),
@@ -158,7 +156,7 @@ mod tests {
     }
 
     /// A typical failover takes the lease and the shorter timeout of two followers. The rest of the
-    /// second must suffice for a tick, votes, the first entry and the client's search for the
+    /// second must suffice for votes, the first entry and the client's search for the
     /// leader.
     #[test]
     fn in_the_middle_they_come_back_within_a_second() {

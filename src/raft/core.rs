@@ -77,8 +77,7 @@ pub struct CoreView {
     pub fatal: Option<String>,
 }
 
-/// True when this node leads. openraft's own `as_leader` uses only the saved vote, so it wrongly
-/// says that a former leader still leads after a restart.
+/// True when this node leads. The saved vote alone would also be true for a restarted leader.
 fn leads(server: &ServerMetrics) -> bool {
     let is_own_vote = server.vote.committed && server.vote.leader_id.voted_for == server.id;
     is_own_vote && server.state == ServerState::Leader
@@ -104,8 +103,8 @@ pub struct Core {
     pub(super) id: NodeId,
     pub(super) raft: Raft,
     pub(super) metrics: WatchReceiverOf<TypeConfig, Metrics>,
-    /// Metrics that change only with the leader, the term or the membership. In contrast, `metrics`
-    /// changes with every entry.
+    /// Metrics of the leader, the term and the membership. On a follower they also change with each
+    /// request of the leader.
     pub(super) server: WatchReceiverOf<TypeConfig, ServerMetrics>,
     /// Allows one change of the membership at a time.
     pub(super) changes: Arc<tokio::sync::Mutex<()>>,
@@ -232,7 +231,8 @@ impl Core {
             .collect()
     }
 
-    /// Waits until the leader, the term or the membership changes. `false` when the core has ended.
+    /// Waits until the leader, the term or the membership may have changed. `false` when the core
+    /// has ended.
     pub async fn changed(&mut self) -> bool {
         self.server.changed().await.is_ok()
     }
@@ -256,12 +256,34 @@ impl Core {
     }
 
     pub fn view(&self) -> CoreView {
+        let server = self.server.borrow_watched().clone();
+        self.view_of(&server)
+    }
+
+    /// Returns the view, and a wait until its leader, term or membership is outdated. The wait
+    /// returns `false` when the core has ended.
+    pub(crate) fn watch_view(&self) -> (CoreView, impl Future<Output = bool> + use<>) {
+        let mut server = self.server.clone();
+        let seen = server.borrow_and_update().clone();
+        let essence = |it: &ServerMetrics| {
+            (it.vote, it.state, it.current_leader, *it.membership_config.log_id())
+        };
+        (self.view_of(&seen), async move {
+            while server.changed().await.is_ok() {
+                if essence(&server.borrow_watched()) != essence(&seen) {
+                    return true;
+                }
+            }
+            false
+        })
+    }
+
+    fn view_of(&self, server: &ServerMetrics) -> CoreView {
         let (applied, fatal) = {
             let metrics = self.metrics.borrow_watched();
             let applied = metrics.last_applied.as_ref().map(|id| id.index);
             (applied, metrics.running_state.as_ref().err().map(ToString::to_string))
         };
-        let server = self.server.borrow_watched();
         let membership = server.membership_config.membership();
         let members = members_of(membership);
         let leader = server.current_leader.and_then(|leader| {
@@ -270,7 +292,7 @@ impl Core {
         });
         CoreView {
             term: server.vote.leader_id.term,
-            leads: leads(&server),
+            leads: leads(server),
             leader,
             members,
             applied,

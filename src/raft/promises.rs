@@ -168,14 +168,6 @@ impl Promises {
         last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
     }
 
-    /// Waits until everything in this node's log is durable.
-    pub(super) async fn wait_durable(&self) -> std::io::Result<()> {
-        let Some(log) = self.log.get() else { return Ok(()) };
-        let (tell, receiver) = tokio::sync::oneshot::channel();
-        log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
-        receiver.await.unwrap_or_else(|_| Err(std::io::Error::other("the log has stopped")))
-    }
-
     /// Fails for a term that no election of this cluster can have reached. Terms never fall, so
     /// accepting a huge term could leave the cluster without further term numbers.
     pub fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use openraft::AsyncRuntime;
 use openraft::OptionalSend;
-use openraft::impls::TokioRuntime;
+use openraft_rt_tokio::TokioRuntime;
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 

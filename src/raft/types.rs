@@ -11,6 +11,7 @@
 use std::{fmt, io};
 
 use bytes::Bytes;
+use openraft::raft::AppendError;
 use openraft::type_config::alias::{
     EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
 };
@@ -83,6 +84,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Peer,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,
+        MembershipEdit = super::changes::JointChange,
         AsyncRuntime = super::runtime::Runtime,
 );
 
@@ -104,15 +106,37 @@ pub(crate) type Metrics = openraft::RaftMetrics<TypeConfig>;
 /// Part of [`Metrics`] that does not change with every entry.
 pub(crate) type ServerMetrics = openraft::metrics::RaftServerMetrics<TypeConfig>;
 pub(crate) type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-pub(crate) type AppendAnswer = openraft::raft::AppendEntriesResponse<TypeConfig>;
+/// Result of an append for openraft: the last entry that the follower has, or its refusal.
+pub(crate) type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 pub(crate) type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
 pub(crate) type VoteAnswer = openraft::raft::VoteResponse<TypeConfig>;
 pub(crate) type TransferRequest = openraft::raft::TransferLeaderRequest<TypeConfig>;
 pub(crate) type TransferAnswer = openraft::raft::TransferLeaderResponse<TypeConfig>;
 pub(crate) type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
-/// Returns the current term if this node is the leader. openraft's `as_leader` checks only the
-/// saved vote, so it treats a restarted leader as still leading.
+/// Answer to an append, as it is sent. Only the leader knows which entries it refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AppendAnswer {
+    Success,
+    /// The follower has the entries up to this one. No build sends it.
+    PartialSuccess(Option<RaftLogId>),
+    /// The follower lacks the entry before those of the request.
+    Conflict,
+    HigherVote(RaftVote),
+}
+
+impl From<AppendResult> for AppendAnswer {
+    fn from(result: AppendResult) -> AppendAnswer {
+        match result {
+            Ok(_) => AppendAnswer::Success,
+            Err(AppendError::Conflict { .. }) => AppendAnswer::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendAnswer::HigherVote(vote),
+        }
+    }
+}
+
+/// Returns the current term if this node is the leader. The saved vote alone would also fit a
+/// restarted leader.
 pub(crate) fn leading_term(metrics: &Metrics) -> Option<u64> {
     let vote = &metrics.vote;
     let is_own_vote = vote.committed && vote.leader_id.voted_for == metrics.id;

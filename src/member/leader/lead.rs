@@ -24,9 +24,9 @@ const CONFIRM_PAUSE: Duration = Duration::from_millis(20);
 impl Leader {
     /// Follows the state of Raft until consensus ends.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut core = self.shared.core.clone();
+        let core = &self.shared.core;
         loop {
-            let view = core.view();
+            let (view, outdated) = core.watch_view();
             self.shared.network.learn(&view.members);
             if view.fatal.is_some() {
                 return self.end(&view).await;
@@ -36,7 +36,7 @@ impl Leader {
             }
             tokio::select! {
                 biased;
-                alive = core.changed() => if !alive {
+                alive = outdated => if !alive {
                     return self.end(&core.view()).await;
                 },
                 () = self.reconfirmation.notified() => {}

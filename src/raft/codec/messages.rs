@@ -12,12 +12,12 @@ use super::fields::ReadFields as _;
 use super::fields::{put_log_id, put_log_id_option, put_text, put_vote};
 use super::frames::{Frame, FrameBuilder, kind};
 use crate::raft::types::{
-    AppendAnswer, AppendRequest, TransferAnswer, TransferRequest, VoteAnswer, VoteRequest,
-    log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,
+    AppendAnswer, AppendRequest, RaftVote, TransferAnswer, TransferRequest, VoteAnswer,
+    VoteRequest, log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,
 };
 use quire_base::Fate;
 use quire_base::codec::{Malformed, Reader};
-use quire_store::log::{Entry, EntryKind};
+use quire_store::log::{Entry, EntryKind, Vote};
 
 /// Bytes of an entry without its payload: term, index, kind, length.
 const ENTRY_FIELD_BYTES: usize = 21;
@@ -248,7 +248,7 @@ pub fn encode_request(id: u64, request: &PeerRequest) -> Frame {
             fields.put_u8(if matches!(request, PeerRequest::Vote(_)) { 1 } else { 2 });
             put_vote(fields, log_vote(&vote.vote));
             put_log_id_option(fields, vote.last_log_id.as_ref().map(log_id));
-            fields.put_u8(u8::from(vote.leadership_transfer));
+            fields.put_u8(u8::from(vote.leadership_transfer_from.is_some()));
         }
         PeerRequest::Transfer(transfer) => {
             fields.put_u8(3);
@@ -265,6 +265,12 @@ pub fn encode_request(id: u64, request: &PeerRequest) -> Frame {
     frame.finish()
 }
 
+/// Vote of the leader that hands over to `candidate`, who campaigns in the next term. The frame
+/// does not name that leader, so its node is 0.
+fn leader_before(candidate: &RaftVote) -> RaftVote {
+    raft_vote(Vote { term: log_vote(candidate).term.saturating_sub(1), node: 0, committed: true })
+}
+
 pub fn decode_request(body: Bytes) -> Result<(u64, PeerRequest), Malformed> {
     let mut reader = Reader::shared(body);
     let id = reader.u64()?;
@@ -273,7 +279,7 @@ pub fn decode_request(body: Bytes) -> Result<(u64, PeerRequest), Malformed> {
             let vote = raft_vote(reader.vote()?);
             let last = reader.log_id_option()?.map(raft_log_id);
             let mut request = VoteRequest::new(vote, last);
-            request.leadership_transfer = reader.flag()?;
+            request.leadership_transfer_from = reader.flag()?.then(|| leader_before(&vote));
             if which == 1 { PeerRequest::Vote(request) } else { PeerRequest::PreVote(request) }
         }
         3 => {
@@ -389,8 +395,8 @@ mod tests {
 
     use super::*;
     use crate::raft::codec::frames::{HEADER_BYTES, Header};
-    use crate::raft::types::{Command, RaftEntry, RaftLogId, RaftVote};
-    use quire_store::log::{LogId, Vote};
+    use crate::raft::types::{Command, RaftEntry, RaftLogId};
+    use quire_store::log::LogId;
 
     fn body(frame: &Frame) -> Bytes {
         let bytes = frame.to_bytes();
@@ -462,7 +468,7 @@ mod tests {
             call_kind: u8, call: Vec<u8>,
         ) {
             let mut ask = VoteRequest::new(vote, last);
-            ask.leadership_transfer = flag;
+            ask.leadership_transfer_from = flag.then(|| leader_before(&vote));
             for request in [
                 PeerRequest::Vote(ask.clone()),
                 PeerRequest::PreVote(ask),

@@ -316,8 +316,7 @@ async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     cluster.stop().await;
 }
 
-/// A restarted leader does not lead in its old term, even if no other node leads. openraft's
-/// `as_leader` wrongly says that it does; see [`leading_term`].
+/// A restarted leader does not lead in its old term, even if no other node leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_leader_does_not_go_on_in_its_term() {
     let mut cluster = Cluster::start().await;
@@ -328,7 +327,7 @@ async fn a_restarted_leader_does_not_go_on_in_its_term() {
     let raft = cluster.nodes[leader].raft();
     raft.wait(Some(PATIENCE)).metrics(|watched| watched.vote.committed, "started").await.unwrap();
     assert_eq!(leading_term(&raft.metrics().borrow_watched()), None);
-    assert_eq!(raft.as_leader().map(|leader| leader.term()).ok(), Some(before), "the trap");
+    assert!(raft.as_leader().is_err());
     let next = cluster.leader().await;
     let after = leading_term(&cluster.nodes[next].raft().metrics().borrow_watched()).unwrap();
     assert!(after > before);
@@ -383,9 +382,7 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
 }
 
 /// Past bug: a leader with stopped followers kept more than one processor busy. Each connection was
-/// refused at once, and openraft dialed again without a pause. openraft's own pause runs only when
-/// our network code asks openraft for the next append request. After a refused connection, our code
-/// never asked.
+/// refused at once, and openraft dialed again without a pause.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_followers_dials_them_now_and_then() {
     /// Limit of dials per second. Replication dials every 400 ms, and heartbeats every 100 ms. That

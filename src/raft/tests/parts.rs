@@ -70,7 +70,7 @@ impl History {
         History { log: Vec::new(), term: 1 }
     }
 
-    fn add(&mut self, payload: EntryPayload<Command, NodeIdOf, Peer>) -> RaftEntry {
+    fn add(&mut self, payload: EntryPayload<Command, Membership>) -> RaftEntry {
         let id = LogId { term: self.term, index: self.log.len() as u64 };
         let entry = RaftEntry { log_id: raft_log_id(id), payload };
         self.log.push(entry.clone());
@@ -81,8 +81,6 @@ impl History {
         self.add(EntryPayload::Normal(command))
     }
 }
-
-type NodeIdOf = quire_base::NodeId;
 
 /// Two replicas with the databases 1 and 2. The first replica leads in term 1.
 fn pair(history: &mut History) -> [Replica; 2] {

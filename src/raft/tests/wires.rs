@@ -1,7 +1,8 @@
 //! Both sides of the peer protocol over pipes in memory. The test plays the part of consensus.
 
+mod core;
+
 use std::collections::HashMap;
-use std::future::pending;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -43,6 +44,8 @@ const UNKNOWN: &[u8] = b"from next year";
 #[derive(Default)]
 struct Door {
     handed: Mutex<Vec<u64>>,
+    /// Number of appends with the first entries of a log.
+    firsts: AtomicU64,
     held: Mutex<Option<Vec<oneshot::Sender<AppendAnswer>>>>,
     installed: Mutex<Option<Vec<u8>>>,
 }
@@ -51,6 +54,8 @@ impl PeerRaft for Door {
     fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
         let index = request.entries.first().map_or(0, |entry| entry.log_id.index);
         self.handed.lock().push(index);
+        let is_first = request.prev_log_id.is_none() && !request.entries.is_empty();
+        self.firsts.fetch_add(is_first.into(), Ordering::SeqCst);
         match &mut *self.held.lock() {
             None => Box::pin(async { Ok(AppendAnswer::Success) }),
             Some(held) => {
@@ -605,58 +610,6 @@ async fn a_restarted_node_asks_for_no_vote() {
     }
 }
 
-/// A follower restarts without entries that it has acknowledged. A heartbeat finds that out, while
-/// three successes from before the restart are on their way: of a probe, of a request without
-/// entries, and of a snapshot. None of them may reach openraft.
-#[tokio::test]
-async fn answers_from_before_a_reversion_do_not_count() {
-    let (handler, door, hooks) = handler(2, CLUSTER, true);
-    let lease = Arc::new(LeaseGuard::at_start(Env::real().clock, &RaftTimeouts::default(), true));
-    let (identity, peer) = (Identity::new(1, CLUSTER), Peer::spare("pipe"));
-    let mut network = Network::new(Pipes::to(&handler), identity, lease, Executor::Threads);
-    let option = || RPCOption::new(Duration::from_secs(60));
-    let empty = || AppendRequest { entries: Vec::new(), ..append_of(6, 0) };
-    #[allow(clippy::async_yields_async, reason = "the test awaits the answer later")]
-    let mut append = async |request: AppendRequest| {
-        let mut client = network.new_client(2, &peer).await;
-        let before = door.handed.lock().len();
-        let answer = tokio::spawn(async move {
-            let mut answers = client.stream_append(stream::iter([request]), option()).await?;
-            answers.next().await.unwrap()
-        });
-        while door.handed.lock().len() == before {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        answer
-    };
-    assert!(append(append_of(5, 10)).await.await.unwrap().unwrap().is_ok());
-    *door.held.lock() = Some(Vec::new());
-    let late = [append(append_of(6, 10)).await, append(empty()).await];
-    let heartbeat = append(empty()).await;
-    let mut held = door.held.lock().take().unwrap();
-
-    let mut client = network.new_client(2, &peer).await;
-    let AppendRequest { vote, prev_log_id, .. } = empty();
-    let snapshot = || {
-        let meta = SnapshotMeta { last_log_id: prev_log_id, ..Default::default() };
-        Snapshot { meta, snapshot: SnapshotHandle::Source(source(b"about")) }
-    };
-    let mut sending = Box::pin(client.full_snapshot(vote, snapshot(), pending(), option()));
-    while hooks.received.load(Ordering::SeqCst) == 0 {
-        assert!(futures::poll!(sending.as_mut()).is_pending());
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-    held.pop().unwrap().send(AppendAnswer::Conflict).unwrap();
-    assert!(heartbeat.await.unwrap().unwrap().is_err(), "the conflict is passed on");
-    held.into_iter().for_each(|tell| tell.send(AppendAnswer::Success).unwrap());
-    let outdated = "from before the peer lost log entries";
-    for answer in late {
-        assert!(answer.await.unwrap().unwrap_err().to_string().contains(outdated));
-    }
-    assert!(sending.await.unwrap_err().to_string().contains(outdated));
-    client.full_snapshot(vote, snapshot(), pending(), option()).await.unwrap();
-}
-
 /// Snapshot source that computes each page from its database and page number.
 struct Source {
     databases: Vec<DatabaseOffer>,
@@ -819,18 +772,6 @@ async fn a_snapshot_goes_over_and_goes_on_after_a_cut() {
     transfer(&pipes, &source).await.unwrap();
     assert_eq!(source.reads.load(Ordering::SeqCst), before);
     assert!(door.installed.lock().take().unwrap() == expected);
-}
-
-/// The answer to a snapshot acknowledges its entries, also if the log already had them.
-#[tokio::test]
-async fn a_snapshot_is_acknowledged_only_by_a_durable_log() {
-    let (handler, door, _) = handler(2, CLUSTER, true);
-    let log = Log::open(Arc::new(FakeDisk::new()), Executor::Inline, LogOptions::default());
-    let log = log.unwrap();
-    handler.identity.promises().keep(log.clone());
-    log.stop();
-    assert!(transfer(&Pipes::to(&handler), &source(b"about")).await.is_err());
-    assert!(door.installed.lock().is_some());
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 //!
 //! openraft opens a *session* (a stream of requests and a stream of answers) when it has something
 //! to send. This is not the session of an SQL client. openraft may drop a session at any time, for
-//! example when a heartbeat takes too long. The connection stays open for the next session. Answers
-//! to requests of a dropped session are skipped.
+//! example after a conflict. The connection stays open for the next session. Answers to requests of
+//! a dropped session are skipped.
 //!
 //! The client closes the connection when the peer breaks the protocol or leaves the oldest request
 //! unanswered for too long. The client also closes the connection when a dropped session has left
@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
-use openraft::raft::StreamAppendResult;
+use openraft::raft::AppendError as Refused;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
@@ -45,7 +45,7 @@ use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, con
 use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{decode_appended, encode_append};
 use crate::raft::promises::Promise;
-use crate::raft::types::{AppendAnswer, AppendRequest, RaftLogId, TypeConfig, log_id, log_vote};
+use crate::raft::types::{AppendAnswer, AppendRequest, AppendResult, RaftLogId, log_id, log_vote};
 use quire_base::{NodeId, limits};
 use quire_client::Dial;
 
@@ -66,9 +66,6 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// The client does not pause while the unanswered requests have at least this many bytes. So a peer
 /// that is far behind catches up at full speed.
 const PAUSE_BYTES_MAX: usize = 32 << 10;
-
-/// Answer to one append, as openraft expects it.
-pub(crate) type AppendResult = StreamAppendResult<TypeConfig>;
 
 struct SentAppend {
     sequence: u64,
@@ -245,10 +242,15 @@ impl AppendLink {
         }
         let Some((prev, last)) = waiting.range else { return Ok(None) };
         self.live -= 1;
-        if prev.is_none() && matches!(answer, AppendAnswer::Conflict) {
-            return Err(invalid("the peer reports a conflict with an empty log"));
-        }
-        Ok(Some(answer.into_stream_result(prev, last)))
+        Ok(Some(match (answer, prev) {
+            (AppendAnswer::Success, _) => Ok(last),
+            (AppendAnswer::PartialSuccess(matching), _) => Ok(matching),
+            (AppendAnswer::HigherVote(vote), _) => Err(Refused::HigherVote(vote)),
+            (AppendAnswer::Conflict, Some(log_id)) => Err(Refused::Conflict { log_id, hint: None }),
+            (AppendAnswer::Conflict, None) => {
+                return Err(invalid("the peer reports a conflict with an empty log"));
+            }
+        }))
     }
 
     /// Sends the requests of `input` and returns the next answer of this session. `None` when the

@@ -7,5 +7,4 @@ pub(crate) mod clusters;
 pub mod connection;
 pub(crate) mod network;
 pub(crate) mod peers;
-pub(crate) mod reversion;
 pub(crate) mod terms;

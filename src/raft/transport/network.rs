@@ -20,19 +20,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
-use openraft::raft::{SnapshotResponse, StreamAppendError};
+use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use super::append::{AppendClient, AppendError, AppendResult};
+use super::append::{AppendClient, AppendError};
 use super::calls::{CallClient, CallError};
 use super::connection::{Identity, PeerAddress, connect};
-use super::reversion::Reversions;
 use crate::raft::codec::frames::Channel;
 use crate::raft::codec::messages::{
     Inquiry, PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
@@ -41,7 +40,7 @@ use crate::raft::lease::LeaseGuard;
 use crate::raft::promises::Promises;
 use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
-    AppendAnswer, AppendRequest, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
+    AppendRequest, AppendResult, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
     TypeConfig, VoteAnswer, VoteRequest,
 };
 use quire_base::{Executor, MemberInfo, NodeId};
@@ -83,7 +82,6 @@ struct PeerState {
     address: PeerAddress,
     calls: CallClient,
     room_bytes: Arc<AtomicU64>,
-    reversions: Arc<Reversions>,
 }
 
 impl Network {
@@ -257,7 +255,6 @@ impl Shared {
                 calls: self.new_calls(target, address.clone()),
                 address,
                 room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
-                reversions: Arc::default(),
             }
         });
         if known.listed != listed {
@@ -281,7 +278,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             known.room_bytes.clone(),
             self.shared.right_to_pause.clone(),
         );
-        PeerClient { shared: self.shared.clone(), target, known, append, failures: 0 }
+        PeerClient { shared: self.shared.clone(), target, known, append }
     }
 }
 
@@ -290,14 +287,6 @@ pub struct PeerClient {
     target: NodeId,
     known: PeerState,
     append: AppendClient,
-    /// Number of consecutive failures to begin a replication stream.
-    failures: usize,
-}
-
-/// Pause after a replication stream failed to begin. `failures`: number of earlier failures.
-fn pause_after(failures: usize) -> Duration {
-    let last = PAUSES_MS[PAUSES_MS.len() - 1];
-    Duration::from_millis(PAUSES_MS.get(failures).copied().unwrap_or(last))
 }
 
 fn unreachable(error: impl ToString) -> Unreachable<TypeConfig> {
@@ -306,21 +295,6 @@ fn unreachable(error: impl ToString) -> Unreachable<TypeConfig> {
 
 fn append_error(error: AppendError) -> RpcError {
     unreachable(error).into()
-}
-
-/// Passes on the answer of an exchange that began after `began` reversions, unless it is outdated.
-fn screen(
-    reversions: &Reversions,
-    began: u64,
-    answer: Result<AppendResult, AppendError>,
-) -> Result<AppendResult, RpcError> {
-    let answer = answer.map_err(append_error)?;
-    match &answer {
-        Ok(last) => reversions.note_success(began, *last).map_err(unreachable)?,
-        Err(StreamAppendError::Conflict(missing)) => reversions.note_conflict(*missing),
-        Err(StreamAppendError::HigherVote(_)) => {}
-    }
-    Ok(answer)
 }
 
 impl PeerClient {
@@ -346,17 +320,12 @@ impl PeerClient {
         };
         let Shared { dialer, identity, executor, .. } = &*self.shared;
         let address = self.known.address.get();
-        let (began, last) = (self.known.reversions.count(), snapshot.meta.last_log_id);
         let dial = connect(dialer, identity, self.target, &address, Channel::Snapshot);
         let mut connection = dial.await.map_err(unreachable)?;
         let from = identity.node();
         let sent =
             transfer::send(&mut connection, from, &vote, snapshot.meta, source, *executor).await;
-        let answer = sent.map_err(unreachable)?;
-        if answer == vote {
-            self.known.reversions.note_success(began, last).map_err(unreachable)?;
-        }
-        Ok(SnapshotResponse::new(answer))
+        Ok(SnapshotResponse::new(sent.map_err(unreachable)?))
     }
 }
 
@@ -366,15 +335,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn append_entries(
         &mut self,
         request: AppendRequest,
-        _option: RPCOption,
-    ) -> Result<AppendAnswer, RpcError> {
-        self.shared.note_sending(&request);
-        let (input, began) = (futures::stream::iter([request]), self.known.reversions.count());
-        let mut answers = Box::pin(self.append.session(input).await.map_err(append_error)?);
-        match answers.next().await {
-            Some(answer) => Ok(screen(&self.known.reversions, began, answer)?.into()),
-            None => Err(unreachable("no answer").into()),
-        }
+        option: RPCOption,
+    ) -> Result<AppendResult, RpcError> {
+        let mut answers = self.stream_append(futures::stream::iter([request]), option).await?;
+        answers.next().await.unwrap_or_else(|| Err(unreachable("no answer").into()))
     }
 
     /// Sends a stream of appends. Ignores the time limit in `_option`: that limit is meant for a
@@ -389,23 +353,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let (failures, shared) = (self.failures, self.shared.clone());
+            let shared = self.shared.clone();
             let input = input.inspect(move |request| shared.note_sending(request));
-            let (reversions, began) = (&self.known.reversions, self.known.reversions.count());
-            match self.append.session(input).await {
-                Ok(answers) => {
-                    self.failures = 0;
-                    Ok(answers.map(move |answer| screen(reversions, began, answer)).boxed())
-                }
-                Err(error) => {
-                    // openraft's own pause between attempts runs inside the stream `input`. This
-                    // attempt failed before it polled `input`, so that pause did not run. Without a
-                    // pause here, openraft would dial the peer again at once.
-                    self.failures = failures.saturating_add(1);
-                    tokio::time::sleep(pause_after(failures)).await;
-                    Err(append_error(error))
-                }
-            }
+            let answers = self.append.session(input).await.map_err(append_error)?;
+            Ok(answers.map_err(append_error).boxed())
         })
     }
 

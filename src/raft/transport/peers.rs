@@ -21,6 +21,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt};
 use openraft::EntryPayload;
+use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::storage::RaftStateMachine;
 use parking_lot::Mutex;
 
@@ -85,10 +86,16 @@ where
 {
     fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
         let raft = self.clone();
-        Box::pin(async move { raft.append_entries(request).await.map_err(stopped) })
+        Box::pin(async move { raft.append_entries(request).await.map(Into::into).map_err(stopped) })
     }
 
-    fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+    fn vote(&self, mut request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
+        // The frame implies only the term of the leader that hands over. A term has one leader. So
+        // this node has the same term only if it follows that leader.
+        if let Some(from) = &mut request.leadership_transfer_from {
+            let metrics = self.server_metrics();
+            from.leader_id.voted_for = metrics.borrow_watched().vote.leader_id.voted_for;
+        }
         let raft = self.clone();
         Box::pin(async move { raft.vote(request).await.map_err(stopped) })
     }
@@ -569,9 +576,5 @@ async fn install(
 ) -> io::Result<RaftVote> {
     handler.check_leader(from, &vote)?;
     let snapshot = Snapshot { meta, snapshot: SnapshotHandle::Ready(ready) };
-    let vote = handler.raft.install(vote, snapshot).await.map_err(io::Error::other)?;
-    // openraft answers at once if the log has the snapshot's entries already, even if they are not
-    // durable yet. The leader counts the answer as an acknowledgement of them.
-    handler.identity.promises().wait_durable().await?;
-    Ok(vote)
+    handler.raft.install(vote, snapshot).await.map_err(io::Error::other)
 }
