@@ -1,10 +1,12 @@
-//! Runtime of openraft: tokio's, with random numbers that can be seeded.
+//! Runtime of openraft: tokio's, with random numbers that can be seeded and a cheaper watch channel.
 //!
 //! openraft gets the random numbers for its election timeouts from a static function. That function
 //! cannot know which node calls it, so the seed is per thread. One seed is enough for a simulation,
 //! which runs all its nodes on one thread. Only simulations call [`seed_thread`].
 //!
-//! *Invariant*: everything but the random numbers is tokio's.
+//! *Invariant*: everything else is tokio's.
+
+mod watch;
 
 use std::cell::Cell;
 use std::fmt;
@@ -47,7 +49,7 @@ impl AsyncRuntime for Runtime {
         <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = SmallRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Watch = watch::Watch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 

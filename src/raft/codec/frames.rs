@@ -111,7 +111,7 @@ impl Header {
 }
 
 /// Payloads of at least this many bytes are queued without a copy.
-const SHARE_BYTES_MIN: usize = 2048;
+pub(super) const SHARE_BYTES_MIN: usize = 2048;
 
 /// Unfinished frame. Fixed fields are written to [`FrameBuilder::fields`].
 pub struct FrameBuilder {

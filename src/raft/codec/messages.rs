@@ -7,12 +7,13 @@
 //! *Invariant*: this module does no I/O, and arbitrary bytes never make it panic.
 
 use bytes::{BufMut, Bytes};
+use openraft::EntryPayload;
 
 use super::fields::ReadFields as _;
 use super::fields::{put_log_id, put_log_id_option, put_text, put_vote};
-use super::frames::{Frame, FrameBuilder, kind};
+use super::frames::{Frame, FrameBuilder, SHARE_BYTES_MIN, kind};
 use crate::raft::types::{
-    AppendAnswer, AppendRequest, RaftVote, TransferAnswer, TransferRequest, VoteAnswer,
+    AppendAnswer, AppendRequest, RaftEntry, RaftVote, TransferAnswer, TransferRequest, VoteAnswer,
     VoteRequest, log_entry, log_id, log_vote, raft_entry, raft_log_id, raft_vote,
 };
 use quire_base::Fate;
@@ -27,8 +28,12 @@ const ENTRIES_RESERVED_MAX: usize = 4096;
 
 /// Encodes an append request. `sequence` numbers the requests of one connection.
 pub fn encode_append(sequence: u64, request: AppendRequest) -> Frame {
-    let small = 8 + 17 + 17 + 17 + 4;
-    let mut frame = FrameBuilder::new(kind::APPEND, small + request.entries.len() * 64);
+    let copied = |entry: &RaftEntry| match &entry.payload {
+        EntryPayload::Normal(command) if command.0.len() < SHARE_BYTES_MIN => command.0.len(),
+        _ => 0,
+    };
+    let entries: usize = request.entries.iter().map(|it| ENTRY_FIELD_BYTES + copied(it)).sum();
+    let mut frame = FrameBuilder::new(kind::APPEND, 8 + 17 + 17 + 17 + 4 + entries);
     let fields = frame.fields();
     fields.put_u64_le(sequence);
     put_vote(fields, log_vote(&request.vote));
@@ -390,12 +395,11 @@ pub fn decode_transfer_answer(body: Bytes) -> Result<TransferAnswer, Malformed> 
 
 #[cfg(test)]
 mod tests {
-    use openraft::EntryPayload;
     use proptest::prelude::*;
 
     use super::*;
     use crate::raft::codec::frames::{HEADER_BYTES, Header};
-    use crate::raft::types::{Command, RaftEntry, RaftLogId};
+    use crate::raft::types::{Command, RaftLogId};
     use quire_store::log::LogId;
 
     fn body(frame: &Frame) -> Bytes {
