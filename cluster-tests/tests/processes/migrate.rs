@@ -99,6 +99,23 @@ async fn the_names_of_other_tools_keep_their_order() -> Result<()> {
     Ok(())
 }
 
+/// The up file of a pair was forgotten. Its down file ran in its place, and dropped the table.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_lone_down");
+    for (first, lone) in [
+        ("1_a_up.sql", "2_b_down.sql"),
+        ("1-a-UP.sql", "2-b-Down.SQL"),
+        ("1_a.up.sql", "2_b_rollback.sql"),
+        ("1_a.sql", "2_down.sql"),
+        ("V1__a.sql", "V2__undo.sql"),
+    ] {
+        let dir = &folder(cluster, name, &[(first, FIRST), (lone, DOWN)])?;
+        refused(&cluster.quire(&["migrate", name, dir])?, &format!("{lone} has a number, but"))?;
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_section_never_runs() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_sections");

@@ -184,7 +184,8 @@ impl ForeignKeys {
                         return Err(DatabaseError::refused(format!(
                             "FOREIGN KEY constraint failed: the file leaves {more} rows of {table} \
                              without their row in {parent}; keep those parent rows, or delete the \
-                             child rows in the file"
+                             child rows in the file. If the file renames the parent to rebuild it, \
+                             the references follow that name: copy, drop, and rename the copy instead"
                         )));
                     }
                 }

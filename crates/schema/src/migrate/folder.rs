@@ -63,7 +63,10 @@ impl Folder {
         }
         let is_alone = |name: &&String| Number::of(name).is_some_and(|it| !folder.has(&it));
         if let Some(name) = folder.skipped.iter().find(is_alone) {
-            return Err(refused(name, "has a number, but is no SQL file that migrates up"));
+            return Err(refused(
+                name,
+                "has a number, but its name is not that of an SQL file that migrates up",
+            ));
         }
         if folder.files.is_empty() {
             let text = format!("{} has no numbered SQL file, such as 1_first.sql", dir.display());
@@ -108,10 +111,18 @@ fn entries(dir: &Path) -> Result<Vec<String>, Error> {
     Ok(entries)
 }
 
-/// True for a file that undoes a migration. `2_scale_down.sql` needs its `2_scale_up.sql` for that.
+/// True for a file that undoes a migration. A last word such as in `2_scale_down.sql` counts only if
+/// it is the only word, or if the folder names files by their direction.
 fn is_down(name: &str, entries: &[String]) -> bool {
-    let up = name.to_ascii_lowercase().strip_suffix("down.sql").map(|it| format!("{it}up.sql"));
-    name.split(['.', '/']).skip(1).any(|part| is_listed(part, "down undo rollback revert"))
+    const DOWN: &str = "down undo rollback revert";
+    let words = |name: &str| -> Vec<String> {
+        let words = name.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
+        words.filter(|word| !is_listed(word, "sql v")).map(str::to_owned).collect()
+    };
+    let ends_with =
+        |name: &str, list: &str| words(name).last().is_some_and(|it| is_listed(it, list));
+    let has_directions = || entries.iter().any(|other| ends_with(other, "up"));
+    name.split(['.', '/']).skip(1).any(|part| is_listed(part, DOWN))
         || name.strip_prefix('U').and_then(Number::of).is_some() && name.contains("__")
-        || up.is_some_and(|up| entries.iter().any(|other| other.eq_ignore_ascii_case(&up)))
+        || ends_with(name, DOWN) && (words(name).len() == 1 || has_directions())
 }
