@@ -519,6 +519,8 @@ def _encode_names(names: Sequence[str]) -> list[str] | None:
 def _encode_source(source: tuple[str, str] | None, version: int | None = None) -> object:
     if source is None:
         return None
+    if isinstance(source, str):
+        raise sqlite3.ProgrammingError("a source is a pair of type and id, such as ('order', '7')")
     kind, name = source
     return _given(type=kind, id=name, expected_version=version)
 

@@ -55,6 +55,7 @@ class OnANode(NodeTest):
         self.assertRaises(events.NotFound, self.shop.log("typo").follow)
         self.assertRaises(quire.ProgrammingError, self.log.append, placed, expected_version=0)
         self.assertRaises(quire.ProgrammingError, self.log.read, query=[Filter(types="Paid")])
+        self.assertRaises(quire.ProgrammingError, self.log.append, placed, source="o7")
 
     def test_a_follower_gets_new_events_and_notices_a_restore(self):
         self.log.append([NewEvent("Placed")])

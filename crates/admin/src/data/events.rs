@@ -288,10 +288,7 @@ fn print(events: &[Event]) -> Result<bool> {
 
 fn explain(error: Error) -> anyhow::Error {
     match error {
-        Error::BeyondHead { position, head } => anyhow!(
-            "the log does not have the event at position {position}, perhaps after a restore of \
-             the database: it ends at {head} now; choose where to continue with --after"
-        ),
+        Error::BeyondHead { .. } => anyhow!("{error} Choose where to continue with --after"),
         error => error.into(),
     }
 }

@@ -69,6 +69,9 @@ fn full_name(typed: &str) -> Result<&'static str> {
     let mut found: Vec<&str> = all.filter(|it| it.0.starts_with(&start)).map(|it| it.1).collect();
     found.dedup();
     match found[..] {
+        [] if matches!(&*start, ".backup" | ".save" | ".clone") => {
+            bail!("{typed} is missing: `quire dump DATABASE FILE` writes an SQLite file")
+        }
         [] => bail!("unknown command {typed:.40}; .help lists them"),
         [name] => Ok(name),
         _ => bail!("{typed} is ambiguous: write {}", found.join(" or ")),

@@ -267,6 +267,8 @@ async fn dot_commands() {
 
     let (_, error) = server.run(Mode::Csv, "SELECT 1;\n.nonsense").await;
     assert_eq!(error, Some((2, "unknown command .nonsense; .help lists them".to_owned())));
+    let (_, error) = server.run(Mode::Csv, ".backup copy.db").await;
+    assert!(error.is_some_and(|(_, text)| text.contains("`quire dump DATABASE FILE`")));
     let itself = server.dir.path().join("loop.sql");
     server.file("loop.sql", &format!(".read {}", itself.display()));
     let (_, error) = server.run(Mode::Csv, &format!(".read {}", itself.display())).await;

@@ -44,10 +44,7 @@ impl Refusal {
     }
 
     pub(super) fn rewound(position: u64, head: u64) -> Refusal {
-        let why = format!(
-            "the log does not have the event at position {position}, and ends at {head}: \
-             was the database restored?"
-        );
+        let why = crate::log::Error::BeyondHead { position, head }.to_string();
         Refusal { detail: Some(("head", head)), ..Refusal::new(410, "REWOUND", why) }
     }
 
