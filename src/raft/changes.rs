@@ -15,21 +15,19 @@
 //! *Invariant*: there is always a voter, and a member gets a vote only after it has caught up.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
-use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, MembershipError, RaftError};
-use openraft::membership::{RaftMembership as _, RaftMembershipEdit};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::codec::messages::PeerRefusal;
 use super::core::Core;
-use super::types::{Membership, Peer, TypeConfig, leading_term};
+use super::joint::JointChange;
+use super::types::{Peer, TypeConfig, leading_term};
 use quire_base::planted::{Bug, planted};
 use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};
 
@@ -122,41 +120,6 @@ impl ChangeFailure {
 
 type Change = ChangeMembers<NodeId, Peer>;
 type Changed = Result<(), ChangeFailure>;
-
-/// A change that gives a joint membership if it changes the voters. On a joint membership,
-/// [`JointChange::finish`] ends that one.
-///
-/// openraft itself would add or remove one voter in a single entry. That needs no majority of the
-/// old voters: 1 and 3 could commit that 3 votes, and then writes, while 2 knows nothing. An older
-/// copy of 1 would then ask only 2, and trust its answer ([`super::trust`]).
-#[derive(Debug)]
-pub struct JointChange(pub(super) Change);
-
-impl JointChange {
-    pub(super) fn finish() -> JointChange {
-        JointChange(Change::AddVoterIds(BTreeSet::new()))
-    }
-}
-
-impl fmt::Display for JointChange {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl RaftMembershipEdit<Membership> for JointChange {
-    type Error = Infallible;
-
-    fn apply(
-        self,
-        now: &Membership,
-        retain: bool,
-    ) -> Result<Membership, MembershipError<NodeId, Infallible>> {
-        let goal = self.0.apply(now, retain)?;
-        let keeps_voters = goal.get_joint_config().last() == now.get_joint_config().last();
-        Ok(if keeps_voters { goal } else { now.joint_with(&goal) })
-    }
-}
 
 /// Behaviour of a new change while another change is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -528,26 +491,6 @@ fn failure_of(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Ch
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// The old voters must agree to each change of the voters, even if it concerns only one.
-    #[test]
-    fn each_change_of_the_voters_is_joint() {
-        let nodes: BTreeMap<_, _> = (1..=3).map(|id| (id, Peer::spare("host"))).collect();
-        let old = BTreeSet::from([1, 2]);
-        let now = Membership::new(vec![old.clone()], nodes).unwrap();
-        for (change, retain, new, members) in [
-            (Change::AddVoterIds([3].into()), true, BTreeSet::from([1, 2, 3]), 3),
-            (Change::RemoveVoters([2].into()), true, BTreeSet::from([1]), 3),
-            (Change::RemoveVoters([2].into()), false, BTreeSet::from([1]), 2),
-        ] {
-            let joint = JointChange(change).apply(&now, retain).unwrap();
-            assert_eq!(joint.get_joint_config(), &[old.clone(), new.clone()]);
-            let ended = JointChange::finish().apply(&joint, retain).unwrap();
-            assert_eq!((ended.get_joint_config(), ended.nodes().count()), (&vec![new], members));
-        }
-        let smaller = JointChange(Change::RemoveNodes([3].into())).apply(&now, true).unwrap();
-        assert_eq!(smaller.get_joint_config(), &[old]);
-    }
 
     /// Past bug: a node recognised the leader's refusal by its text. When a newer build changed the
     /// text, "try again" became "refused".

@@ -5,6 +5,7 @@
 //! | `types` | openraft's types under short names; conversions to the log's types |
 //! | `core` | interface of the running openraft instance for the rest of the node |
 //! | `changes` | changes of the membership |
+//! | `joint` | makes each change of the voters a joint one |
 //! | [`machine`] | state machine |
 //! | `config` | openraft's settings and its timing |
 //! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
@@ -24,6 +25,7 @@ mod codec;
 pub(crate) mod config;
 pub(crate) mod core;
 pub(crate) mod history;
+mod joint;
 pub(crate) mod lease;
 pub(crate) mod log_store;
 pub mod machine;

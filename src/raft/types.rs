@@ -84,7 +84,7 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = Peer,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,
-        MembershipEdit = super::changes::JointChange,
+        MembershipEdit = super::joint::JointChange<Peer>,
         AsyncRuntime = super::runtime::Runtime,
 );
 
