@@ -329,9 +329,19 @@ impl Cluster {
             }
             let members = self.members().await;
             let voters = members.iter().filter(|member| member.role == Some(0)).count();
-            Ok((members.len() == nodes && voters == odd(nodes)).then_some(()))
+            let are_listed = members.len() == nodes && voters == odd(nodes);
+            Ok((are_listed && (voters == 1 || self.has_ended_change().await?)).then_some(()))
         })
         .await
+    }
+
+    /// True when no change of the voters is unfinished. A new voter is listed before its change
+    /// ends, and until then the cluster also needs a majority of the old voters. The leader finds
+    /// that an id names no member only after it has ended the change.
+    async fn has_ended_change(&self) -> Result<bool> {
+        let Some(leader) = self.leader().await else { return Ok(false) };
+        let removed = self.client()?.at(self.direct(leader))?.remove(i64::MAX as u64).await;
+        Ok(removed.is_err_and(|error| error.to_string().contains("server ID is not valid")))
     }
 
     /// Returns the members that the leader lists, or none while the nodes disagree on the leader.
