@@ -57,6 +57,9 @@ async fn answers_from_before_a_reversion_do_not_count() {
     let matched = || metrics().replication.and_then(|all| all[&2]).map(|id| id.index);
     let committed = || metrics().cluster_committed.map(|id| id.index);
     until(|| committed() == Some(1) && metrics().last_quorum_acked.is_some()).await;
+    // Earlier heartbeats name no entry, so they cannot conflict.
+    door.handed.lock().clear();
+    until(|| door.handed.lock().len() > 3).await;
 
     // A heartbeat and an entry wait for their answers. `handed` has the index 0 for a heartbeat.
     let firsts = door.firsts.load(Ordering::SeqCst);
