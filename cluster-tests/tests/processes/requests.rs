@@ -424,14 +424,15 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     early.send(&[query_sql("SELECT a FROM t")]).await?;
     ensure!(matches!(early.response().await?, Response::Rows(_)));
     for id in &followers {
-        cluster.pause(*id)?;
+        cluster.kill(*id)?;
     }
-    // Both followers are paused, so the leader can neither commit the write nor confirm the read.
+    // The leader can neither commit the write nor confirm the read. A follower that was only paused
+    // would still find the leader's question, and rightly confirm the read before the election.
     writer.send(&[exec_sql("INSERT INTO t VALUES(1)")]).await?;
     late.send(&[query_sql("SELECT a FROM t")]).await?;
     cluster.pause(leader)?;
     for id in &followers {
-        cluster.resume(*id)?;
+        cluster.restart(*id)?;
     }
     cluster.wait_for_leader().await?;
     cluster.resume(leader)?;
