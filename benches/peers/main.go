@@ -1,0 +1,195 @@
+// Runs workloads against one store, and prints a line of JSON for each.
+//
+//	peers -store postgres -at URL -seconds 2 insert:8 transfer:32
+//
+// A workload is its name and its number of clients. run.py starts the stores.
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"log"
+	"math/rand"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	accounts       = 100_000
+	openingBalance = 1_000
+	warmUp         = 300 * time.Millisecond
+)
+
+var (
+	payload = strings.Repeat("x", 100)
+
+	errConflict    = errors.New("conflict with another transaction")
+	errUnsupported = errors.New("the store has no such operation")
+)
+
+type store interface {
+	// load creates the accounts.
+	load() error
+	connect() (client, error)
+	// totals returns the sum of all balances, and the number of recorded transfers.
+	totals() (money, transfers int64, err error)
+}
+
+// A client is one connection. After errConflict, nothing of the operation is kept.
+type client interface {
+	insert() error
+	insertMany(rows int) error
+	read(account int) error
+	transfer(from, to int, pause time.Duration) error
+	close() error
+}
+
+// A workload draws one operation. A retry repeats that same operation.
+type workload func(client, *rand.Rand) func() error
+
+var workloads = map[string]workload{
+	"insert": func(c client, _ *rand.Rand) func() error { return c.insert },
+	"txn100": func(c client, _ *rand.Rand) func() error {
+		return func() error { return c.insertMany(100) }
+	},
+	"read": func(c client, random *rand.Rand) func() error {
+		return func() error { return c.read(1 + random.Intn(accounts)) }
+	},
+	"transfer":       transfers(accounts, 0),
+	"transfer-pause": transfers(accounts, time.Millisecond),
+	"transfer-hot":   transfers(10, 0),
+}
+
+func transfers(among int, pause time.Duration) workload {
+	return func(c client, random *rand.Rand) func() error {
+		from := random.Intn(among)
+		to := (from + 1 + random.Intn(among-1)) % among
+		return func() error { return c.transfer(1+from, 1+to, pause) }
+	}
+}
+
+type result struct {
+	Workload string  `json:"workload"`
+	Rate     float64 `json:"rate"`
+	Retries  float64 `json:"retries_per_operation"`
+	// With those before and after the measured time.
+	committed int64
+}
+
+// backoff waits for a random time, whose limit doubles from 0.1 ms to 12.8 ms.
+func backoff(attempt int, random *rand.Rand) {
+	if attempt > 7 {
+		attempt = 7
+	}
+	time.Sleep(time.Duration(random.Int63n(int64(100*time.Microsecond) << attempt)))
+}
+
+// measure counts the operations that end within `length`, after the warm-up.
+func measure(s store, draw workload, clients int, length time.Duration) (result, error) {
+	var committed, conflicts atomic.Int64
+	var stopped atomic.Bool
+	var running sync.WaitGroup
+	failures := make(chan error, clients)
+	work := func(c client, random *rand.Rand) {
+		defer running.Done()
+		for operation, attempt := draw(c, random), 0; !stopped.Load(); {
+			switch err := operation(); {
+			case err == nil:
+				committed.Add(1)
+				operation, attempt = draw(c, random), 0
+			case errors.Is(err, errConflict):
+				conflicts.Add(1)
+				backoff(attempt, random)
+				attempt++
+			default:
+				failures <- err
+				return
+			}
+		}
+	}
+
+	connections := make([]client, clients)
+	for i := range connections {
+		c, err := s.connect()
+		if err != nil {
+			return result{}, err
+		}
+		defer c.close()
+		connections[i] = c
+	}
+	running.Add(clients)
+	for i, c := range connections {
+		go work(c, rand.New(rand.NewSource(int64(i))))
+	}
+	time.Sleep(warmUp)
+	start, committedBefore, conflictsBefore := time.Now(), committed.Load(), conflicts.Load()
+	time.Sleep(length)
+	seconds := time.Since(start).Seconds()
+	operations, retries := float64(committed.Load()-committedBefore), float64(conflicts.Load()-conflictsBefore)
+	stopped.Store(true)
+	running.Wait()
+
+	if len(failures) > 0 {
+		return result{}, <-failures
+	}
+	measured := result{Rate: operations / seconds, committed: committed.Load()}
+	if operations > 0 {
+		measured.Retries = retries / operations
+	}
+	return measured, nil
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func main() {
+	kind := flag.String("store", "dqlite", "dqlite (also for Quire), postgres, sqlite or etcd")
+	at := flag.String("at", "", "the store's addresses, URL or file")
+	seconds := flag.Float64("seconds", 2, "the measured time of each workload")
+	flag.Parse()
+
+	var s store
+	if *kind == "etcd" {
+		s = must(openEtcd(*at))
+	} else {
+		s = must(openSQL(*kind, *at))
+	}
+	must(0, s.load())
+
+	var transferred int64
+	for _, argument := range flag.Args() {
+		name, clients, _ := strings.Cut(argument, ":")
+		draw, known := workloads[name]
+		if !known {
+			log.Fatalf("unknown workload %q", name)
+		}
+		measured, err := measure(s, draw, must(strconv.Atoi(clients)), time.Duration(*seconds*float64(time.Second)))
+		if errors.Is(err, errUnsupported) {
+			continue
+		} else if err != nil {
+			log.Fatalf("%s: %v", argument, err)
+		}
+		if strings.HasPrefix(name, "transfer") {
+			transferred += measured.committed
+		}
+		measured.Workload = argument
+		must(0, json.NewEncoder(os.Stdout).Encode(measured))
+	}
+
+	// A rate counts only if the store did the work.
+	money, recorded, err := s.totals()
+	must(0, err)
+	if money != accounts*openingBalance || recorded != transferred {
+		log.Fatalf("the accounts have %d of %d, and %d of %d transfers are recorded",
+			money, accounts*openingBalance, recorded, transferred)
+	}
+}

@@ -1,0 +1,115 @@
+#!/usr/bin/env python3
+"""Runs one Go program against Quire and its peers, and prints the table of docs/performance.md.
+
+The stores take turns, each alone on the machine and new in each round. On Debian:
+
+    apt-get install curl etcd-server gcc go-dqlite golang-go libsqlite3-dev postgresql \\
+        golang-etcd-server-dev golang-github-{canonical-go-dqlite,lib-pq,mattn-go-sqlite3}-dev
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections import defaultdict
+from pathlib import Path
+
+import picture
+import stores
+
+# As the Go program names them, with the number of clients.
+WORKLOADS = {
+    "insert:1": "insert, 1 client",
+    "insert:8": "insert, 8 clients",
+    "insert:64": "insert, 64 clients",
+    "read:64": "linearizable read, 64 clients",
+    "txn100:8": "transaction of 100 inserts, 8 clients",
+    "transfer:32": "transfer, 32 clients",
+    "transfer-pause:32": "transfer with pauses of 1 ms",
+    "transfer-hot:32": "transfer among 10 accounts",
+}
+PEERS: dict[str, stores.Start] = {
+    "PostgreSQL": stores.postgres,
+    "dqlite": stores.dqlite,
+    "etcd": stores.etcd,
+    "SQLite": stores.sqlite,
+}
+ROUND_SECONDS_MAX = 600
+
+# By workload and store: the rate of each round.
+Rates = dict[str, dict[str, list[float]]]
+
+
+def build(program: Path) -> None:
+    debian = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
+    command = ["go", "build", "-tags", "nosqlite3 libsqlite3", "-o", str(program)]
+    subprocess.run(command, check=True, cwd=Path(__file__).parent, env=os.environ | debian)
+
+
+def measure(program: Path, contestants: dict[str, stores.Start], args: argparse.Namespace) -> Rates:
+    rates: Rates = {workload: defaultdict(list) for workload in args.workloads}
+    names = list(contestants)
+    for turn in range(args.rounds):
+        for name in reversed(names) if turn % 2 else names:
+            with tempfile.TemporaryDirectory(dir=args.disk) as directory, contextlib.ExitStack() as running:
+                flags = contestants[name](Path(directory), running)
+                command = [str(program), *flags, "-seconds", str(args.seconds), *args.workloads]
+                timeout = ROUND_SECONDS_MAX + args.seconds * len(args.workloads)
+                lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=timeout).stdout
+            for result in map(json.loads, lines.splitlines()):
+                rates[result["workload"]][name].append(result["rate"])
+                figures = "{workload}: {rate:.0f}/s, {retries_per_operation:.2f} retries each".format(**result)
+                print(f"round {turn + 1}, {name}, {figures}", file=sys.stderr)
+    return rates
+
+
+def print_table(names: list[str], rates: Rates) -> None:
+    """Prints the medians, and Quire's ratio to the second store: the median of each round's ratio."""
+    print("| Workload |", " | ".join(names), f"| Against {names[1]} |")
+    print("|---|" + "---:|" * (len(names) + 1))
+    for workload, rounds in rates.items():
+        cells = [f"{statistics.median(rounds[name]):,.0f}" if name in rounds else "" for name in names]
+        pairs = zip(rounds[names[0]], rounds.get(names[1], []), strict=False)
+        ratios = [ours / theirs for ours, theirs in pairs if theirs]
+        ratio = f"{statistics.median(ratios):.2f}" if ratios else ""
+        print("|", " | ".join([WORKLOADS[workload], *cells, ratio]), "|")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("quire", type=Path, help="the program to measure")
+    parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build, to measure beside it")
+    parser.add_argument("--peers", nargs="*", choices=PEERS, default=list(PEERS))
+    parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=float, default=2)
+    parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
+    parser.add_argument("--picture", type=Path, metavar="SVG", help="where to draw the medians")
+    args = parser.parse_args()
+
+    contestants = {"Quire": stores.quire(args.quire.resolve())} | {name: PEERS[name] for name in args.peers}
+    if args.earlier:
+        contestants["earlier Quire"] = stores.quire(args.earlier.resolve())
+    if len(contestants) < 2 or args.rounds < 1:
+        parser.error("a comparison needs a round, and a peer or --earlier")
+    names = list(contestants)
+
+    with tempfile.TemporaryDirectory() as scratch:
+        program = Path(scratch, "peers")
+        build(program)
+        rates = measure(program, contestants, args)
+    print_table(names, rates)
+    if args.picture:
+        panels = {
+            WORKLOADS[workload]: {name: statistics.median(rounds[name]) for name in names if name in rounds}
+            for workload, rounds in rates.items()
+        }
+        args.picture.write_text(picture.draw(names, panels))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,175 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	nodes "github.com/canonical/go-dqlite/client"
+	dqlite "github.com/canonical/go-dqlite/driver"
+	"github.com/lib/pq"
+	_ "github.com/mattn/go-sqlite3"
+)
+
+var ctx = context.Background()
+
+// A dialect is all that differs between the SQL stores.
+type dialect struct {
+	generatedKey string
+	begin        string
+	isConflict   func(error) bool
+}
+
+var sqliteDialect = dialect{
+	generatedKey: "INTEGER PRIMARY KEY",
+	begin:        "BEGIN",
+	isConflict: func(err error) bool {
+		var refusal dqlite.Error
+		return errors.As(err, &refusal) && refusal.Code&0xff == dqlite.ErrBusy ||
+			strings.Contains(err.Error(), "database is locked")
+	},
+}
+
+var postgresDialect = dialect{
+	generatedKey: "BIGINT PRIMARY KEY GENERATED ALWAYS AS IDENTITY",
+	begin:        "BEGIN ISOLATION LEVEL SERIALIZABLE",
+	isConflict: func(err error) bool {
+		var refusal *pq.Error
+		return errors.As(err, &refusal) && refusal.Code.Class().Name() == "transaction_rollback"
+	},
+}
+
+type sqlStore struct {
+	dialect
+	db *sql.DB
+}
+
+func openSQL(kind, at string) (store, error) {
+	switch kind {
+	case "postgres":
+		db, err := sql.Open("postgres", at)
+		return sqlStore{postgresDialect, db}, err
+	case "sqlite":
+		db, err := sql.Open("sqlite3", at+"?_journal_mode=WAL&_synchronous=FULL&_busy_timeout=5000")
+		return sqlStore{sqliteDialect, db}, err
+	case "dqlite":
+		var members []nodes.NodeInfo
+		for _, address := range strings.Split(at, ",") {
+			members = append(members, nodes.NodeInfo{Address: address})
+		}
+		known := nodes.NewInmemNodeStore()
+		must(0, known.Set(ctx, members))
+		sql.Register("dqlite", must(dqlite.New(known)))
+		db, err := sql.Open("dqlite", "peers")
+		return sqlStore{sqliteDialect, db}, err
+	}
+	return nil, fmt.Errorf("unknown store %q", kind)
+}
+
+func (s sqlStore) load() error {
+	for _, statement := range []string{
+		"CREATE TABLE item(id " + s.generatedKey + ", value TEXT)",
+		"CREATE TABLE transfer(id " + s.generatedKey + ", source INTEGER, target INTEGER, amount INTEGER)",
+		"CREATE TABLE account(id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)",
+		fmt.Sprintf(`WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < %d)
+			INSERT INTO account SELECT id, %d FROM n`, accounts, openingBalance),
+		"ANALYZE account",
+	} {
+		if _, err := s.db.Exec(statement); err != nil {
+			return fmt.Errorf("%s: %w", statement, err)
+		}
+	}
+	return nil
+}
+
+func (s sqlStore) totals() (money, transfers int64, err error) {
+	err = s.db.QueryRow("SELECT sum(balance), (SELECT count(*) FROM transfer) FROM account").Scan(&money, &transfers)
+	return money, transfers, err
+}
+
+// A sqlClient has prepared its statements, so each costs one round trip.
+type sqlClient struct {
+	dialect
+	conn                      *sql.Conn
+	add, balance, pay, record *sql.Stmt
+}
+
+func (s sqlStore) connect() (client, error) {
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return sqlClient{
+		dialect: s.dialect,
+		conn:    conn,
+		add:     must(conn.PrepareContext(ctx, "INSERT INTO item(value) VALUES ($1)")),
+		balance: must(conn.PrepareContext(ctx, "SELECT balance FROM account WHERE id = $1")),
+		pay:     must(conn.PrepareContext(ctx, "UPDATE account SET balance = balance + $1 WHERE id = $2")),
+		record:  must(conn.PrepareContext(ctx, "INSERT INTO transfer(source, target, amount) VALUES ($1, $2, $3)")),
+	}, nil
+}
+
+func (c sqlClient) close() error { return c.conn.Close() }
+
+// A request is one round trip.
+type request func() error
+
+func execute(statement *sql.Stmt, arguments ...any) request {
+	return func() error {
+		_, err := statement.Exec(arguments...)
+		return err
+	}
+}
+
+func (c sqlClient) send(text string) request {
+	return func() error {
+		_, err := c.conn.ExecContext(ctx, text)
+		return err
+	}
+}
+
+func (c sqlClient) classify(err error) error {
+	if err != nil && c.isConflict(err) {
+		return errConflict
+	}
+	return err
+}
+
+func (c sqlClient) transaction(pause time.Duration, body ...request) error {
+	for _, next := range append(append([]request{c.send(c.begin)}, body...), c.send("COMMIT")) {
+		time.Sleep(pause)
+		if err := next(); err != nil {
+			// This fails if the error has ended the transaction already.
+			_ = c.send("ROLLBACK")()
+			return c.classify(err)
+		}
+	}
+	return nil
+}
+
+func (c sqlClient) insert() error { return c.classify(execute(c.add, payload)()) }
+
+func (c sqlClient) insertMany(rows int) error {
+	inserts := make([]request, rows)
+	for i := range inserts {
+		inserts[i] = execute(c.add, payload)
+	}
+	return c.transaction(0, inserts...)
+}
+
+func (c sqlClient) read(account int) error {
+	var balance int64
+	return c.balance.QueryRow(account).Scan(&balance)
+}
+
+func (c sqlClient) transfer(from, to int, pause time.Duration) error {
+	return c.transaction(pause,
+		func() error { return c.read(from) },
+		execute(c.pay, -1, from),
+		execute(c.pay, 1, to),
+		execute(c.record, from, to, 1),
+	)
+}

@@ -1,0 +1,129 @@
+"""Starts each store on loopback. All but SQLite get three nodes, and acknowledge what two disks hold."""
+
+import contextlib
+import glob
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+# Starts a store in a directory, and returns the flags with which the Go program reaches it.
+Start = Callable[[Path, contextlib.ExitStack], list[str]]
+
+START_SECONDS_MAX = 60
+
+
+def free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as sockets:
+        bound = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [each.getsockname()[1] for each in bound]
+
+
+def free_addresses(count: int) -> list[str]:
+    return [f"127.0.0.1:{port}" for port in free_ports(count)]
+
+
+@contextlib.contextmanager
+def server(directory: Path, *command: object, user: str | None = None) -> Iterator[None]:
+    """Runs a program, with its output in the directory's `log`."""
+    words = [str(word) for word in command]
+    with (
+        open(directory / "log", "a") as log,
+        subprocess.Popen(words, stdout=log, stderr=log, cwd=directory, user=user) as process,
+    ):
+        try:
+            yield
+        finally:
+            # PostgreSQL's immediate stop also ends its children. The data of the others is not needed again.
+            process.send_signal(signal.SIGQUIT if words[0].endswith("postgres") else signal.SIGKILL)
+
+
+def wait_until(directory: Path, *command: object, prints: str = "", times: int = 1) -> None:
+    """Repeats a command until it succeeds, and its output has a text that many times."""
+    words = [str(word) for word in command]
+    deadline = time.monotonic() + START_SECONDS_MAX
+    while time.monotonic() < deadline:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            done = subprocess.run(words, check=False, capture_output=True, text=True, timeout=5)
+            if done.returncode == 0 and done.stdout.count(prints) >= times:
+                return
+        time.sleep(0.1)
+    sys.exit(f"{' '.join(words)} did not succeed. The servers said:\n{(directory / 'log').read_text()}")
+
+
+def quire(program: Path) -> Start:
+    def start(directory: Path, running: contextlib.ExitStack) -> list[str]:
+        addresses = free_addresses(3)
+        members = ",".join(addresses)
+        for node, address in enumerate(addresses):
+            flags = ["--dir", node, "--address", address, "--cluster", members]
+            running.enter_context(server(directory, program, "serve", *flags))
+        wait_until(directory, program, "health", "--server", members)
+        return ["-store", "dqlite", "-at", members]
+
+    return start
+
+
+def dqlite(directory: Path, running: contextlib.ExitStack) -> list[str]:
+    addresses = free_addresses(3)
+    for node, (address, api) in enumerate(zip(addresses, free_addresses(3), strict=True)):
+        join = ["--join", addresses[0]] if node else []
+        running.enter_context(server(directory, "dqlite-demo", "--dir", node, "--db", address, "--api", api, *join))
+        wait_until(directory, "dqlite", "-s", addresses[0], "demo", ".cluster", prints=address)
+    wait_until(directory, "dqlite", "-s", addresses[0], "demo", ".cluster", prints="voter", times=3)
+    return ["-store", "dqlite", "-at", ",".join(addresses)]
+
+
+def etcd(directory: Path, running: contextlib.ExitStack) -> list[str]:
+    urls = [f"http://{address}" for address in free_addresses(6)]
+    clients, peers = urls[:3], urls[3:]
+    cluster = ",".join(f"n{node}={peer}" for node, peer in enumerate(peers))
+    for node, (client, peer) in enumerate(zip(clients, peers, strict=True)):
+        flags = (
+            f"--name n{node} --initial-cluster {cluster} --listen-client-urls {client} --advertise-client-urls {client}"
+            f" --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"
+        )
+        running.enter_context(server(directory, "etcd", *flags.split()))
+    for client in clients:
+        wait_until(directory, "curl", "-sf", f"{client}/health", prints="true")
+    return ["-store", "etcd", "-at", ",".join(clients)]
+
+
+def postgres(directory: Path, running: contextlib.ExitStack) -> list[str]:
+    # Debian keeps the server's programs outside of PATH.
+    initdb = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
+    if initdb is None:
+        sys.exit("PostgreSQL's initdb is missing")
+    programs = Path(initdb).resolve().parent
+    # PostgreSQL refuses to run as root.
+    user = "nobody" if os.geteuid() == 0 else None
+    if user:
+        shutil.chown(directory, user)
+
+    def run(program: str, *flags: str) -> None:
+        subprocess.run([programs / program, *flags], check=True, cwd=directory, user=user, stdout=subprocess.DEVNULL)
+
+    ports = free_ports(3)
+    primary = f"postgres://bench@127.0.0.1:{ports[0]}/postgres?sslmode=disable"
+    run("initdb", "--pgdata=0", "--username=bench", "--auth=trust", "--no-sync")
+    with open(directory / "0/postgresql.conf", "a") as settings:
+        # With the default of 1 s, transfers between hot accounts would mostly wait for deadlocks to be noticed.
+        settings.write("synchronous_standby_names = 'ANY 1 (*)'\ndeadlock_timeout = 10ms\n")
+        settings.write("listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n")
+    for node, port in enumerate(ports):
+        if node:
+            run("pg_basebackup", f"--pgdata={node}", f"--dbname={primary}", "--write-recovery-conf", "--checkpoint=fast")
+        running.enter_context(server(directory, programs / "postgres", "-D", node, "-p", port, user=user))
+        wait_until(directory, programs / "pg_isready", "--dbname", primary)
+    standbys = "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'"
+    wait_until(directory, programs / "psql", primary, "-Atc", standbys, prints="quorum", times=2)
+    return ["-store", "postgres", "-at", primary]
+
+
+def sqlite(directory: Path, _: contextlib.ExitStack) -> list[str]:
+    return ["-store", "sqlite", "-at", str(directory / "peers.db")]
