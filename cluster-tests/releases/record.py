@@ -3,6 +3,21 @@
     record.py PROGRAM SOURCE FOLDER
 
 PROGRAM is the release's `quire`, built from SOURCE. FOLDER is cluster-tests/data/releases/VERSION.
+Never change a release's files later. To record one:
+
+1. Add its new features to the calls below, and run this script. It stores commands, flags, settings, routes,
+   metrics and JSON keys, and the directories of three killed members with a backup.
+2. Run rust_api.py. It writes a program that uses each public Rust item with its types.
+3. Copy examples/ and crates/events/examples/. List them and api.rs in crates/quire/examples/releases.rs.
+4. Remove the checks that the release itself fails, such as `Send` of a type that is not. Repeat the last
+   command until it removes no line.
+
+    to=cluster-tests/data/releases/VERSION
+    mkdir $to && pip install -r cluster-tests/releases/requirements.txt
+    python3 cluster-tests/releases/record.py target/release/quire . $to
+    python3 cluster-tests/releases/rust_api.py . > $to/api.rs
+    cargo build -p quire --example releases --message-format json |
+        python3 cluster-tests/releases/rust_api.py --prune $to/api.rs
 """
 
 from __future__ import annotations

@@ -1,9 +1,15 @@
 //! Turns on known bugs, one at a time, to check that the tests find them. A `Rung` is a kind of
 //! test.
 //!
-//! `FOUND` lists the bugs that this file turns on, each with the rung that must find it.
-//! docs/reliability.md lists the other known bugs. Each attempt runs in its own process.
-//! `storage.rs` and `sim.rs` run the same rungs without a bug.
+//! `FOUND` lists the bugs that this file turns on, each with the rung that must find it. Each
+//! attempt runs in its own process. `storage.rs` and `sim.rs` run the same rungs without a bug.
+//!
+//! Nothing proves that R3 to R7 find these:
+//!
+//! - `vote-before-entries`, `last-group-unsynced`, `record-past-stage`: each fails a unit test.
+//! - `purge-past-record`, `record-ahead-of-log`, `fold-over-readers`, `repaired-too-early`,
+//!   `applied-by-version`, `connection-reused`: a second guard prevents the damage.
+//! - `lease-forgotten`, `leader-restored`: the reason is not known.
 
 use std::collections::BTreeSet;
 use std::path::Path;

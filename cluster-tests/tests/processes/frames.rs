@@ -1,5 +1,18 @@
 //! Repeats conversations that were recorded with a dqlite server. The answers must be equal byte
 //! for byte. `data/frames.txt` lists the intended differences with their reasons.
+//!
+//! The suites of go-dqlite (v3 and 1.11.5) and of dqlite's Python packages (0.8.0) can run against
+//! Quire too. Go's need a `quire serve` in place of each node of the C library, and Python's three
+//! members. These tests cannot pass:
+//!
+//! - `app`, `internal/bindings`, `Test_DescribeLastEntry`, `TestIntegration_Recover` and
+//!   `TestIntegration_ConfigMultiThread` expect the C library or its files.
+//! - `Test_Dump` and `TestClient_Dump` expect dqlite's sizes of a database and its log.
+//! - `TestIntegration_ExecBindError` and `QueryBindError` of 1.11.5 expect the error text of dqlite
+//!   before 1.16.
+//! - `test_pragma_deny_list.py` expects a refusal of the settings that the node decides.
+//! - Ten tests of SQLAlchemy 2.0.58 expect a second schema, which neither server has, or a dialect
+//!   without newer features.
 
 use std::collections::BTreeMap;
 

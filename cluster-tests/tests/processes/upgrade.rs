@@ -450,17 +450,14 @@ async fn a_node_that_waits_does_not_keep_the_leadership() -> Result<()> {
     writer.finish(&fleet.database()?).await
 }
 
-/// Returns the file name and the SQL of each update in the example in docs/upgrades.md. Each SQL
-/// block there begins with a comment that has the file name.
+/// Returns the file name and the SQL of each update in the example of docs/upgrades.md.
 fn worked_example() -> Result<Vec<(String, String)>> {
-    let document = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/upgrades.md");
-    let text = std::fs::read_to_string(document)?;
-    let blocks = text.split("```sql\n").skip(1).filter_map(|rest| rest.split("```").next());
-    let update = |block: &str| {
-        let name = block.strip_prefix("-- ").and_then(|rest| rest.split([':', '\n']).next());
-        Ok((name.context("a file's name")?.to_owned(), block.to_owned()))
-    };
-    blocks.map(update).collect()
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/rename-column");
+    let update = |name: &str| Ok((name.to_owned(), std::fs::read_to_string(example.join(name))?));
+    ["0001_customer.sql", "0002_full_name.sql", "0003_contract.sql"]
+        .into_iter()
+        .map(update)
+        .collect()
 }
 
 /// Renames a column in two upgrades: the first adds the new name, and the second removes the old
