@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use cluster_tests::PATIENCE;
 use futures::future::try_join_all;
 use quire_events::conductor::{
@@ -177,7 +177,12 @@ async fn no_follower_skips_an_event(test: TestDb, running: Running) -> Result<()
     for (filter, follower) in followers {
         let is_even = |id: &str| id == "last" || id.ends_with(['0', '2', '4', '6', '8']);
         let wanted = written.iter().filter(|(_, id)| filter.types.is_empty() || is_even(id));
-        ensure!(wanted.eq(&follower.await??), "a follower has seen other events");
+        let (wanted, seen): (Vec<_>, _) = (wanted.cloned().collect(), follower.await??);
+        if let Some(at) = (0..=wanted.len()).find(|at| wanted.get(*at) != seen.get(*at)) {
+            let [wanted, seen] =
+                [&wanted, &seen].map(|it| Vec::from_iter(it.iter().skip(at).take(3)));
+            bail!("a follower of {:?} has seen {seen:?} instead of {wanted:?}", filter.types);
+        }
     }
     println!("{head} events");
     Ok(())
@@ -234,4 +239,10 @@ async fn no_follower_skips_an_event_on_postgres() -> Result<()> {
 #[ignore = "long, needs MariaDB"]
 async fn no_follower_skips_an_event_on_mariadb() -> Result<()> {
     under_crashes("mariadb", no_follower_skips_an_event).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs MySQL"]
+async fn no_follower_skips_an_event_on_mysql() -> Result<()> {
+    under_crashes("mysql", no_follower_skips_an_event).await
 }

@@ -18,7 +18,7 @@ pub struct Server {
     pub url: String,
     command: Command,
     child: Option<Child>,
-    /// Signal that ends the server and its own children at once, without a checkpoint.
+    /// Signal that ends the server and its own children. Only MariaDB makes a checkpoint first.
     crash: Signal,
     dir: TempDir,
 }
@@ -105,6 +105,9 @@ impl Server {
         Server { url, command, child: None, crash: Signal::QUIT, dir: home.0 }.started().await
     }
 
+    /// Its restart ends all connections, but is no crash. MariaDB 10.11.19 damages its own pages in
+    /// about one of 200 recoveries (`Not applying INSERT_REUSE_DYNAMIC due to corruption`). It also
+    /// shows commits that a crash then loses. So MySQL stands in for it under SIGKILL.
     pub async fn mariadb() -> Result<Server> {
         const FILES: &str = "--no-defaults --datadir=DIR/data --innodb-log-file-size=16M \
                              --innodb-flush-method=nosync --debug-no-sync";
@@ -114,7 +117,7 @@ impl Server {
         let network = "--bind-address=127.0.0.1 --socket=DIR/socket --max-connections=300";
         let command = home.command(&server, &format!("{FILES} {network} --port={port}"))?;
         let url = format!("mysql://root@127.0.0.1:{port}/mysql");
-        Server { url, command, child: None, crash: Signal::KILL, dir: home.0 }.started().await
+        Server { url, command, child: None, crash: Signal::TERM, dir: home.0 }.started().await
     }
 
     /// Starts PgBouncer before `postgres`. Each transaction gets the next session of the server.
