@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares two builds of quire in alternating rounds, and prints the table of docs/performance.md.
+"""Compares two builds of quire in alternating rounds, and prints a table of their rates.
 
 Each measurement gets a new cluster, and each build uses its own client.
 """
