@@ -92,6 +92,8 @@ metrics! {
     sessions: Gauge = Gauge::default, "Sessions of clients";
     transactions_open: Gauge = Gauge::default, "Open transactions of clients";
     busy: Counter = Counter::default, "Writers that waited in full for the write slot, and failed";
+    replays: Counter = Counter::default, "Times that a transaction ran again at head";
+    conflicts: Counter = Counter::default, "Transactions that could not write: error 517";
     write_slot_wait_seconds: Histogram = seconds, "Time that a writer waited for the write slot";
     statement_duration_seconds: Series<Histogram> = durations, "Time of one statement";
     slow_statements: Counter = Counter::default, "Statements above log.slow_statement";

@@ -14,10 +14,11 @@ import (
 )
 
 var (
-	beginFrame          = encodeExec("BEGIN")
-	beginImmediateFrame = encodeExec("BEGIN IMMEDIATE")
-	commitFrame         = encodeExec("COMMIT")
-	rollbackFrame       = encodeExec("ROLLBACK")
+	beginFrame           = encodeExec("BEGIN")
+	beginImmediateFrame  = encodeExec("BEGIN IMMEDIATE")
+	beginConcurrentFrame = encodeExec("BEGIN CONCURRENT")
+	commitFrame          = encodeExec("COMMIT")
+	rollbackFrame        = encodeExec("ROLLBACK")
 	// Outcome that marks the id of a lost transaction. A committed one has an empty outcome.
 	markLostFrame = newFrame(requestOutcome).putWord(0).putBlob([]byte("lost")).finish()
 )
@@ -44,6 +45,8 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 	frame := beginImmediateFrame
 	if options.ReadOnly {
 		frame = beginFrame
+	} else if ctx.Value(concurrentKey{}) != nil {
+		frame = beginConcurrentFrame
 	}
 	t, err := c.begin(ctx, frame, options.ReadOnly)
 	if err != nil {

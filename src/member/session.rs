@@ -26,6 +26,7 @@ mod offload;
 mod once;
 mod pending;
 mod reader;
+mod replay;
 mod route;
 mod slot;
 mod work;
@@ -52,6 +53,7 @@ use client_transaction::{ClientTransaction, leaves_none};
 use keys::SessionKeys;
 use once::OnceTransaction;
 use pending::PendingVersions;
+use replay::Replays;
 use route::Kind;
 use work::Work;
 
@@ -141,8 +143,9 @@ pub struct Session {
     /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`, because another session wrote
     /// first. The next BEGIN then takes the write slot, so that a retry cannot fail the same way.
     begins_with_slot: bool,
-    /// Set after a slow statement in the open transaction. The COMMIT may be slow too, so it runs
-    /// on a thread for SQL.
+    replays: Replays,
+    /// Set after a slow statement in the open transaction. Its replay and its COMMIT may be slow
+    /// too, so they run on a thread for SQL.
     is_long: bool,
     /// Set while the open transaction has no time limits.
     is_exempt: bool,
@@ -184,6 +187,7 @@ impl Session {
             client_transaction: ClientTransaction::default(),
             state_lost: false,
             begins_with_slot: false,
+            replays: Replays::default(),
             is_long: false,
             is_exempt: false,
             reading: None,
@@ -201,10 +205,14 @@ impl Session {
     /// slot. If it has the slot, its transaction is rolled back.
     pub fn set_permission(&mut self, permission: Permission) {
         self.permission = permission;
-        if permission == Permission::Read && self.holds_write_slot() {
+        let writes = |own: &Own| own.slot.is_some() || own.borrowed.connection.is_writing();
+        if permission == Permission::Read && self.own.as_ref().is_some_and(writes) {
             self.expire("its user may no longer write");
         }
         if let Some(own) = &self.own {
+            if permission == Permission::Read {
+                own.borrowed.connection.end_transcript();
+            }
             own.borrowed.connection.lend(&self.account, permission);
         }
     }
@@ -585,6 +593,12 @@ impl Session {
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
+        let connection = &own.borrowed.connection;
+        let is_first_write =
+            writes && connection.has_transcript() && !connection.link().is_private();
+        if is_first_write {
+            connection.close_transcript();
+        }
         // This thread also serves sockets, so it runs a write only if that write was fast before.
         // It runs another statement, such as COMMIT, only if the transaction had no slow statement.
         // A statement that turns out slow cannot be interrupted and restarted on another thread,
@@ -608,12 +622,19 @@ impl Session {
             Err(write) => self.offload_write(&cancel, write).await?,
         };
         self.own = Some(own);
+        let error = done.result.as_ref().err();
+        if is_first_write && Box::pin(self.catch_up(error, &cancel, pending)).await? {
+            return Box::pin(self.run_on_own(work, pending)).await;
+        }
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
         self.is_long |= !was_quick;
         self.database.note_quick(shape, was_quick && done.result.is_ok());
         pending.add(done.pending);
         self.count(&work.sql, done.ran);
         self.after_once(work.request.is_some(), commits);
+        if begins && done.result.is_ok() {
+            self.begin_transcript(&work.sql);
+        }
         self.after_own(&work.sql, done.result.as_ref().err(), pending);
         if writes && self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_writing()) {
             // The statement changed only a temp table, or failed early.
@@ -626,13 +647,13 @@ impl Session {
     /// the own connection.
     fn after_own(&mut self, sql: &str, error: Option<&SqlError>, pending: &mut PendingVersions) {
         self.follow_settings();
+        error.inspect(|error| self.note_error(error));
         let Some(own) = &self.own else { return };
         pending.add(PendingVersions::of(&own.borrowed.connection));
         if pending.any_published() {
             self.database.wake_proposer();
         }
         let overtaken = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
-        self.begins_with_slot |= overtaken;
         self.client_transaction.follow(sql, self.in_transaction(), error);
         if !self.in_transaction() {
             if error.is_none() && Verb::of(sql) == Verb::Commit {
@@ -673,6 +694,7 @@ impl Session {
 
     fn give_back_slot(&mut self) {
         if let Some(own) = &mut self.own {
+            own.borrowed.connection.follow_transaction();
             own.borrowed.connection.link().allow_write(false);
             own.slot = None;
         }
@@ -698,10 +720,11 @@ impl Session {
             // After a COMMIT or ROLLBACK, `after_own` has already closed the client's transaction.
             // So if that is still open, a failed statement has ended the transaction.
             self.client_transaction.end("a statement in it failed");
-            self.once = None;
+            (self.once, self.is_long) = (None, false);
             if self.own.is_some() {
                 self.give_back();
             }
+            self.end_replays();
         }
         let epoch = self.database.store().epoch();
         if failed && self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {

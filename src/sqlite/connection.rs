@@ -35,21 +35,26 @@ mod error;
 mod imported;
 pub(crate) mod keys;
 mod migration;
+mod numbering;
 mod once;
 mod rows;
+mod transcript;
 mod whole;
 
 use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
+use super::inputs::{self, Inputs};
 use super::link::{Link, Published, Seen, View};
 use super::query::{OpenQuery, Prepared, Statement, StatementCache};
 use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
-use super::{functions, pragma, vfs};
+use super::{functions, pragma, tokens, vfs};
 use changes::Recorder;
 use counters::SeededCounters;
 use error::{rewound, timed_out, with_cause};
+use numbering::Numbering;
 use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
+use transcript::Transcript;
 
 pub use batch::BatchStatement;
 pub use changes::CHANGES_TABLES;
@@ -128,6 +133,9 @@ pub struct Connection {
     raw: rusqlite::Connection,
     /// Declared after `raw`, because SQLite has its address.
     recorder: Recorder,
+    /// Declared after `raw` for the same reason.
+    numbering: Numbering,
+    transcript: RefCell<Option<Box<Transcript>>>,
     heap: Heap,
     /// Account that is charged for the connection's memory while no client uses the connection.
     idle: Option<Arc<Account>>,
@@ -179,6 +187,8 @@ impl Connection {
         let mut connection = Connection {
             raw,
             recorder: Recorder::default(),
+            numbering: Numbering::default(),
+            transcript: RefCell::default(),
             heap,
             idle: None,
             statements: RefCell::default(),
@@ -227,6 +237,9 @@ impl Connection {
         raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
         let refuses = self.refuses_commit.clone();
         raw.commit_hook(Some(move || refuses.load(Ordering::Relaxed)))?;
+        if options.view == View::Head {
+            inputs::register(raw)?;
+        }
         if !options.shared {
             self.override_counters()?;
         }
@@ -359,6 +372,9 @@ impl Connection {
         if !self.link.stands() {
             return Err(rewound());
         }
+        if self.is_autocommit() {
+            self.numbering.note_no_transaction();
+        }
         self.follow_schema(sql)?;
         if Verb::of(sql) == Verb::Select {
             return Ok(Cow::Borrowed(sql));
@@ -391,6 +407,7 @@ impl Connection {
             self.raw.flush_prepared_statement_cache();
             self.statements.borrow_mut().clear();
             self.recorder.forget_tables();
+            self.numbering.forget_tables();
             self.internally(FORGET_SCHEMA)?;
         }
         if reads_nothing {
@@ -400,10 +417,20 @@ impl Connection {
         Ok(())
     }
 
+    /// Returns the schema version that the connection last followed.
+    fn schema_version(&self) -> i64 {
+        self.schema_version.load(Ordering::Relaxed)
+    }
+
     /// Refuses a statement if its text alone breaks a rule. Returns the text to prepare.
     fn judge_text<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
         if matches!(Verb::of(sql), Verb::Insert | Verb::Update | Verb::Delete) {
             return Ok(Cow::Borrowed(sql));
+        }
+        if let Some(word) = sql::concurrent_word(sql) {
+            // The session knows the word. DEFERRED keeps a second kind, such as IMMEDIATE, an error.
+            let rest = &sql[tokens::offset(sql, word) + word.len()..];
+            return Ok(Cow::Owned(format!("BEGIN DEFERRED{rest}")));
         }
         if defines_reserved(sql) && self.guard.permission() != Permission::Node {
             self.guard.note_denied("a definition with a reserved name (_quire_...)");
@@ -506,11 +533,11 @@ impl Connection {
 
     /// Runs `work` with limits on the steps of SQLite's virtual machine, and on the size of values.
     /// Returns `None` if such a limit or the sink interrupted `work`.
-    fn within_budget(
+    fn within_budget<T>(
         &self,
         cancel: &Cancel,
-        work: impl FnOnce() -> Result<Ran, SqlError>,
-    ) -> Option<Result<Ran, SqlError>> {
+        work: impl FnOnce() -> Result<T, SqlError>,
+    ) -> Option<Result<T, SqlError>> {
         // One step can take seconds with a huge value, and cannot be interrupted.
         let usual = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX).ok()?;
         let ran = self.stop.quickly(work);
@@ -533,12 +560,53 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         note_blocking();
+        let ran = self.step_numbered(sql, params, surplus, sink);
+        self.follow_transaction();
+        ran.map_err(|error| self.explain(error))
+    }
+
+    /// Ends the transcript with its transaction.
+    pub(crate) fn follow_transaction(&self) {
+        if self.is_autocommit() {
+            self.end_transcript();
+        }
+    }
+
+    /// Gives a statement its rowids and its place in the transcript, as far as it needs them.
+    fn step_numbered(
+        &self,
+        sql: &str,
+        params: &[Value],
+        surplus: Surplus,
+        sink: &mut dyn RowSink,
+    ) -> Result<Ran, SqlError> {
+        let numbered = self.number(sql, params)?;
+        if self.has_transcript() {
+            let sql = numbered.as_ref().map_or(Cow::Borrowed(sql), |it| it.sql.clone().into());
+            self.transcribe(&sql, params, surplus, numbered);
+            let ran =
+                self.listen(sink, |sink| self.step_text(&sql, params, surplus, sink).map(Some));
+            return ran.map(Option::unwrap_or_default);
+        }
+        match numbered {
+            Some(it) => Inputs::new(Some(it.first_rowid))
+                .supply(|| self.step_text(&it.sql, params, surplus, sink)),
+            None => self.step_text(sql, params, surplus, sink),
+        }
+    }
+
+    fn step_text(
+        &self,
+        sql: &str,
+        params: &[Value],
+        surplus: Surplus,
+        sink: &mut dyn RowSink,
+    ) -> Result<Ran, SqlError> {
         let step = |statement: &mut Statement| self.step(sql, statement, params, surplus, sink);
-        let ran = match sql::control(sql) {
+        match sql::control(sql) {
             Some(_) => heap::unlimited(|| self.with_prepared(sql, step)),
             None => self.with_prepared(sql, step),
-        };
-        ran.map_err(|error| self.explain(error))
+        }
     }
 
     fn step(
@@ -567,6 +635,9 @@ impl Connection {
             // SQLite counts COMMIT as read-only, so this branch can commit a transaction too.
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
             return Ok(Ran { columns, rows, ..Ran::default() });
+        }
+        if !Verb::of(sql).counts_changes() && Verb::of(sql) != Verb::Begin {
+            self.numbering.note_schema_change();
         }
         self.protect_keys(sql)?;
         match self.records(sql) {
@@ -716,6 +787,7 @@ impl Connection {
         {
             tracing::debug!(%error, "a rollback failed");
         }
+        self.follow_transaction();
     }
 
     /// Adds details to `error`: the database file's error, the exceeded memory limit, or the action

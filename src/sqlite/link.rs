@@ -17,6 +17,12 @@ use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
 /// Offset in page 1 of the schema version, which SQLite calls the schema cookie.
 const SCHEMA_COOKIE_OFFSET: usize = 40;
 
+pub(crate) fn schema_cookie(snapshot: &Snapshot) -> Result<i64, PagesError> {
+    let mut cookie = [0; 4];
+    snapshot.read(1, SCHEMA_COOKIE_OFFSET, &mut cookie)?;
+    Ok(i64::from(i32::from_be_bytes(cookie)))
+}
+
 /// Version that a connection's transactions begin on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum View {
@@ -48,6 +54,8 @@ struct LinkNotes {
     schema: Option<Seen>,
     published: Vec<Published>,
     error: Option<PagesError>,
+    /// Snapshot on its way out of a transaction or into one: see `Link::moves_snapshot`.
+    moved: Option<Snapshot>,
 }
 
 pub struct Link {
@@ -56,6 +64,9 @@ pub struct Link {
     names_lost: u64,
     view: View,
     may_write: AtomicBool,
+    is_private: AtomicBool,
+    /// Set while the file takes its snapshot from the notes, and leaves it there.
+    moves_snapshot: AtomicBool,
     transaction_bytes_max: u64,
     notes: Mutex<LinkNotes>,
     /// Copy of the epoch of `notes.held`, or 0. Each statement checks this copy without a lock.
@@ -76,6 +87,8 @@ impl Link {
             store,
             view,
             may_write: AtomicBool::new(false),
+            is_private: AtomicBool::new(false),
+            moves_snapshot: AtomicBool::new(false),
             transaction_bytes_max,
             notes: Mutex::default(),
             held_epoch: AtomicU64::new(0),
@@ -115,6 +128,57 @@ impl Link {
 
     pub fn allow_write(&self, allowed: bool) {
         self.may_write.store(allowed, Ordering::Release);
+    }
+
+    /// True while the transaction is concurrent. It reads the applied version, and may change pages
+    /// in SQLite's cache without the write slot. It can never write them to the file.
+    #[inline]
+    pub(crate) fn is_private(&self) -> bool {
+        self.is_private.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn set_private(&self, is_private: bool) {
+        self.is_private.store(is_private, Ordering::Relaxed);
+    }
+
+    fn reads_head(&self) -> bool {
+        self.view == View::Head && !self.is_private()
+    }
+
+    /// Returns the snapshot for a new transaction.
+    pub(super) fn take_snapshot(&self) -> Result<Snapshot, PagesError> {
+        match self.reads_head() || planted(Bug::HeadServed) {
+            true => self.store.snapshot_head(),
+            false => self.store.snapshot_applied(),
+        }
+    }
+
+    /// Runs `end`, which ends the transaction. Returns the snapshot that the transaction had.
+    pub(super) fn taking_snapshot(&self, end: impl FnOnce()) -> Option<Snapshot> {
+        self.moves_snapshot.store(true, Ordering::Relaxed);
+        end();
+        self.moves_snapshot.store(false, Ordering::Relaxed);
+        self.notes.lock().moved.take()
+    }
+
+    /// Runs `read`, the first read of a transaction. The transaction gets `snapshot`.
+    pub(super) fn beginning_on<T>(
+        &self,
+        snapshot: Option<Snapshot>,
+        read: impl FnOnce() -> T,
+    ) -> T {
+        self.notes.lock().moved = snapshot;
+        self.moves_snapshot.store(true, Ordering::Relaxed);
+        let done = read();
+        self.taking_snapshot(|| ());
+        done
+    }
+
+    /// Swaps the file's snapshot with that of the two functions above, while one of them runs.
+    #[inline]
+    pub(super) fn move_snapshot(&self, of_file: Option<Snapshot>) -> Option<Snapshot> {
+        let moves = self.moves_snapshot.load(Ordering::Relaxed);
+        moves.then(|| std::mem::replace(&mut self.notes.lock().moved, of_file)).flatten()
     }
 
     /// Notes that a transaction began on this snapshot.
@@ -160,13 +224,7 @@ impl Link {
 
     /// Returns the schema cookie that a new transaction would see.
     pub fn newest_schema(&self) -> Result<i64, PagesError> {
-        let snapshot = match self.view {
-            View::Head => self.store.snapshot_head()?,
-            View::Applied => self.store.snapshot_applied()?,
-        };
-        let mut cookie = [0; 4];
-        snapshot.read(1, SCHEMA_COOKIE_OFFSET, &mut cookie)?;
-        Ok(i64::from(i32::from_be_bytes(cookie)))
+        schema_cookie(&self.take_snapshot()?)
     }
 
     /// True when the open transaction no longer reads the newest version. Such a transaction can
@@ -223,10 +281,7 @@ impl Link {
     /// Returns the version that a new transaction would begin on.
     fn newest(&self) -> Seen {
         let epoch = self.store.epoch();
-        let point = match self.view {
-            View::Head => self.store.head(),
-            View::Applied => self.store.applied(),
-        };
+        let point = if self.reads_head() { self.store.head() } else { self.store.applied() };
         Seen { version: point.version, epoch }
     }
 

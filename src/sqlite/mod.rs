@@ -4,18 +4,25 @@
 //! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
 //! answer may leave the node.
 //!
-//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions` and `changes::undo` have
-//! unsafe code. A client's SQL cannot open a file by name, for example with ATTACH.
+//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions`, `inputs`, `rowids` and
+//! `changes::undo` have unsafe code. A client's SQL cannot open a file by name, for example with
+//! ATTACH.
+
+/// Name and columns of the table by which a database makes each plain BEGIN concurrent. It is empty.
+pub(crate) const CONCURRENT_TABLE: (&str, &str) = ("_quire_concurrent", "(unused INTEGER)");
 
 pub mod connection;
 pub(crate) mod functions;
 mod guard;
 mod heap;
+mod inputs;
+mod insert;
 pub(crate) mod json;
 pub(crate) mod link;
 pub(crate) mod pragma;
 pub(crate) mod preupdate;
 mod query;
+mod rowids;
 mod stop;
 mod stored;
 mod temp;
@@ -30,6 +37,7 @@ pub use heap::fail_allocation;
 pub use link::{Published, Seen, View};
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};
+pub(crate) use rowids::{Counting, Rowids};
 pub use stop::{Cancel, TimeLimit};
 pub use stored::Stored;
 pub use temp::TempSpace;

@@ -5,7 +5,7 @@
 //! cancellation and the time limit are checked from the first step to the last.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -82,6 +82,8 @@ pub(crate) struct Stop {
     limit: Option<TimeLimit>,
     /// Remaining budget of a short statement, in checks. `NOT_QUICK`: no budget applies.
     checks_left: AtomicI64,
+    /// Number of all checks so far.
+    checks: AtomicU64,
     watched: Mutex<Option<Watched>>,
     timed_out: AtomicBool,
 }
@@ -91,6 +93,7 @@ impl Stop {
         Arc::new(Stop {
             limit,
             checks_left: AtomicI64::new(NOT_QUICK),
+            checks: AtomicU64::new(0),
             watched: Mutex::default(),
             timed_out: AtomicBool::new(false),
         })
@@ -136,8 +139,14 @@ impl Stop {
         result
     }
 
+    /// Returns a measure of the connection's work so far, in [`STEPS_BETWEEN_CHECKS`].
+    pub(crate) fn checks(&self) -> u64 {
+        self.checks.load(Ordering::Relaxed)
+    }
+
     /// Answers SQLite's progress handler: true when the running statement must stop.
     pub(crate) fn is_due(&self) -> bool {
+        self.checks.fetch_add(1, Ordering::Relaxed);
         let left = self.checks_left.load(Ordering::Relaxed);
         if left != NOT_QUICK {
             self.checks_left.store(left - 1, Ordering::Relaxed);

@@ -23,13 +23,12 @@ use std::time::{Duration, SystemTime};
 
 use rusqlite::ffi;
 
-use quire_base::planted::{Bug, planted};
 use quire_base::{Clock, limits};
 use quire_store::pages::{Freeze, Frozen, PagesError, Snapshot};
 
-use super::heap;
 use super::link::{Link, View};
 use super::temp::TempFile;
+use super::{heap, inputs};
 
 pub(crate) const VFS_NAME: &str = "quire";
 
@@ -158,13 +157,7 @@ impl MainFile {
     }
 
     fn take_snapshot(&self) -> Result<Snapshot, c_int> {
-        let store = self.link.store();
-        let taken = match self.link.view() {
-            View::Head => store.snapshot_head(),
-            View::Applied if planted(Bug::HeadServed) => store.snapshot_head(),
-            View::Applied => store.snapshot_applied(),
-        };
-        taken.map_err(|error| self.fail(error))
+        self.link.take_snapshot().map_err(|error| self.fail(error))
     }
 
     /// Runs `with` on the snapshot of the open transaction, or else on a temporary one.
@@ -244,7 +237,7 @@ impl MainFile {
 
     fn write(&mut self, offset: i64, data: &[u8]) -> Code {
         let (page, within) = self.page_of(offset)?;
-        if self.level < ffi::SQLITE_LOCK_RESERVED || within != 0 {
+        if self.level < ffi::SQLITE_LOCK_RESERVED || self.link.is_private() || within != 0 {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
         if data.len() != self.link.page_size() {
@@ -305,7 +298,8 @@ impl MainFile {
 
     fn lock(&mut self, level: c_int) -> Code {
         if self.level == ffi::SQLITE_LOCK_NONE && level >= ffi::SQLITE_LOCK_SHARED {
-            let snapshot = self.take_snapshot()?;
+            let snapshot =
+                self.link.move_snapshot(None).map_or_else(|| self.take_snapshot(), Ok)?;
             // The check for a rewind must come after the snapshot is taken. In the other order, a
             // rewind between the check and the snapshot would go unnoticed. The connection could
             // then use a dropped schema on the new snapshot.
@@ -322,12 +316,16 @@ impl MainFile {
             }
             let Some(snapshot) = &self.snapshot else { return Err(ffi::SQLITE_IOERR_LOCK) };
             snapshot.check().map_err(|error| self.fail(error))?;
-            if !snapshot.is_head() {
+            if !self.link.is_private() && !snapshot.is_head() {
                 return Err(ffi::SQLITE_BUSY_SNAPSHOT);
             }
-            if !self.link.may_write() {
+            if !self.link.is_private() && !self.link.may_write() {
                 return Err(ffi::SQLITE_BUSY);
             }
+        }
+        // SQLite needs this lock to write to the file. Without it, a full cache just grows.
+        if level > ffi::SQLITE_LOCK_RESERVED && self.link.is_private() {
+            return Err(ffi::SQLITE_BUSY);
         }
         self.level = self.level.max(level);
         Ok(())
@@ -341,7 +339,7 @@ impl MainFile {
         }
         if level == ffi::SQLITE_LOCK_NONE {
             self.link.transaction_ended();
-            self.snapshot = None;
+            self.link.move_snapshot(self.snapshot.take());
         }
         self.level = level;
     }
@@ -679,9 +677,11 @@ unsafe extern "C" fn x_current_time_int64(
 ) -> c_int {
     guard(|| {
         let machine = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let unix: Duration =
-            CLOCK.with_borrow(|clock| clock.as_ref().map_or_else(machine, |clock| clock.unix()));
-        let since_epoch = i64::try_from(unix.as_millis()).unwrap_or_default();
+        let since_epoch = inputs::now(|| {
+            let unix: Duration =
+                CLOCK.with_borrow(|clock| clock.as_ref().map_or_else(machine, |it| it.unix()));
+            i64::try_from(unix.as_millis()).unwrap_or_default()
+        });
         // SAFETY: SQLite passes a valid pointer for the time.
         unsafe { *out = EPOCH_JULIAN_MS + since_epoch };
         Ok(())

@@ -13,6 +13,7 @@ mod once;
 mod power_cuts;
 mod random;
 mod refusals;
+mod replays;
 mod rewind;
 mod schema_gate;
 mod scripts;

@@ -14,15 +14,21 @@ import threading
 import weakref
 from collections.abc import Callable, Iterable
 from sqlite3 import NotSupportedError, ProgrammingError
+from typing import TypeVar
 
 from . import sql, wire
 from .credentials import Credentials, Path, parse_url
+from .errors import TransactionRolledBack
 from .link import Cluster
 from .session import Session
 from .sql import Kind, Statement
 from .transaction import LastRowid
 
 LEGACY_TRANSACTION_CONTROL = -1
+
+T = TypeVar("T")
+
+_CONCURRENT_BEGINS = ["BEGIN CONCURRENT"] * 2 + ["BEGIN IMMEDIATE"] * 9
 
 _connections = weakref.WeakSet()
 
@@ -150,6 +156,30 @@ class Connection:
         self._get_session()
         if self._autocommit is not True:
             self._use(Session.rollback)
+
+    def concurrently(self, work: Callable[["Connection"], T]) -> T:
+        """Calls `work` in a transaction that blocks no other writer before its commit.
+
+        An exception rolls back. After a conflict or a lost transaction, `work` is called again. From
+        the third call on, other writers wait, so there is no conflict.
+        """
+        with self._lock:
+            if self.in_transaction:
+                raise ProgrammingError("a transaction is open already: commit it first")
+            for begin in _CONCURRENT_BEGINS:
+                try:
+                    self._use(lambda session, begin=begin: session.begin(begin))
+                    result = work(self)
+                    self._use(Session.commit)
+                    return result
+                except sqlite3.OperationalError as error:
+                    is_busy = getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY
+                    if not is_busy and not isinstance(error, TransactionRolledBack):
+                        raise
+                    last = error
+                finally:
+                    self._use(Session.rollback)
+            raise last
 
     def close(self) -> None:
         with self._lock:
@@ -363,7 +393,7 @@ def _check_isolation_level(level: str | None) -> str | None:
         return None
     if not isinstance(level, str):
         raise TypeError("isolation_level must be str or None")
-    if level.upper() not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE"):
+    if level.upper() not in ("", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT"):
         raise ValueError(
             "isolation_level string must be '', 'DEFERRED', 'IMMEDIATE', or 'EXCLUSIVE'"
         )

@@ -553,8 +553,11 @@ impl<W: Workload> Worker<W> {
         if !self.chance.one_in(W::MANY_ONE_IN) {
             return Style::Single;
         }
-        let immediate = self.chance.one_in(2);
-        Style::Many(if immediate { Begin::Immediate } else { Begin::Deferred })
+        match self.chance.below(4) {
+            0 => Style::Many(Begin::Immediate),
+            1 => Style::Many(Begin::Deferred),
+            _ => Style::Concurrent,
+        }
     }
 }
 

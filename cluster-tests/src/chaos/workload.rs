@@ -29,6 +29,19 @@ pub enum Style {
     Single,
     /// A transaction of several statements.
     Many(Begin),
+    /// The same with BEGIN CONCURRENT.
+    Concurrent,
+}
+
+impl Style {
+    /// Begins a transaction. `single` is its kind if the operation did not fit into one statement.
+    async fn begin(self, on: &Database, single: Begin) -> Result<Transaction, DriverError> {
+        match self {
+            Style::Single => on.begin_with(single).await,
+            Style::Many(begin) => on.begin_with(begin).await,
+            Style::Concurrent => on.begin_concurrent().await,
+        }
+    }
 }
 
 /// Input for a client's next operation.
@@ -295,8 +308,7 @@ impl Workload for Lists {
             }
             return Ok(true);
         }
-        let begin = if let Style::Many(begin) = style { begin } else { Begin::Deferred };
-        let mut tx = on.begin_with(begin).await?;
+        let mut tx = style.begin(on, Begin::Deferred).await?;
         for part in op {
             match part {
                 ListOp::Append { key, value } => {
@@ -379,13 +391,12 @@ impl Workload for Bank {
             BankOp::Read { balances } => {
                 *balances = match style {
                     Style::Single => on.query_as(BALANCES, vec![]).await?,
-                    Style::Many(begin) => balances_in_parts(on, begin).await?,
+                    _ => balances_in_parts(style.begin(on, Begin::Deferred).await?).await?,
                 };
                 Ok(true)
             }
             BankOp::Transfer { from, to, amount } => {
-                let begin = if let Style::Many(begin) = style { begin } else { Begin::Immediate };
-                let tx = on.begin_with(begin).await?;
+                let tx = style.begin(on, Begin::Immediate).await?;
                 transfer(tx, i64::from(*from), i64::from(*to), *amount).await
             }
         }
@@ -405,8 +416,7 @@ impl Workload for Bank {
 
 const BALANCES: &str = "SELECT b FROM a ORDER BY id";
 
-async fn balances_in_parts(on: &Database, begin: Begin) -> Result<Vec<i64>, DriverError> {
-    let mut tx = on.begin_with(begin).await?;
+async fn balances_in_parts(mut tx: Transaction) -> Result<Vec<i64>, DriverError> {
     let half = i64::from(ACCOUNTS / 2);
     let first = "SELECT b FROM a WHERE id < ? ORDER BY id";
     let mut balances: Vec<i64> = tx.query_as(first, params![half]).await?;

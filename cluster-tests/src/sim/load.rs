@@ -424,7 +424,11 @@ impl Worker {
     }
 
     async fn transfer(&self, from: i64, to: i64, amount: i64) -> Result<bool, DriverError> {
-        let mut transaction = self.shop.begin_with(Begin::Immediate).await?;
+        let mut transaction = match amount % 4 {
+            0 => self.shop.begin_with(Begin::Immediate).await?,
+            1 => self.shop.begin_with(Begin::Deferred).await?,
+            _ => self.shop.begin_concurrent().await?,
+        };
         let sql = "SELECT balance FROM accounts WHERE id = ?";
         let has = transaction.query_as::<(i64,)>(sql, params![from]).await?;
         if has.first().is_none_or(|(has,)| *has < amount) {

@@ -14,7 +14,8 @@ pub mod run;
 use args::LogArgs;
 use cluster::{digest, health, members, sessions, top, users};
 use data::{
-    backup, database, dump, erasures, events, leases, migrate, projections, restore, schema,
+    backup, concurrent, database, dump, erasures, events, leases, migrate, projections, restore,
+    schema,
 };
 use process::{CommandError, block_on, block_on_detached};
 use run::config;
@@ -69,6 +70,8 @@ pub enum Command {
     Access(users::AdminArgs<users::AccessCommand>),
     /// Turn the recording of a database's changes on or off
     Changes(users::AdminArgs<users::ChangesCommand>),
+    /// Let the transactions of a database run side by side, without a change of its programs
+    Concurrent(users::AdminArgs<concurrent::ConcurrentCommand>),
 }
 
 pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<(), CommandError> {
@@ -94,6 +97,7 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<(), Comma
         }
         Command::Access(args) => block_on(args.run(users::access))??,
         Command::Changes(args) => block_on(args.run(users::changes))??,
+        Command::Concurrent(args) => block_on(args.run(concurrent::run))??,
     }
     Ok(())
 }

@@ -403,8 +403,17 @@ pub const BASES_OPEN_MAX: usize = 512;
 /// With this many open databases, the node closes the SQLite connections of the unused ones.
 pub const IDLE_DATABASES_MAX: usize = 128;
 
-/// Idle SQLite connections that a database keeps in each of its connection pools.
+/// Idle SQLite connections that a database keeps for its readers.
 pub const IDLE_CONNECTIONS_MAX: usize = 8;
+
+/// Idle connections for transactions. Concurrent ones end together, with one sync of the log.
+pub const IDLE_OWN_CONNECTIONS_MAX: usize = 64;
+
+/// Statements and parameters of a transaction that can be replayed.
+pub const TRANSCRIPT_BYTES_MAX: usize = 4 << 20;
+
+/// Steps of SQLite's virtual machine in such a transaction. Other writers wait for its replay.
+pub const TRANSCRIPT_STEPS_MAX: u64 = 10_000_000;
 
 /// Page cache of a pooled reader, and of a session's own connection.
 pub const CACHE_KIB: u32 = 2 << 10;

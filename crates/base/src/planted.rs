@@ -93,6 +93,12 @@ bugs! {
     /// A voter is removed or demoted only while a majority of the remaining voters answers.
     MajorityUnchecked = "majority-unchecked",
 
+    // Replays.
+    /// A replay compares each answer with the one that the client got.
+    AnswerNotCompared = "answer-not-compared",
+    /// A replay uses a reserved rowid only if no other writer has taken it.
+    RowidTaken = "rowid-taken",
+
     // The schema gate.
     /// A node's gate opens only when every row of `quire_nodes` has this node's level.
     GateAlone = "gate-alone",

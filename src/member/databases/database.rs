@@ -13,14 +13,16 @@ use futures::future::{BoxFuture, FutureExt as _, Shared};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::sqlite::link::schema_cookie;
 use crate::sqlite::{
-    AllRows, Cancel, Connection, ConnectionOptions, RequestClock, SqlError, Surplus, TempSpace,
-    TimeLimit, Value, View,
+    AllRows, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, RequestClock, SqlError,
+    Surplus, TempSpace, TimeLimit, Value, View,
 };
 use quire_base::memory::Account;
 use quire_base::{DatabaseName, Env, Permission, limits};
 use quire_store::pages::{Removal, Store};
 
+use super::concurrency::Concurrency;
 use super::write::{SlotGuard, WriteSlot};
 use crate::member::{Failure, MemberOptions};
 
@@ -72,6 +74,7 @@ pub struct Database {
     /// Value of [`Store::names_lost`] while the store has that name.
     names_lost: u64,
     slot: WriteSlot,
+    pub(crate) concurrency: Concurrency,
     options: ConnectionOptions,
     readers: Pool,
     own: Pool,
@@ -111,9 +114,9 @@ impl Pool {
         Some(idle.remove(at).1.connection)
     }
 
-    fn put(&self, borrowed: Borrowed) {
+    fn put(&self, borrowed: Borrowed, idle_max: usize) {
         let mut idle = self.idle.lock();
-        if idle.len() < limits::IDLE_CONNECTIONS_MAX {
+        if idle.len() < idle_max {
             idle.push((THIS_THREAD.with(|id| *id), borrowed));
         }
     }
@@ -149,8 +152,10 @@ impl Database {
             requests: requests.clone(),
         };
         let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
+        let concurrency = Concurrency::default();
+        let rowids = concurrency.rowids.clone();
         let connect = Box::new(move || match Connection::open(of.clone(), &writer) {
-            Ok(connection) => Some(Box::new(connection.shared_by(&pays))),
+            Ok(connection) => Some(Box::new(connection.shared_by(&pays).counting_in(&rowids))),
             Err(error) => {
                 tracing::error!(database = %of.name(), %error, "cannot open a connection");
                 None
@@ -162,6 +167,7 @@ impl Database {
             name,
             names_lost,
             slot: WriteSlot::new(env.clock.clone(), store.clone(), connect),
+            concurrency,
             store,
             options: ConnectionOptions { cache_kib: limits::CACHE_KIB.min(base.cache_kib), ..base },
             readers: Pool::default(),
@@ -235,6 +241,19 @@ impl Database {
         &self.slot
     }
 
+    /// Returns true if the database makes a plain BEGIN concurrent. An error counts as false: the
+    /// transaction's first read will report it.
+    pub(crate) fn is_concurrent_by_default(&self, account: &Arc<Account>) -> bool {
+        let Ok(version) = self.store.snapshot_applied().and_then(|it| schema_cookie(&it)) else {
+            return false;
+        };
+        let read = || {
+            let find = format!("SELECT 1 FROM sqlite_schema WHERE name = '{}'", CONCURRENT_TABLE.0);
+            self.read_all(account, &find).map(|rows| !rows.is_empty())
+        };
+        self.concurrency.is_default(version, read).unwrap_or(false)
+    }
+
     /// Returns true if a statement of this shape was fast at its last run in a transaction.
     pub fn is_quick(&self, shape: u64) -> bool {
         self.quick.has(shape)
@@ -297,7 +316,10 @@ impl Database {
     ) -> Result<Borrowed, SqlError> {
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
-            None => Connection::open(self.store.clone(), &options())?.shared_by(&self.idle).into(),
+            None => {
+                let opened = Connection::open(self.store.clone(), &options())?;
+                opened.shared_by(&self.idle).counting_in(&self.concurrency.rowids).into()
+            }
         };
         Ok(Borrowed { connection, epoch })
     }
@@ -305,7 +327,7 @@ impl Database {
     pub fn return_reader(&self, borrowed: Borrowed) {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
-        self.readers.put(borrowed);
+        self.readers.put(borrowed, limits::IDLE_CONNECTIONS_MAX);
     }
 
     /// Runs a query on this member's copy, without a session. A missing table has no rows.
@@ -335,7 +357,7 @@ impl Database {
         // settings of this one.
         let is_clean = connection.is_autocommit() && !connection.has_client_state();
         if epoch == self.store.epoch() && is_clean {
-            self.own.put(Borrowed { connection, epoch });
+            self.own.put(Borrowed { connection, epoch }, limits::IDLE_OWN_CONNECTIONS_MAX);
         }
     }
 }

@@ -2,6 +2,7 @@
 //! write slot. `catalog` creates, renames and drops databases, and `import` fills one from a file.
 
 mod catalog;
+mod concurrency;
 pub(crate) mod database;
 pub(super) mod import;
 pub(crate) mod write;

@@ -27,6 +27,9 @@ impl Session {
         let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
         let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
         self.leave_old_epoch()?;
+        if self.transcribing().is_some() {
+            Box::pin(self.before_describing(statement)).await?;
+        }
         if self.own.is_none() {
             self.follow_replacement(&PendingVersions::default())?;
             let described = match self.describe_on_reader(statement).await {
@@ -152,7 +155,7 @@ impl Session {
         self.inline_or_offload(move || (reader.connection.describe(&statement), reader)).await
     }
 
-    async fn inline_or_offload<T: Send + 'static>(
+    pub(super) async fn inline_or_offload<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {

@@ -74,7 +74,8 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, Failure> {
-        let Slice { own, sink, read, .. } = self.read_slice(own, query, cancel, sink).await?;
+        let Slice { own, sink, read, took } = self.read_slice(own, query, cancel, sink).await?;
+        self.is_long |= took > quire_base::limits::SHORT_STATEMENT_MAX;
         self.own = Some(own);
         self.follow_settings();
         // The read may have ended the transaction: SQLite can roll back even after a query, if

@@ -33,7 +33,13 @@ impl Session {
             return self.take_slot(work.verb, &work.cancel, pending).await.map(|()| true);
         }
         self.pin()?;
+        self.before_snapshot(&work.sql, pending).await?;
         let writes = self.will_write(work).await?;
+        if self.transcribing().is_some()
+            && Box::pin(self.follow_transcript(work, writes, pending)).await?
+        {
+            return Ok(writes);
+        }
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
         let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
         // The retry after `SQLITE_BUSY_SNAPSHOT` takes the slot at BEGIN. If the disks are full, it
@@ -51,7 +57,7 @@ impl Session {
     /// Waits for room in the run-ahead window and for the write slot. A session without an own
     /// connection takes one from the pool only after that wait. By then the previous writer has
     /// returned its connection, which has an up-to-date page cache, and this session gets it.
-    async fn take_slot(
+    pub(super) async fn take_slot(
         &mut self,
         verb: Verb,
         cancel: &Cancel,

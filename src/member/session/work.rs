@@ -67,6 +67,17 @@ pub(crate) struct Done {
     pub needs_own_connection: bool,
 }
 
+impl<S> Work<S> {
+    pub(crate) fn params(&self) -> &[Value] {
+        &self.params
+    }
+
+    /// True for a single INSERT, UPDATE or DELETE.
+    pub(crate) fn changes_only_rows(&self) -> bool {
+        self.verb.counts_changes() && self.batch.is_empty()
+    }
+}
+
 impl<S: RowSink> Work<S> {
     pub(crate) fn new(
         sql: &str,

@@ -2,6 +2,7 @@
 
 mod admin;
 mod changes;
+mod concurrent;
 mod events;
 mod files;
 mod query;
@@ -31,6 +32,7 @@ pub(super) fn routes() -> Vec<Route> {
             "/db/{name}/changes",
             vec![get(changes::consume), put(changes::turn_on), delete(changes::turn_off)],
         ),
+        ("/db/{name}/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
         ("/db/{name}/logs", vec![get(events::serve)]),
         ("/db/{name}/logs/{id}", vec![get(events::serve), put(events::serve), post(events::serve)]),
         (

@@ -17,13 +17,14 @@ impl Connection {
         surplus: Surplus,
     ) -> Result<(), SqlError> {
         let given = params.len();
+        self.transcribe(sql, &params, surplus, None);
         let query = self.prepare(sql).and_then(|Prepared { statement, .. }| {
             if surplus == Surplus::Refused && given > statement.parameters() {
                 return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
             }
             OpenQuery::new(statement, params)
         });
-        let query = query.map_err(|error| self.explain(error))?;
+        let query = query.map_err(|error| self.explain(self.note_refusal(error)))?;
         *self.query.borrow_mut() =
             Some(QueryProgress { query, has_columns: false, rows: 0, until: self.stop.deadline() });
         Ok(())
@@ -41,8 +42,9 @@ impl Connection {
         self.enter();
         note_blocking();
         let until = reading.until;
-        let slice = || self.read_slice(&mut reading, sink);
+        let slice = || self.listen(sink, |sink| self.read_slice(&mut reading, sink));
         let read = self.stop.watch_until(until, cancel, slice);
+        self.follow_transaction();
         let read = self.within_time(read.map_err(|error| self.explain(error)))?;
         if read.is_none() {
             *self.query.borrow_mut() = Some(reading);

@@ -79,13 +79,19 @@ impl Connection {
         &self,
         read: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
+        let is_deferred = self.defers_keys()?;
+        let done = read()?;
+        self.defer_keys(is_deferred)?;
+        Ok(done)
+    }
+
+    pub(super) fn defers_keys(&self) -> Result<bool, SqlError> {
         let ask =
             || self.raw.prepare_cached("PRAGMA defer_foreign_keys")?.query_row([], |it| it.get(0));
-        let is_deferred = self.has_client_state() && self.unjudged(ask)?;
-        let done = read()?;
-        if is_deferred {
-            self.internally("PRAGMA defer_foreign_keys = ON")?;
-        }
-        Ok(done)
+        Ok(self.has_client_state() && self.unjudged(ask)?)
+    }
+
+    pub(super) fn defer_keys(&self, is_deferred: bool) -> Result<(), SqlError> {
+        if is_deferred { self.internally("PRAGMA defer_foreign_keys = ON") } else { Ok(()) }
     }
 }

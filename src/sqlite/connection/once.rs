@@ -154,20 +154,22 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
     let mut hash = Xxh3::new();
     for (sql, params) in statements {
         hash.update(sql.as_bytes());
-        for value in params {
-            let (code, bytes): (u8, &[u8]) = match value.as_ref().stored() {
-                ValueRef::Integer(integer) => (1, &integer.to_le_bytes()),
-                ValueRef::Float(float) => (2, &float.to_bits().to_le_bytes()),
-                ValueRef::Text(text) => (3, text),
-                ValueRef::Blob(blob) => (4, blob),
-                _ => (5, &[]),
-            };
-            hash.update(&[code]);
-            hash.update(&(bytes.len() as u64).to_le_bytes());
-            hash.update(bytes);
-        }
+        params.iter().for_each(|value| hash_value(&mut hash, value.as_ref()));
     }
     hash.digest()
+}
+
+pub(super) fn hash_value(hash: &mut Xxh3, value: ValueRef<'_>) {
+    let (code, bytes): (u8, &[u8]) = match value.stored() {
+        ValueRef::Integer(integer) => (1, &integer.to_le_bytes()),
+        ValueRef::Float(float) => (2, &float.to_bits().to_le_bytes()),
+        ValueRef::Text(text) => (3, text),
+        ValueRef::Blob(blob) => (4, blob),
+        _ => (5, &[]),
+    };
+    hash.update(&[code]);
+    hash.update(&(bytes.len() as u64).to_le_bytes());
+    hash.update(bytes);
 }
 
 fn reused() -> SqlError {
@@ -228,7 +230,7 @@ impl Connection {
     ) -> Result<Ran, SqlError> {
         let fingerprint = fingerprint([(sql, params)]);
         let ran = self.find_or_run(request, fingerprint, sink, |sink| {
-            self.with_prepared(sql, |statement| self.step(sql, statement, params, surplus, sink))
+            self.step_numbered(sql, params, surplus, sink)
         });
         ran.map_err(|error| self.explain(error))
     }

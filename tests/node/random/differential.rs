@@ -5,6 +5,7 @@
 //! A failure names its seed and prints the shortest failing script. See [`super`] for how to repeat
 //! a seed.
 
+mod concurrent;
 mod generate;
 mod plain;
 
@@ -222,18 +223,19 @@ impl Both {
             // SQLite ignores this PRAGMA in a transaction, and a node does not.
             return Ok(Vec::new());
         }
-        let mut sqlite = self.plain.run(step.session, &step.sql, &step.params);
+        let session = &mut self.sessions[step.session];
+        let node = ask(session, step).await;
+        let catches_up = !matches!(node, Err((ffi::SQLITE_BUSY_SNAPSHOT, _)));
+        let mut sqlite = self.plain.run(step.session, &step.sql, &step.params, catches_up);
         if sqlite.is_err() && ends_transaction(&step.sql) && self.plain.in_transaction(step.session)
         {
             // A node rolls back if a script fails before it ends its transaction
             // (docs/differences.md). Plain SQLite needs an explicit ROLLBACK.
-            self.plain.run(step.session, "ROLLBACK", &[]).unwrap();
+            self.plain.run(step.session, "ROLLBACK", &[], false).unwrap();
         }
         if let (true, Ok(rows)) = (step.is_query, &mut sqlite) {
             rows.counters = <_>::default();
         }
-        let session = &mut self.sessions[step.session];
-        let node = ask(session, step).await;
         let open = [session.in_transaction(), self.plain.in_transaction(step.session)];
         self.turns.follow(step, &sqlite, open[1]);
         if node == sqlite && open[0] == open[1] {

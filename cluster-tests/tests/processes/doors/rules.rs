@@ -51,6 +51,7 @@ table! {
     a_busy_writer_gives_way [Transactions]
         timeouts.transaction = SHORT * 2, timeouts.idle_writer = SHORT * 2;
     an_idle_transaction_ends [Transactions] timeouts.idle_transaction = SHORT;
+    a_concurrent_transaction_blocks_no_writer [Transactions];
     an_operator_ends_a_statement [];
     an_operator_ends_a_transaction [Transactions];
     a_request_with_an_id_runs_once [RequestIds];
@@ -171,6 +172,24 @@ async fn an_idle_transaction_ends(case: &Case) -> Result<()> {
     client.runs("ROLLBACK").await?;
     client.runs(INSERT).await?;
     case.has_rows(2).await
+}
+
+async fn a_concurrent_transaction_blocks_no_writer(case: &Case) -> Result<()> {
+    let setting = |method| format!("{method} /db/{}/concurrent", case.user.database);
+    let mut client = case.connect();
+    for (method, begin) in [("PUT", "BEGIN"), ("DELETE", "BEGIN CONCURRENT")] {
+        case.admin.http().ok(&setting(method), "").await?;
+        for sql in [begin, "SELECT count(*) FROM t", INSERT] {
+            client.runs(sql).await?;
+        }
+        case.as_admin("INSERT INTO t SELECT 1").await?;
+        client.fails("COMMIT", "another transaction has changed what it had read").await?;
+        client.runs(begin).await?;
+        client.runs("UPDATE t SET rowid = rowid WHERE rowid = 1").await?;
+        case.as_admin(INSERT).await?;
+        client.runs("COMMIT").await?;
+    }
+    case.has_rows(4).await
 }
 
 async fn an_operator_ends_a_statement(case: &Case) -> Result<()> {

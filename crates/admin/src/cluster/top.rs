@@ -126,6 +126,7 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         let mut output = Output::new(&mut picture, Mode::Table);
         output.width = width();
         draw_members(&mut output, &members, &before, &now)?;
+        draw_replays(&mut output, &before, &now)?;
         let columns = ["database", "projection", "lag", "failed"];
         (!projections.is_empty()).then(|| output.table(&columns, &projections)).transpose()?;
         draw_slow(&mut output, &now)?;
@@ -189,14 +190,20 @@ impl Look {
         self.metrics.iter().filter(|(series, _)| is_wanted(series)).map(|(_, value)| value).sum()
     }
 
+    fn grown(&self, before: Option<&Look>, name: &str, label: &str) -> f64 {
+        before.map_or(0.0, |it| (self.sum(name, label) - it.sum(name, label)).max(0.0))
+    }
+
+    fn rate(&self, before: Option<&Look>, name: &str, label: &str) -> f64 {
+        let seconds = before.map_or(1.0, |before| (self.at - before.at).as_secs_f64());
+        self.grown(before, name, label) / seconds
+    }
+
     /// Returns the cells from "reads/s" to "memory".
     fn figures(&self, before: Option<&Look>) -> [String; 6] {
-        let grown = |name, label| {
-            before.map_or(0.0, |it| (self.sum(name, label) - it.sum(name, label)).max(0.0))
-        };
-        let seconds = before.map_or(1.0, |before| (self.at - before.at).as_secs_f64());
+        let grown = |name, label| self.grown(before, name, label);
         let rate = |kind| {
-            format!("{:.0}", grown("quire_statement_duration_seconds_count", kind) / seconds)
+            format!("{:.0}", self.rate(before, "quire_statement_duration_seconds_count", kind))
         };
         let commits = grown("quire_commit_duration_seconds_count", "");
         let commit_ms = 1000.0 * grown("quire_commit_duration_seconds_sum", "") / commits;
@@ -251,6 +258,20 @@ fn draw_members(
         output.table(&pick(&columns, part), &rows)?;
     }
     Ok(())
+}
+
+/// Adds a line if transactions were replayed or refused.
+fn draw_replays(
+    output: &mut Output<'_>,
+    before: &BTreeMap<u64, Look>,
+    now: &BTreeMap<u64, Look>,
+) -> Result<()> {
+    let rate = |name| now.iter().map(|(id, look)| look.rate(before.get(id), name, "")).sum();
+    match [rate("quire_replays_total"), rate("quire_conflicts_total")] {
+        [0.0_f64, 0.0] => Ok(()),
+        [replays, conflicts] => output
+            .line(&format!("transactions: {replays:.0} replays/s, {conflicts:.0} conflicts/s")),
+    }
 }
 
 fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
@@ -326,6 +347,23 @@ mod tests {
         for whole in ["192.168.100.101:9001", "does not answer", "commit ms", "123.0 KiB"] {
             assert!(picture.contains(whole), "{whole}:\n{picture}");
         }
+    }
+
+    #[test]
+    fn replays_and_conflicts_are_rates() {
+        let start = Instant::now();
+        let look = |seconds, replays: f64, conflicts: f64| {
+            let metrics = [("quire_replays_total", replays), ("quire_conflicts_total", conflicts)];
+            let metrics = metrics.map(|(name, value)| (name.to_owned(), value)).into();
+            let at = start + Duration::from_secs(seconds);
+            BTreeMap::from([(1, Look { at, cluster: Json::Null, metrics, slow: Json::Null })])
+        };
+        let mut picture = Vec::new();
+        let mut output = Output::new(&mut picture, Mode::Table);
+        draw_replays(&mut output, &look(0, 5.0, 1.0), &look(2, 5.0, 1.0)).unwrap();
+        draw_replays(&mut output, &look(0, 5.0, 1.0), &look(2, 205.0, 7.0)).unwrap();
+        drop(output);
+        assert_eq!(picture, b"transactions: 100 replays/s, 3 conflicts/s\n");
     }
 
     #[test]

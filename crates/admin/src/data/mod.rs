@@ -1,6 +1,7 @@
 //! Commands that manage databases, their backups, their schemas and their events.
 
 pub(super) mod backup;
+pub(super) mod concurrent;
 pub mod database;
 pub(super) mod dump;
 pub mod erasures;

@@ -378,6 +378,12 @@ pub fn control(statement: &str) -> Option<Control> {
     })
 }
 
+/// Returns the word CONCURRENT of a `BEGIN CONCURRENT`, as a slice of `statement`.
+pub fn concurrent_word(statement: &str) -> Option<&str> {
+    let second = (Verb::of(statement) == Verb::Begin).then(|| tokens(skip_blank(statement)).nth(1));
+    second.flatten().filter(|word| is_any(word, &["CONCURRENT"]))
+}
+
 /// Name of the savepoint in a SAVEPOINT or RELEASE statement, in lower case and without quotes.
 pub fn savepoint(statement: &str) -> Option<String> {
     let name = tokens(statement).filter(|text| *text != ";").last();

@@ -16,7 +16,9 @@ use parking_lot::Mutex;
 use rusqlite::Connection;
 
 use super::measure::{Figures, Sample};
-use super::workload::{Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload};
+use super::workload::{
+    BANK, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+};
 
 const SYNCS: u64 = 100;
 
@@ -35,6 +37,7 @@ impl LocalFile {
         anyhow::ensure!(mode == "wal", "{}: no WAL, but {mode}", path.display());
         connection.execute_batch("PRAGMA synchronous=FULL")?;
         connection.execute_batch(&SCHEMA.join(";"))?;
+        connection.execute_batch(BANK)?;
         let data = Data::new(0, usize::from(u16::MAX));
         connection.execute_batch("BEGIN")?;
         for _ in 0..ROWS_BEFORE {
@@ -108,6 +111,21 @@ impl LocalFile {
                 std::hint::black_box(text);
                 Ok(())
             }
+            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => {
+                let pause = || std::thread::sleep(workload.pause().unwrap_or_default());
+                pause();
+                let connection = self.connection.lock();
+                connection.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
+                for (sql, params) in data.transfer(workload).into_iter().chain([("COMMIT", vec![])])
+                {
+                    pause();
+                    connection
+                        .prepare_cached(sql)?
+                        .query(rusqlite::params_from_iter(params))?
+                        .next()?;
+                }
+                Ok(())
+            }
             // A ping measures only a round trip to a server, so there is nothing to do on a file.
             Workload::Ping => Ok(()),
         }
@@ -140,7 +158,9 @@ mod tests {
     fn every_workload_runs_on_a_local_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = LocalFile::create(&dir.path().join("local.db")).unwrap();
-        for workload in [Workload::Insert, Workload::Txn100, Workload::Select] {
+        for workload in
+            [Workload::Insert, Workload::Txn100, Workload::Select, Workload::TransferHot]
+        {
             let figures = file.run(workload, 3, 1, Duration::from_millis(30)).unwrap();
             assert!(figures.rate_per_s > 0.0 && figures.p99_us >= figures.p50_us, "{figures:?}");
         }

@@ -33,7 +33,7 @@ use quire_base::ReadLevel;
 use baseline::LocalFile;
 use measure::Figures;
 use report::Measurement;
-use workload::{Case, Workload};
+use workload::{Case, TRANSFER_CLIENTS, Workload};
 
 /// Time limit for the start of the cluster that the benchmark creates if `--server` is not given.
 const START_MAX: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ pub struct BenchArgs {
     /// Operations to measure [default: all; with --check those that have a minimum]
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
     workload: Vec<Workload>,
-    /// Numbers of concurrent clients [default: 1,8,64,256]
+    /// Numbers of concurrent clients [default: 1,8,64,256; for transfers 32]
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',',
           value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: Vec<u16>,
@@ -180,7 +180,6 @@ fn cases(args: &BenchArgs) -> Vec<Case> {
         [] => Workload::value_variants(),
         given => given,
     };
-    let clients = if args.clients.is_empty() { vec![1, 8, 64, 256] } else { args.clients.clone() };
     let levels = if args.read.is_empty() {
         vec![ReadLevel::Linearizable, ReadLevel::Lease, ReadLevel::Local]
     } else {
@@ -191,6 +190,11 @@ fn cases(args: &BenchArgs) -> Vec<Case> {
         let levels: Vec<Option<ReadLevel>> = match workload {
             Workload::Select => levels.iter().copied().map(Some).collect(),
             _ => vec![None],
+        };
+        let clients = match &args.clients[..] {
+            [] if workload.is_transfer() => &[TRANSFER_CLIENTS][..],
+            [] => &[1, 8, 64, 256],
+            given => given,
         };
         for level in levels {
             let case = |clients: &u16| Case { workload, level, clients: usize::from(*clients) };
@@ -218,6 +222,9 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
     let length = Duration::from_secs_f64(args.seconds);
     let file = Arc::new(LocalFile::create(&scratch.join("local.db"))?);
     remote::prepare(addresses).await?;
+    if cases.iter().any(|case| case.workload.is_transfer()) {
+        remote::prepare_transfers(addresses).await?;
+    }
     let bar = progress(cases.len() * usize::from(args.rounds));
     let mut rounds = Measurements::default();
     for round in 1..=usize::from(args.rounds) {
@@ -292,11 +299,11 @@ mod tests {
     #[test]
     fn cases_are_what_was_asked_for() {
         let all = cases_of(&[]);
-        assert_eq!(all.len(), 4 * (1 + 1 + 1 + 3 + 1));
+        assert_eq!(all.len(), 4 * (1 + 1 + 1 + 3 + 1) + 3);
         let one = cases_of(&["--workload", "select", "--clients", "8", "--read", "lease"]);
         let level = Some(ReadLevel::Lease);
         assert_eq!(one, [Case { workload: Workload::Select, level, clients: 8 }]);
         assert_eq!(cases_of(&["--check"]).len(), 4);
-        assert_eq!(cases_of(&["--check", "--clients", "2"]).len(), 7);
+        assert_eq!(cases_of(&["--check", "--clients", "2"]).len(), 10);
     }
 }

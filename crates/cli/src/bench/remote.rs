@@ -9,11 +9,11 @@ use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
-use quire_client::{Client, Database, DriverError, Options, Session, Statement, params};
+use quire_client::{Client, Database, DriverError, Options, Session, Statement, Value, params};
 
 use super::measure::{Figures, Sample};
 use super::workload::{
-    Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    BANK, Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 /// Name of the benchmark's database. Each run of the benchmark recreates the table `bench` there.
@@ -46,6 +46,11 @@ pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
             .context("filling the table")?;
     }
     Ok(())
+}
+
+pub(crate) async fn prepare_transfers(addresses: &[String]) -> Result<()> {
+    let database = client(addresses, 1)?.database(DATABASE);
+    database.execute_batch(BANK).await.map(drop).context("preparing the accounts")
 }
 
 /// Runs `case` for the time `length`. Returns the rate and latencies, and the number of failed
@@ -101,6 +106,7 @@ enum Operation {
     Batch100(Database),
     Select(Statement),
     Ping(Client),
+    Transfer(Database, Workload),
 }
 
 struct WorkerResult {
@@ -120,6 +126,9 @@ impl Worker {
             Workload::Batch100 => Operation::Batch100(database),
             Workload::Select => Operation::Select(database.prepare(SELECT).await?),
             Workload::Ping => Operation::Ping(client),
+            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => {
+                Operation::Transfer(database, case.workload)
+            }
         };
         let mut worker = Worker { operation, data };
         worker.operate().await.with_context(|| case.workload.name())?;
@@ -148,6 +157,7 @@ impl Worker {
             Operation::Insert(insert) => insert.execute(params![data.text()]).await.map(drop),
             Operation::Select(select) => select.query(params![data.key()]).await.map(drop),
             Operation::Ping(client) => client.ping().await,
+            Operation::Transfer(database, workload) => transfer(database, *workload, data).await,
             Operation::Batch100(database) => {
                 let row = |_| (INSERT, params![data.text()]);
                 database.batch((0..TRANSACTION_ROWS).map(row)).await.map(drop)
@@ -161,6 +171,30 @@ impl Worker {
             }
         }
     }
+}
+
+/// The driver repeats the transfer after a conflict.
+async fn transfer(database: &Database, workload: Workload, data: &Data) -> Result<(), DriverError> {
+    let statements = &data.transfer(workload);
+    let pause = move || async move {
+        if let Some(pause) = workload.pause() {
+            tokio::time::sleep(pause).await;
+        }
+    };
+    pause().await;
+    let run = |mut transaction: quire_client::Transaction| async move {
+        for (number, (sql, params)) in statements.iter().enumerate() {
+            pause().await;
+            let params: Vec<Value> = params.iter().copied().map(Value::Integer).collect();
+            match number {
+                0 => drop(transaction.query(sql, params).await?),
+                _ => drop(transaction.execute(sql, params).await?),
+            }
+        }
+        pause().await;
+        Ok(())
+    };
+    database.concurrent_transaction(run).await
 }
 
 async fn transaction(session: &mut Session, data: &Data) -> Result<(), DriverError> {

@@ -11,9 +11,13 @@
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Begin, ClosureTransaction, Transaction};
+use super::{BEGIN_CONCURRENT, Begin, ClosureTransaction, Transaction};
 use crate::transport::leader::Backoff;
 use crate::{Database, DriverError};
+
+/// Runs of a concurrent closure before it takes the write slot at its BEGIN, and all its retries.
+const CONCURRENT_RUNS_MAX: u32 = 2;
+const CONCURRENT_RETRIES_MAX: u32 = 10;
 
 /// Settings of [`Database::transaction_with`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +55,7 @@ impl Database {
         E: From<DriverError>,
         F: Future<Output = Result<T, E>>,
     {
-        let (result, _) = self.run_once(Begin::Deferred, work).await;
+        let (result, _) = self.run_once(Begin::Deferred.sql(), work).await;
         result
     }
 
@@ -59,6 +63,37 @@ impl Database {
     pub async fn transaction_with<T, E, F>(
         &self,
         options: TransactionOptions,
+        work: impl FnMut(Transaction) -> F,
+    ) -> Result<T, E>
+    where
+        E: From<DriverError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        self.run_again(|_| options.begin.sql(), options.retries_max, work).await
+    }
+
+    /// Runs a closure in a [concurrent](Database::begin_concurrent) transaction, and again after a
+    /// conflict or a change of the leader. From its third run on, it cannot conflict: other writers
+    /// wait for it. A retry also repeats what the closure does outside the database.
+    pub async fn concurrent_transaction<T, E, F>(
+        &self,
+        work: impl FnMut(Transaction) -> F,
+    ) -> Result<T, E>
+    where
+        E: From<DriverError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        let begin = |runs| {
+            if runs < CONCURRENT_RUNS_MAX { BEGIN_CONCURRENT } else { Begin::Immediate.sql() }
+        };
+        self.run_again(begin, CONCURRENT_RETRIES_MAX, work).await
+    }
+
+    /// `begin` returns the statement that begins the transaction, after so many runs.
+    async fn run_again<T, E, F>(
+        &self,
+        begin: impl Fn(u32) -> &'static str,
+        retries_max: u32,
         mut work: impl FnMut(Transaction) -> F,
     ) -> Result<T, E>
     where
@@ -69,8 +104,8 @@ impl Database {
         let mut backoff = Backoff::new(&inner.options);
         let mut runs = 0;
         loop {
-            let (result, worth_repeating) = self.run_once(options.begin, &mut work).await;
-            if result.is_ok() || !worth_repeating || runs >= options.retries_max {
+            let (result, worth_repeating) = self.run_once(begin(runs), &mut work).await;
+            if result.is_ok() || !worth_repeating || runs >= retries_max {
                 return result;
             }
             runs += 1;
@@ -85,14 +120,14 @@ impl Database {
     /// Runs a closure once. Returns its result, and true when another run may succeed.
     async fn run_once<T, E, F>(
         &self,
-        begin: Begin,
+        begin: &str,
         work: impl FnOnce(Transaction) -> F,
     ) -> (Result<T, E>, bool)
     where
         E: From<DriverError>,
         F: Future<Output = Result<T, E>>,
     {
-        let (transaction, owner) = match self.begin_with(begin).await {
+        let (transaction, owner) = match Transaction::begin(self.session(), begin).await {
             Ok(transaction) => transaction.lend(),
             Err(error) => {
                 let busy = error.is_busy();

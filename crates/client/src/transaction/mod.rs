@@ -31,11 +31,13 @@ use quire_base::Fate;
 
 const SAVEPOINTS_MAX: usize = 64;
 
+const BEGIN_CONCURRENT: &str = "BEGIN CONCURRENT";
+
 /// Time at which a transaction takes its locks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Begin {
     /// Locks at the first read and at the first write. A write after a read fails with
-    /// SQLITE_BUSY_SNAPSHOT if another transaction was committed between them.
+    /// SQLITE_BUSY_SNAPSHOT if another transaction has changed what was read.
     #[default]
     Deferred,
     /// Takes the write lock at once.
@@ -94,7 +96,14 @@ impl Database {
 
     /// Begins a transaction that takes its locks as `begin` says.
     pub async fn begin_with(&self, begin: Begin) -> Result<Transaction, DriverError> {
-        Transaction::begin(self.session(), begin).await
+        Transaction::begin(self.session(), begin.sql()).await
+    }
+
+    /// Begins a transaction that blocks no other writer before its commit. If another transaction
+    /// changes what it has read, it fails with SQLITE_BUSY_SNAPSHOT, and nothing of it is kept.
+    /// [`Database::concurrent_transaction`] repeats it then.
+    pub async fn begin_concurrent(&self) -> Result<Transaction, DriverError> {
+        Transaction::begin(self.session(), BEGIN_CONCURRENT).await
     }
 }
 
@@ -111,11 +120,8 @@ impl Transaction {
         self.session.exempt().await
     }
 
-    pub(super) async fn begin(
-        mut session: Session,
-        begin: Begin,
-    ) -> Result<Transaction, DriverError> {
-        session.execute(begin.sql(), ()).await?;
+    async fn begin(mut session: Session, sql: &str) -> Result<Transaction, DriverError> {
+        session.execute(sql, ()).await?;
         Ok(Transaction::of(session))
     }
 

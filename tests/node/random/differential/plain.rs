@@ -3,16 +3,18 @@
 //! node.
 
 use quire::sqlite::{SqlError, Value, ValueRef};
+use quire_base::sql;
 use rusqlite::config::DbConfig;
-use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::types;
-use rusqlite::{Batch, Connection, Statement};
+use rusqlite::{Connection, Statement, ffi};
 use tempfile::TempDir;
 
 use super::{Answer, Rows};
 
 pub struct Plain {
     connections: Vec<Connection>,
+    /// The statements of each session's open transaction, with their parameters and answers.
+    transactions: Vec<Vec<(String, Vec<Value>, Answer)>>,
     _dir: TempDir,
 }
 
@@ -28,7 +30,8 @@ impl Plain {
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true).unwrap();
             connection
         };
-        Plain { connections: (0..sessions).map(|_| connect()).collect(), _dir: dir }
+        let connections = (0..sessions).map(|_| connect()).collect();
+        Plain { connections, transactions: vec![Vec::new(); sessions], _dir: dir }
     }
 
     pub fn in_transaction(&self, session: usize) -> bool {
@@ -36,21 +39,53 @@ impl Plain {
     }
 
     /// Runs all statements of `sql`. Each statement takes as many of the next `params` as it needs.
-    pub fn run(&self, session: usize, sql: &str, params: &[Value]) -> Answer {
-        let connection = &self.connections[session];
-        let (mut rows, mut given) = (Rows::default(), params.iter());
-        let mut statements = Batch::new(connection, sql);
-        loop {
-            look_at_schema(connection);
-            match statements.next().map_err(SqlError::from) {
-                Ok(None) => break,
-                Ok(Some(mut statement)) => step(&mut statement, &mut given, &mut rows)?,
-                Err(error) => return Err((error.code, error.message)),
+    ///
+    /// With `catches_up`, a transaction that SQLite refuses for its old snapshot begins again, as on
+    /// a node. It must then get the same answers.
+    pub fn run(&mut self, session: usize, sql: &str, params: &[Value], catches_up: bool) -> Answer {
+        let (connection, earlier) = (&self.connections[session], &mut self.transactions[session]);
+        let (mut rows, mut given) = (Rows::default(), params.iter().cloned());
+        for piece in sql::pieces(sql) {
+            let params: Vec<Value> = given.by_ref().take(sql::parameters(piece.text)).collect();
+            let mut answer = run_one(connection, piece.text, &params);
+            if catches_up && matches!(answer, Err((ffi::SQLITE_BUSY_SNAPSHOT, _))) {
+                begin_again(connection, earlier)?;
+                answer = run_one(connection, piece.text, &params);
             }
+            match connection.is_autocommit() {
+                true => earlier.clear(),
+                false => earlier.push((piece.text.to_owned(), params, answer.clone())),
+            }
+            let answer = answer?;
+            rows.rows.extend(answer.rows);
+            rows.columns = answer.columns;
         }
         rows.counters = (connection.last_insert_rowid(), connection.changes());
         Ok(rows)
     }
+}
+
+fn begin_again(
+    connection: &Connection,
+    earlier: &[(String, Vec<Value>, Answer)],
+) -> Result<(), (i32, String)> {
+    let is_deferred: bool =
+        connection.query_row("PRAGMA defer_foreign_keys", [], |it| it.get(0)).unwrap();
+    connection
+        .execute_batch(&format!("ROLLBACK; PRAGMA defer_foreign_keys = {is_deferred}"))
+        .unwrap();
+    match earlier.iter().find(|(sql, params, answer)| run_one(connection, sql, params) != *answer) {
+        Some((sql, ..)) => Err((ffi::SQLITE_BUSY_SNAPSHOT, format!("another answer to {sql}"))),
+        None => Ok(()),
+    }
+}
+
+fn run_one(connection: &Connection, sql: &str, params: &[Value]) -> Answer {
+    look_at_schema(connection);
+    let mut rows = Rows::default();
+    let prepared = connection.prepare(sql).map_err(SqlError::from);
+    step(&mut prepared.map_err(|it| (it.code, it.message))?, &mut params.iter(), &mut rows)?;
+    Ok(rows)
 }
 
 /// Reloads the schema if another connection has changed it. Without this, a pragma such as

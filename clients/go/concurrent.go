@@ -1,0 +1,45 @@
+package quire
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+)
+
+// Runs of a function before it takes the write lock at its BEGIN, and all its runs.
+const concurrentRunsMax, runsMax = 2, 11
+
+// A context with this key makes BeginTx send BEGIN CONCURRENT.
+type concurrentKey struct{}
+
+// Concurrently runs work in a transaction that blocks no other writer before its commit. It commits
+// if work returns nil, and rolls back otherwise.
+//
+// After a conflict or a change of the leader, it calls work again. From the third call on, other
+// writers wait, so there is no conflict. It never calls work again after ErrOutcomeUnknown.
+func Concurrently(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
+	for runs, pause := 0, backoff(0); ; {
+		begin := ctx
+		if runs < concurrentRunsMax {
+			begin = context.WithValue(ctx, concurrentKey{}, true)
+		}
+		err := runTransaction(begin, db, work)
+		runs++
+		mayRepeat := !errors.Is(err, ErrOutcomeUnknown) && (IsBusy(err) || errors.Is(err, ErrTransactionLost))
+		if !mayRepeat || runs == runsMax || !pause.wait(ctx) {
+			return err
+		}
+	}
+}
+
+func runTransaction(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	if err := work(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}

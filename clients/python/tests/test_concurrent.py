@@ -1,0 +1,40 @@
+"""Transactions that run beside other writers."""
+
+import sqlite3
+
+from .support import NodeTest
+
+INSERT = "INSERT INTO t VALUES (?)"
+
+
+class Concurrent(NodeTest):
+    def setUp(self):
+        super().setUp()
+        self.other = self.connect(isolation_level=None)
+        self.other.execute("CREATE TABLE t(n PRIMARY KEY) WITHOUT ROWID")
+
+    def test_a_conflict_repeats_the_work(self):
+        counts = []
+
+        def work(shop):
+            (count,) = shop.execute("SELECT count(*) FROM t").fetchone()
+            shop.execute(INSERT, [10 + count])
+            counts.append(count)
+            if len(counts) < 3:
+                self.other.execute(INSERT, [count])
+            return count
+
+        self.assertEqual(self.connect().concurrently(work), 2)
+        self.assertEqual(self.query("SELECT n FROM t"), [(0,), (1,), (12,)])
+
+    def test_another_error_rolls_back(self):
+        with self.assertRaises(sqlite3.IntegrityError):
+            self.connect().concurrently(lambda shop: shop.executemany(INSERT, [[1], [1]]))
+        self.assertEqual(self.query("SELECT n FROM t"), [])
+
+    def test_the_isolation_level_blocks_no_writer(self):
+        shop = self.connect(isolation_level="CONCURRENT")
+        shop.execute(INSERT, [1])
+        self.other.execute(INSERT, [2])
+        shop.commit()
+        self.assertEqual(self.query("SELECT n FROM t"), [(1,), (2,)])

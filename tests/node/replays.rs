@@ -1,0 +1,323 @@
+//! Transactions that run beside other writers, and are replayed when they need the write slot.
+//! `random::differential::concurrent` compares many more of them with SQLite.
+
+use std::time::Duration;
+
+use quire::member::session::Answer;
+use quire::member::{Failure, Session};
+use quire::sqlite::{Cancel, Columns, RowSink, SqlError, ValueRef};
+use quire_base::Permission;
+use quire_fake_disk::FakeDisk;
+use rusqlite::ffi::SQLITE_BUSY_SNAPSHOT;
+
+use crate::common::{Collected, numbers};
+use crate::trio::{Trio, shop};
+
+const TABLE: &str =
+    "CREATE TABLE t(id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES(1, 10), (2, 20)";
+
+struct User(Session);
+
+impl User {
+    async fn try_run(&mut self, sql: &str) -> Result<i64, Failure> {
+        self.0.exec(sql, vec![], &Cancel::default()).await.map(|ran| ran.last_insert_rowid)
+    }
+
+    /// Returns `last_insert_rowid()`.
+    async fn run(&mut self, sql: &str) -> i64 {
+        self.try_run(sql).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
+    }
+
+    async fn read(&mut self, sql: &str) -> String {
+        let answer = self.0.query(sql, vec![], &Cancel::default(), Collected::default()).await;
+        let rows = answer.unwrap_or_else(|error| panic!("{sql}: {error}")).into_sink().0;
+        rows.iter().map(|row| row.join(":")).collect::<Vec<_>>().join(" ")
+    }
+
+    async fn conflicts(&mut self, sql: &str) {
+        let refused = self.try_run(sql).await;
+        let is_conflict =
+            matches!(&refused, Err(Failure::Sql(it)) if it.code == SQLITE_BUSY_SNAPSHOT);
+        assert!(is_conflict, "{sql}: {refused:?}");
+    }
+}
+
+/// Returns a node, and users of a database with this schema.
+async fn users<const N: usize>(schema: &str) -> (Trio, [User; N]) {
+    let mut node = Trio::on([(1, FakeDisk::unrecorded())].into());
+    node.run(1).await;
+    node.leader().await;
+    let database = node.member(1).open_database(&shop()).await.unwrap();
+    let user = || User(Session::new(node.member(1).clone(), database.clone()));
+    let mut admin = user();
+    admin.0.set_permission(Permission::Node);
+    admin.run(schema).await;
+    let users = std::array::from_fn(|_| user());
+    (node, users)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_plain_transaction_writes_if_what_it_read_is_unchanged() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN").await;
+    assert_eq!(ada.read("SELECT v FROM t WHERE id = 1").await, "10");
+    ada.read("SELECT random(), hex(randomblob(9)), unixepoch('subsec')").await;
+    ada.run("SAVEPOINT part").await;
+    bob.run("UPDATE t SET v = 21 WHERE id = 2").await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    ada.run("DELETE FROM t; ROLLBACK TO part; UPDATE t SET v = v + 1; COMMIT").await;
+    assert_eq!(bob.read("SELECT v FROM t").await, "11 22");
+}
+
+/// Programs go on reading after error 517, as they can in SQLite.
+#[tokio::test(start_paused = true)]
+async fn a_refused_plain_transaction_keeps_its_snapshot() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN; SAVEPOINT part").await;
+    assert_eq!(ada.read("SELECT v FROM t WHERE v > 25").await, "");
+    bob.run("INSERT INTO t VALUES(3, 30); ALTER TABLE t ADD COLUMN w").await;
+    for _ in 0..2 {
+        ada.conflicts("UPDATE t SET v = 0").await;
+        assert!(!ada.0.holds_write_slot());
+        assert_eq!(ada.read("SELECT * FROM t").await, "1:10 2:20");
+    }
+    ada.run("RELEASE part; COMMIT").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_transactions_hold_no_slot_and_all_commit() {
+    let (_node, mut all) = users::<3>(TABLE).await;
+    for (user, id) in all.iter_mut().zip(3..) {
+        user.run("begin /* now */ concurrent transaction; UPDATE t SET v = v + 1 WHERE id = 1")
+            .await;
+        assert_eq!(user.run(&format!("INSERT INTO t(v) VALUES({id})")).await, id);
+        assert_eq!(
+            user.read("SELECT v FROM t WHERE id = last_insert_rowid()").await,
+            id.to_string()
+        );
+        assert!(!user.0.holds_write_slot());
+    }
+    for user in all.iter_mut().rev() {
+        user.run("COMMIT").await;
+    }
+    assert_eq!(all[0].read("SELECT * FROM t").await, "1:13 2:20 3:3 4:4 5:5");
+}
+
+/// Each of two doctors sees that the other is on call, and leaves.
+#[tokio::test(start_paused = true)]
+async fn a_conflict_keeps_nothing_and_the_third_attempt_has_the_slot() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    for attempt in 1..=3 {
+        ada.run("BEGIN CONCURRENT").await;
+        ada.read("SELECT v FROM t WHERE id = 2").await;
+        ada.run("UPDATE t SET v = v + 1 WHERE id = 1").await;
+        assert_eq!(ada.0.holds_write_slot(), attempt == 3);
+        if attempt < 3 {
+            bob.run("UPDATE t SET v = v + 1 WHERE id = 2").await;
+            ada.conflicts("COMMIT").await;
+            assert!(!ada.0.client_has_transaction());
+        }
+    }
+    ada.run("COMMIT").await;
+    assert_eq!(bob.read("SELECT v FROM t").await, "11 22");
+}
+
+/// A plain writer gets the very rowid that a concurrent transaction was told.
+#[tokio::test(start_paused = true)]
+async fn a_rowid_that_another_writer_took_overwrites_no_row() {
+    for (key, insert) in [
+        ("", "INSERT INTO t(v) VALUES('mine')"),
+        ("", "INSERT OR IGNORE INTO t(v) VALUES('mine')"),
+        ("", "REPLACE INTO t VALUES(NULL, 'mine')"),
+        ("ON CONFLICT REPLACE", "INSERT INTO t DEFAULT VALUES"),
+        ("", "INSERT INTO t(v) VALUES('mine') ON CONFLICT DO UPDATE SET v = excluded.v"),
+    ] {
+        let (_node, [mut ada, mut bob]) =
+            users(&format!("CREATE TABLE t(id INTEGER PRIMARY KEY {key}, v)")).await;
+        assert_eq!(ada.run(&format!("BEGIN CONCURRENT; {insert}")).await, 1);
+        assert_eq!(bob.run("INSERT INTO t(v) VALUES('theirs')").await, 1);
+        ada.conflicts("COMMIT").await;
+        assert_eq!(bob.read("SELECT * FROM t").await, "1:theirs", "{insert}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn autoincrement_gives_no_number_of_a_deleted_row() {
+    let (_node, [mut ada, mut bob]) =
+        users("CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT)").await;
+    let (insert, delete) = ("INSERT INTO t DEFAULT VALUES", "DELETE FROM t");
+    assert_eq!(ada.run(&format!("BEGIN CONCURRENT; {insert}")).await, 1);
+    assert_eq!(bob.run(&format!("{insert}; {delete}")).await, 1);
+    ada.conflicts("COMMIT").await;
+    // This time the row is gone before the node counts.
+    assert_eq!(bob.run(&format!("BEGIN; {insert}; {delete}")).await, 2);
+    assert_eq!(ada.run(&format!("BEGIN CONCURRENT; {insert}")).await, 2);
+    bob.run("COMMIT").await;
+    ada.conflicts("COMMIT").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_the_setting_plain_writers_leave_reserved_rowids_alone() {
+    let setting = "CREATE TABLE _quire_concurrent(unused INTEGER)";
+    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {setting}")).await;
+    assert_eq!(ada.run("BEGIN; INSERT INTO t(v) VALUES('ada')").await, 3);
+    assert_eq!(bob.run("INSERT INTO t(v) VALUES('bob')").await, 4);
+    bob.run("INSERT INTO t VALUES(50, 'bob')").await;
+    assert_eq!(ada.run("INSERT INTO t(v) VALUES('ada'); COMMIT").await, 51);
+    // An idle database has SQLite's rowids.
+    assert_eq!(ada.run("DELETE FROM t; BEGIN; INSERT INTO t(v) VALUES('ada'); COMMIT").await, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_cannot_be_replayed_takes_the_slot_where_it_comes() {
+    let schema = format!(
+        "{TABLE}; CREATE TABLE watched(v); CREATE TABLE echoed(v); CREATE VIRTUAL TABLE words USING fts5(v);
+         CREATE TRIGGER after INSERT ON watched BEGIN SELECT raise(ABORT, 'rowid') WHERE new.rowid <> -1; END;
+         CREATE TRIGGER echo AFTER INSERT ON echoed WHEN new.v BEGIN INSERT INTO echoed VALUES(0); END"
+    );
+    let (_node, [mut ada, mut bob]) = users(&schema).await;
+    for sql in [
+        "CREATE TABLE u(v)",
+        "CREATE TEMP TABLE mine(v)",
+        "PRAGMA recursive_triggers = ON",
+        "INSERT INTO t(v) SELECT 1",
+        "INSERT INTO watched VALUES(1)",
+        "REPLACE INTO echoed VALUES(1), (1)",
+        "INSERT INTO words VALUES('a')",
+        &format!("UPDATE t SET v = v WHERE v = '{}'", "x".repeat(5 << 20)),
+        &format!(
+            "{} UPDATE t SET v = (SELECT max(i) FROM c) WHERE id = 2; SAVEPOINT s",
+            numbers(1_000_000)
+        ),
+    ] {
+        ada.run("BEGIN CONCURRENT; UPDATE t SET v = v + 1 WHERE id = 1").await;
+        bob.run("UPDATE t SET v = v + 100 WHERE id = 1").await;
+        ada.run(sql).await;
+        assert!(ada.0.holds_write_slot(), "{sql:.60}");
+        ada.run("COMMIT").await;
+    }
+    assert_eq!(
+        bob.read("SELECT v, (SELECT count(*) FROM echoed) FROM t WHERE id = 1").await,
+        "919:4"
+    );
+}
+
+/// The client's program ignores the error, and sends its next statements.
+#[tokio::test(start_paused = true)]
+async fn a_conflict_before_the_commit_ends_the_transaction() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run(
+        "BEGIN CONCURRENT; INSERT OR ROLLBACK INTO t VALUES(3, 'ada'); DELETE FROM t WHERE id = 1",
+    )
+    .await;
+    bob.run("INSERT INTO t VALUES(3, 'bob')").await;
+    ada.conflicts("CREATE TABLE u(v)").await;
+    for sql in ["DELETE FROM t", "COMMIT"] {
+        assert!(matches!(ada.try_run(sql).await, Err(Failure::TransactionEnded(_))), "{sql}");
+    }
+    assert_eq!(bob.read("SELECT * FROM t").await, "1:10 2:20 3:bob");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_stores_the_time_and_the_random_values_that_the_client_saw() {
+    let schema =
+        "CREATE TABLE t(key DEFAULT (hex(randomblob(16))), at DEFAULT (unixepoch('subsec')), n)";
+    let (_node, [mut ada]) = users(schema).await;
+    ada.run("BEGIN CONCURRENT").await;
+    let told = ada.read("INSERT INTO t(n) VALUES(random()), (random()) RETURNING *").await;
+    std::thread::sleep(Duration::from_millis(2));
+    ada.run("COMMIT").await;
+    assert_eq!(ada.read("SELECT * FROM t").await, told);
+    assert_eq!(ada.read("SELECT count(DISTINCT key), count(DISTINCT n) FROM t").await, "2:2");
+}
+
+/// Refuses its second row.
+struct OneRow(bool);
+
+impl RowSink for OneRow {
+    fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
+        Ok(())
+    }
+
+    fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        if std::mem::replace(&mut self.0, true) { Err(SqlError::new(1, "enough")) } else { Ok(()) }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_goes_as_far_as_the_client_went() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN CONCURRENT; UPDATE t SET v = 11 WHERE id = 1").await;
+    for sql in ["SELECT * FROM t", "DELETE FROM t RETURNING id"] {
+        let answer: Result<Answer<_>, _> =
+            ada.0.query(sql, vec![], &Cancel::default(), OneRow(false)).await;
+        assert!(answer.is_err());
+    }
+    bob.run("INSERT INTO t VALUES(3, 30)").await;
+    ada.run("COMMIT").await;
+    assert_eq!(bob.read("SELECT v FROM t").await, "11 20 30");
+}
+
+/// The rows need more pages than SQLite's cache has.
+#[tokio::test(start_paused = true)]
+async fn a_large_transaction_stays_private_until_its_commit() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run(&format!(
+        "BEGIN CONCURRENT; {} INSERT INTO t SELECT 9 + i, zeroblob(3000) FROM c",
+        numbers(2000)
+    ))
+    .await;
+    assert!(!ada.0.holds_write_slot());
+    bob.run("DELETE FROM t").await;
+    ada.run("COMMIT").await;
+    assert_eq!(
+        bob.read("SELECT count(*), (SELECT * FROM pragma_integrity_check) FROM t").await,
+        "2000:ok"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn foreign_keys_stay_deferred_and_are_checked_at_head() {
+    let (_node, [mut ada, mut bob]) =
+        users(&format!("{TABLE}; CREATE TABLE child(of REFERENCES t)")).await;
+    let begin = "BEGIN CONCURRENT; PRAGMA defer_foreign_keys = ON";
+    ada.run(&format!("{begin}; INSERT INTO child VALUES(3); INSERT INTO t VALUES(3, 30); COMMIT"))
+        .await;
+    ada.run(&format!("{begin}; INSERT INTO child VALUES(1)")).await;
+    bob.run("DELETE FROM t WHERE id = 1").await;
+    let refused = ada.try_run("COMMIT").await.unwrap_err();
+    assert_eq!(refused.to_string(), "FOREIGN KEY constraint failed");
+    assert_eq!(bob.read("SELECT * FROM child").await, "3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_user_who_may_no_longer_write_commits_nothing() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN CONCURRENT; DELETE FROM t").await;
+    ada.0.set_permission(Permission::Read);
+    assert!(matches!(ada.try_run("COMMIT").await, Err(Failure::TransactionEnded(_))));
+    assert_eq!(bob.read("SELECT v FROM t").await, "10 20");
+}
+
+#[tokio::test(start_paused = true)]
+async fn while_most_transactions_conflict_they_begin_as_plain_ones() {
+    let (_node, mut all) = users::<12>(TABLE).await;
+    let add = "UPDATE t SET v = v + 1 WHERE id = 1 RETURNING v";
+    for user in &mut all {
+        user.run("BEGIN CONCURRENT").await;
+        user.read(add).await;
+    }
+    let [first, others @ ..] = &mut all;
+    first.run("COMMIT").await;
+    for user in others {
+        user.conflicts("COMMIT").await;
+    }
+    let mut had_slot = Vec::new();
+    for _ in 0..100 {
+        first.run("BEGIN CONCURRENT").await;
+        first.read(add).await;
+        had_slot.push(first.0.holds_write_slot());
+        first.run("COMMIT").await;
+    }
+    assert_eq!([had_slot[0], had_slot[99]], [true, false]);
+}
