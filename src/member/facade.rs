@@ -141,8 +141,12 @@ impl Member {
         let roles = quire_base::spawn(self.membership.clone().manage_roles());
         let diagnosis = quire_base::spawn(self.diagnosis.clone().run());
         let cleaner = quire_base::spawn(self.databases.clone().run_cleaner());
-        let tasks =
-            [lead, proposer, outcomes, rounds, recovery, disk, repair, roles, diagnosis, cleaner];
+        let reads = self.reads.clone();
+        let waivers = quire_base::spawn(async move { reads.waivers.run().await });
+        let tasks = [
+            lead, proposer, outcomes, rounds, recovery, disk, repair, roles, diagnosis, cleaner,
+            waivers,
+        ];
         self.tasks.lock().extend(tasks.map(|task| self.shared.catalog.node_end().watch(task)));
         let member = self.clone();
         let stop_after_fatal = quire_base::spawn(async move {
@@ -150,6 +154,10 @@ impl Member {
             member.core().stop().await;
         });
         self.tasks.lock().push(stop_after_fatal.abort_handle());
+    }
+
+    pub(crate) fn waivers(&self) -> &super::reads::Waivers {
+        &self.reads.waivers
     }
 
     /// Settings of the node. A setting that [`MemberOptions`] has is read from there instead.

@@ -308,6 +308,17 @@ impl Hooks {
     ) -> Result<Bytes, PeerRefusal> {
         match inquiry {
             Inquiry::Build => Ok(member.builds.answer_build(from, body)),
+            Inquiry::Waiver => member.waivers().answer(body),
+            Inquiry::Checkpoint => {
+                let catalog = member.catalog().clone();
+                let last = self.executor.blocking(move || catalog.recorded().last).await;
+                Ok(last
+                    .ok_or_else(stopping)?
+                    .map_or(0, |it| it.index)
+                    .to_le_bytes()
+                    .to_vec()
+                    .into())
+            }
             Inquiry::Abstention => Ok(member.abstention().into()),
             // Such a node may have promised more than its log says.
             Inquiry::Progress if member.network().is_silent() || !self.has_history() => {
@@ -458,6 +469,12 @@ impl PeerHooks for Hooks {
     fn heard_leader(&self, from: NodeId) {
         if let Some(member) = self.member.get().and_then(Weak::upgrade) {
             member.heard_leader(from);
+        }
+    }
+
+    fn lost_leader(&self) {
+        if let Some(member) = self.member.get().and_then(Weak::upgrade) {
+            member.waivers().note_disconnected();
         }
     }
 

@@ -6,12 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::sync::watch;
 
 use crate::member::{Concern, Failure, Member};
 use crate::raft::holds::PurgeHolds;
+use crate::raft::messages::Inquiry;
 use crate::sqlite::give_back_memory;
-use quire_base::limits;
+use quire_base::{MemberInfo, limits};
 use quire_store::log::LogId;
 
 /// Interval at which the need for a checkpoint is checked.
@@ -22,6 +24,12 @@ const IDLE: Duration = Duration::from_secs(3);
 
 /// Time after which failed or blocked checkpoints are a concern.
 const LASTING: Duration = Duration::from_secs(5);
+
+/// Time without writes after which the node purges the entries that no member needs.
+const QUIET: Duration = Duration::from_secs(30);
+
+/// Time limit of a member's answer about its checkpoint.
+const ANSWER_MAX: Duration = Duration::from_millis(500);
 
 /// Longest pause before a failed or blocked checkpoint is tried again.
 const RETRY_MAX: Duration = Duration::from_secs(3);
@@ -93,6 +101,7 @@ pub(crate) async fn keep(
     // Log id of the entry that was applied last before the latest successful checkpoint.
     let mut tried = None;
     let mut clients_peak_bytes = 0;
+    let mut trimmed = Duration::ZERO;
     let mut checkpointed = member.env().clock.monotonic();
     loop {
         tokio::select! {
@@ -132,6 +141,12 @@ pub(crate) async fn keep(
             if let Some(recorded) = member.catalog().recorded().last {
                 let (keep_bytes, held_bytes) = (limits.log_keep_bytes, limits::LOG_HELD_BYTES_MAX);
                 purge(&member, &holds, recorded.index, keep_bytes, held_bytes).await;
+                if now.saturating_sub(seen.1.max(trimmed)) > QUIET {
+                    trimmed = now;
+                    if let Some(needless) = needless_entries(&member, recorded.index).await {
+                        purge(&member, &holds, needless, 0, held_bytes).await;
+                    }
+                }
             }
             if idle && !rested {
                 member.env().executor.blocking(give_back_memory).await;
@@ -175,6 +190,23 @@ fn is_due(member: &Member, tried: Option<LogId>) -> bool {
         || member.catalog().has_files_to_remove()
         || spilled > limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX
         || log.bytes_since(from) > limits.log_keep_bytes
+}
+
+/// Returns the last index that the checkpoints of all members cover. No member needs an entry up to
+/// there, not even to repair its log. `None` if a member does not answer, or a purge frees no file.
+async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
+    let first = member.log().state().purged.map_or(0, |purged| purged.index + 1);
+    if member.log().bytes_since(first) <= member.config().limits.log_segment_bytes {
+        return None;
+    }
+    let ask = async |other: MemberInfo| {
+        let asked =
+            member.network().inquire(other.id, &other.address, Inquiry::Checkpoint, ANSWER_MAX);
+        Some(u64::from_le_bytes(asked.await.ok()?[..].try_into().ok()?))
+    };
+    let others =
+        member.core().view().members.into_iter().filter(|it| !member.core().is_self(it.id));
+    join_all(others.map(ask)).await.into_iter().try_fold(folded, |least, it| Some(least.min(it?)))
 }
 
 /// Purges the log up to index `folded`, which the last checkpoint covers, but keeps the newest

@@ -28,8 +28,8 @@ use quire_store::pages::Store;
 use super::codec::membership::Members;
 use super::machine::Machine;
 use super::types::{
-    Command, Membership, Metrics, Outcome, Peer, RaftOf, ServerMetrics, TypeConfig, WriteResult,
-    leading_term, log_id,
+    Command, Membership, Metrics, Outcome, Peer, RaftOf, ServerMetrics, TransferRequest,
+    TypeConfig, WriteResult, leading_term, log_id,
 };
 
 const RECOVERY_WAIT: Duration = Duration::from_secs(5);
@@ -123,6 +123,12 @@ struct CampaignBlocks {
     lacks: Option<u64>,
     /// Set while the log may be older than what this node has promised ([`super::trust`]).
     is_unsure: bool,
+}
+
+impl CampaignBlocks {
+    fn any(&self) -> bool {
+        self.steps_back || self.lacks.is_some() || self.is_unsure
+    }
 }
 
 impl Core {
@@ -422,8 +428,25 @@ impl Core {
     fn weigh(&self, change: impl FnOnce(&mut CampaignBlocks)) {
         let mut against = self.against.lock();
         change(&mut against);
-        let is_blocked = against.steps_back || against.lacks.is_some() || against.is_unsure;
-        self.raft.runtime_config().elect(!is_blocked);
+        self.raft.runtime_config().elect(!against.any());
+    }
+
+    /// Ends this follower's lease for the leader of `term`, for the rest of that term.
+    pub(crate) async fn end_lease(&self, term: u64) {
+        let vote = self.server.borrow_watched().vote;
+        let leader = vote.leader_id.voted_for;
+        if vote.leader_id.term == term && leader != self.id {
+            // A transfer to another node does only that.
+            let _ =
+                self.raft.handle_transfer_leader(TransferRequest::new(vote, leader, None)).await;
+        }
+    }
+
+    /// Asks for pre-votes now, unless this node may not campaign.
+    pub(crate) async fn campaign(&self) {
+        if !self.against.lock().any() {
+            let _ = self.raft.trigger().elect(true).await;
+        }
     }
 
     /// Applies the rest of the log to a repaired copy, and serves the copy again.

@@ -7,8 +7,10 @@
 
 mod embedded;
 mod ended;
+mod failover;
 mod imports;
 mod many;
+mod quiet;
 
 use std::sync::Arc;
 use std::time::Duration;

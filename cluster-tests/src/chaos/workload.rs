@@ -136,8 +136,8 @@ impl Workload for Set {
                 Style::Single => {
                     on.execute("INSERT INTO s VALUES(?)", params![*element]).await?;
                 }
-                Style::Many(begin) => {
-                    let mut tx = on.begin_with(begin).await?;
+                _ => {
+                    let mut tx = style.begin(on, Begin::Deferred).await?;
                     tx.execute("INSERT INTO s VALUES(?)", params![*element]).await?;
                     tx.commit().await?;
                 }
@@ -209,8 +209,10 @@ impl Workload for Register {
     }
 
     async fn perform(on: &Database, op: &mut RegisterOp, style: Style) -> Done {
-        let Style::Many(begin) = style else { return register_at_once(on, op).await };
-        let mut tx = on.begin_with(begin).await?;
+        if style == Style::Single {
+            return register_at_once(on, op).await;
+        }
+        let mut tx = style.begin(on, Begin::Deferred).await?;
         let key = match *op {
             RegisterOp::Read { key, .. }
             | RegisterOp::Write { key, .. }

@@ -38,6 +38,7 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("speculation-kept", Rung::Simulation, 2, 1),
     ("request-forgotten", Rung::Simulation, 2, 1),
     ("stale-read", Rung::Simulation, 3, 1),
+    ("answer-not-compared", Rung::Simulation, 1, 1),
     ("gate-alone", Rung::Simulation, 16, 1),
 ];
 

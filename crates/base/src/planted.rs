@@ -84,6 +84,8 @@ bugs! {
     LeaseOutlived = "lease-outlived",
     /// A restarted node stays out of elections until any lease from before its restart has expired.
     LeaseForgotten = "lease-forgotten",
+    /// A lease read relies on no member that may end its lease early.
+    LeaseWaived = "lease-waived",
     /// An answer is sent only when every version that it depends on is applied.
     AnswerBeforeDebt = "answer-before-debt",
     /// A reader begins on the applied version, never on the head.

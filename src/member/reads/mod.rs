@@ -10,6 +10,7 @@
 //! *Invariant*: a linearizable read depends on no clock.
 
 mod rounds;
+mod waivers;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use crate::raft::terms::{TermRounds, own_term};
 use quire_base::planted::{Bug, planted};
 use quire_base::{Freshness, ReadLevel};
 use rounds::{Awake, Reader, Rounds};
+pub(crate) use waivers::Waivers;
 
 /// Time limit of [`Reads::try_to_catch_up`].
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
@@ -48,11 +50,13 @@ pub(crate) struct Reads {
     /// clock. A later local read skips that check if this time is within the read's maximum age.
     fresh_at: Mutex<Option<Duration>>,
     awake: Mutex<Awake>,
+    pub waivers: Waivers,
 }
 
 impl Reads {
     pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>) -> Arc<Reads> {
         Arc::new(Reads {
+            waivers: Waivers::new(shared.clone()),
             shared,
             leader,
             rounds: Rounds::default(),
@@ -224,9 +228,11 @@ impl Reads {
         }
         let Ok(term) = self.leader.leading_term() else { return false };
         let Some(granted) = self.shared.network.shortest_lease() else { return false };
+        // In this order, `now - age` is not after the request that the quorum has answered.
+        let (clock, now) = (&self.shared.env.clock, self.shared.now());
         let Some(age) = self.shared.core.quorum_age(term) else { return false };
-        let clock = &self.shared.env.clock;
-        age < self.shared.options.lease.min(without_drift(granted))
+        self.waivers.allow_lease(term, age, now)
+            && age < self.shared.options.lease.min(without_drift(granted))
             && self.awake.lock().for_the_last(age, clock.asleep(), clock.monotonic())
     }
 }

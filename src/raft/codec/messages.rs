@@ -215,11 +215,16 @@ pub(crate) enum Inquiry {
     Stop = 50,
     /// Reports whether the sender has SQLite's preupdate hook. The answer is the receiver's report.
     Build = 56,
+    /// The leader waives its lease, or takes that back.
+    Waiver = 57,
+    /// Asks for the last log index that the receiver's checkpoint covers.
+    Checkpoint = 58,
 }
 
 impl Inquiry {
     pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
-        let all = [Inquiry::Progress, Inquiry::Abstention, Inquiry::Stop, Inquiry::Build];
+        use Inquiry::*;
+        let all = [Progress, Abstention, Stop, Build, Waiver, Checkpoint];
         all.into_iter().find(|inquiry| *inquiry as u8 == number)
     }
 }

@@ -143,7 +143,18 @@ impl Network {
         inquiry: Inquiry,
         limit: Duration,
     ) -> Result<Bytes, CallError> {
-        let request = PeerRequest::Call { kind: inquiry as u8, body: Bytes::new() };
+        self.inquire_with(target, address, inquiry, Bytes::new(), limit).await
+    }
+
+    pub(crate) async fn inquire_with(
+        &self,
+        target: NodeId,
+        address: &str,
+        inquiry: Inquiry,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        let request = PeerRequest::Call { kind: inquiry as u8, body };
         self.shared.known(target, address).calls.ask(request, limit).await
     }
 

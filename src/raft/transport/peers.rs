@@ -158,6 +158,9 @@ pub trait PeerHooks: Send + Sync + 'static {
         let _ = from;
     }
 
+    /// Notes that a connection for appends has ended. Must be cheap.
+    fn lost_leader(&self) {}
+
     /// True when this node's log has a vote or an entry. Purged entries count too. Must be cheap.
     fn has_history(&self) -> bool {
         true
@@ -211,7 +214,11 @@ pub(crate) async fn serve(
     let from = hello.from;
     admitted(channel);
     match channel {
-        Channel::Append => serve_appends(connection, &handler, from).await?,
+        Channel::Append => {
+            let served = serve_appends(connection, &handler, from).await;
+            handler.hooks.lost_leader();
+            served?;
+        }
         Channel::Requests => serve_requests(connection, &handler, &hello).await?,
         Channel::Snapshot => serve_snapshots(connection, &handler, from).await?,
         Channel::Client => return Ok(Some(connection.into_stream()?)),

@@ -270,7 +270,8 @@ fn draw_replays(
     match [rate("quire_replays_total"), rate("quire_conflicts_total")] {
         [0.0_f64, 0.0] => Ok(()),
         [replays, conflicts] => output
-            .line(&format!("transactions: {replays:.0} replays/s, {conflicts:.0} conflicts/s")),
+            .line(&format!("transactions: {replays:.0} replays/s, {conflicts:.0} conflicts/s"))
+            .map_err(Into::into),
     }
 }
 

@@ -1,0 +1,44 @@
+//! A quiet cluster keeps only the log that a member may need.
+
+use std::time::Duration;
+
+use quire_disk::Disk as _;
+use quire_fake_disk::FakeDisk;
+use tokio::time::sleep;
+
+use crate::trio::{Trio, address};
+
+const SEGMENT_BYTES: u64 = 64 << 10;
+
+#[tokio::test(start_paused = true)]
+async fn the_log_stays_until_all_members_have_a_checkpoint_of_it() {
+    let mut trio = Trio::on((1..=3).map(|id| (id, FakeDisk::unrecorded())).collect());
+    trio.configure = |config| config.limits.log_segment_bytes = SEGMENT_BYTES;
+    for id in 1..=3 {
+        trio.run(id).await;
+    }
+    trio.all_vote().await;
+    let leader = trio.leader().await;
+    let away = leader % 3 + 1;
+    trio.stop(away).await;
+    // On one runtime, the connections of a stopped node stay open.
+    trio.net.cut(&address(away));
+    let shop = trio.client().database("shop");
+    shop.execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+    for _ in 0..20 {
+        shop.execute("INSERT INTO t VALUES(randomblob(20000))", vec![]).await.unwrap();
+    }
+    sleep(Duration::from_secs(120)).await;
+    let files = |trio: &Trio, id| trio.disks[&id].list("log").unwrap().len();
+    assert!(files(&trio, leader) > 6);
+
+    trio.net.heal();
+    trio.run(away).await;
+    trio.agree().await;
+    sleep(Duration::from_secs(60)).await;
+    for id in 1..=3 {
+        // The last segment, and the spare one.
+        assert!(files(&trio, id) <= 2, "node {id}");
+    }
+    trio.stop_all().await;
+}
