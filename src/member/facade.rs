@@ -284,6 +284,8 @@ impl Member {
         pub async fn confirm_by_quorum(&self) -> Result<u64, Failure>;
         /// On the leader: does [`Member::confirm_by_quorum`] for a follower that wants to read.
         pub async fn confirm_for_follower(&self) -> Result<u64, Failure>;
+        /// Waits a moment for the new leader, if the old one's process has just died.
+        pub async fn outwait_election(&self);
         /// Answers [`Question::Term`].
         pub fn answer_term(&self) -> Result<Bytes, PeerRefusal>;
         /// On a follower: has the leader confirm a read index, and waits until that is applied.
@@ -309,6 +311,8 @@ impl Member {
         pub async fn open_existing(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
         /// Returns the holder and the waiting writers of each write slot.
         pub fn write_slots(&self) -> Vec<SlotUse>;
+        /// Closes the unused connections of writers. Blocks meanwhile.
+        pub(crate) fn close_idle_writers(&self);
         /// Drops the cached databases and stops the log. Blocks until the log has stopped.
         pub fn release(&self);
         /// Creates an empty database. Fails if the name is in use.

@@ -38,7 +38,7 @@ use rusqlite::ffi;
 
 use crate::sqlite::connection::Counters;
 use crate::sqlite::{
-    Cancel, Columns, Ran, Request, RowSink, SqlError, Surplus, Value, ValueRef, pragma,
+    Cancel, Columns, Counting, Ran, Request, RowSink, SqlError, Surplus, Value, ValueRef, pragma,
 };
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
@@ -53,7 +53,6 @@ use client_transaction::{ClientTransaction, leaves_none};
 use keys::SessionKeys;
 use once::OnceTransaction;
 use pending::PendingVersions;
-use replay::Replays;
 use route::Kind;
 use work::Work;
 
@@ -143,7 +142,10 @@ pub struct Session {
     /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`, because another session wrote
     /// first. The next BEGIN then takes the write slot, so that a retry cannot fail the same way.
     begins_with_slot: bool,
-    replays: Replays,
+    /// Conflicts of concurrent transactions in a row.
+    conflicts: u8,
+    /// Set from a concurrent transaction's BEGIN until its last answer.
+    counting: Option<Counting>,
     /// Set after a slow statement in the open transaction. Its replay and its COMMIT may be slow
     /// too, so they run on a thread for SQL.
     is_long: bool,
@@ -187,7 +189,8 @@ impl Session {
             client_transaction: ClientTransaction::default(),
             state_lost: false,
             begins_with_slot: false,
-            replays: Replays::default(),
+            conflicts: 0,
+            counting: None,
             is_long: false,
             is_exempt: false,
             reading: None,
@@ -593,12 +596,7 @@ impl Session {
             return Ok(Answer::Done(ran?, work.sink));
         }
         work.request = work.request.filter(|_| writes && !begins);
-        let connection = &own.borrowed.connection;
-        let is_first_write =
-            writes && connection.has_transcript() && !connection.link().is_private();
-        if is_first_write {
-            connection.close_transcript();
-        }
+        let is_first_write = writes && own.borrowed.connection.close_transcript();
         // This thread also serves sockets, so it runs a write only if that write was fast before.
         // It runs another statement, such as COMMIT, only if the transaction had no slow statement.
         // A statement that turns out slow cannot be interrupted and restarted on another thread,
@@ -650,8 +648,10 @@ impl Session {
         error.inspect(|error| self.note_error(error));
         let Some(own) = &self.own else { return };
         pending.add(PendingVersions::of(&own.borrowed.connection));
-        if pending.any_published() {
-            self.database.wake_proposer();
+        match self.counting {
+            _ if !pending.any_published() => {}
+            Some(_) => self.database.wake_proposer_soon(),
+            None => self.database.wake_proposer(),
         }
         let overtaken = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
         self.client_transaction.follow(sql, self.in_transaction(), error);
@@ -724,7 +724,7 @@ impl Session {
             if self.own.is_some() {
                 self.give_back();
             }
-            self.end_replays();
+            self.counting = None;
         }
         let epoch = self.database.store().epoch();
         if failed && self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {

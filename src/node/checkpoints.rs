@@ -25,7 +25,8 @@ const IDLE: Duration = Duration::from_secs(3);
 /// Time after which failed or blocked checkpoints are a concern.
 const LASTING: Duration = Duration::from_secs(5);
 
-/// Time without writes after which the node purges the entries that no member needs.
+/// Time without writes after which the node frees its writers' caches, and purges the entries that
+/// no member needs.
 const QUIET: Duration = Duration::from_secs(30);
 
 /// Time limit of a member's answer about its checkpoint.
@@ -143,6 +144,8 @@ pub(crate) async fn keep(
                 purge(&member, &holds, recorded.index, keep_bytes, held_bytes).await;
                 if now.saturating_sub(seen.1.max(trimmed)) > QUIET {
                     trimmed = now;
+                    let of = member.clone();
+                    member.env().executor.blocking(move || of.close_idle_writers()).await;
                     if let Some(needless) = needless_entries(&member, recorded.index).await {
                         purge(&member, &holds, needless, 0, held_bytes).await;
                     }
@@ -196,7 +199,8 @@ fn is_due(member: &Member, tried: Option<LogId>) -> bool {
 /// there, not even to repair its log. `None` if a member does not answer, or a purge frees no file.
 async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
     let first = member.log().state().purged.map_or(0, |purged| purged.index + 1);
-    if member.log().bytes_since(first) <= member.config().limits.log_segment_bytes {
+    // A log that fills less than a quarter of a segment has no second file.
+    if member.log().bytes_since(first) <= member.config().limits.log_segment_bytes / 4 {
         return None;
     }
     let ask = async |other: MemberInfo| {

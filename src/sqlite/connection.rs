@@ -37,7 +37,10 @@ pub(crate) mod keys;
 mod migration;
 mod numbering;
 mod once;
+mod ran;
+mod replay;
 mod rows;
+mod targets;
 mod transcript;
 mod whole;
 
@@ -52,16 +55,16 @@ use super::{functions, pragma, tokens, vfs};
 use changes::Recorder;
 use counters::SeededCounters;
 use error::{rewound, timed_out, with_cause};
-use numbering::Numbering;
 use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
+use targets::Numbering;
 use transcript::Transcript;
 
 pub use batch::BatchStatement;
 pub use changes::CHANGES_TABLES;
-pub use counters::Counters;
 pub use error::SqlError;
 pub use imported::AllRows;
 pub use once::{Request, RequestClock, Retention};
+pub use ran::{Counters, Ran, Surplus};
 pub use rows::{Column, Columns, Delivery, RowSink};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
@@ -73,30 +76,6 @@ const SQL_BYTES_MAX: i32 = 16 << 20;
 
 /// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
-
-/// Rule for extra parameters, when a request has more than its statement takes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Surplus {
-    /// The extra parameters belong to the following statements of the request.
-    Kept,
-    /// Extra parameters are an error: the statement does not run.
-    Refused,
-}
-
-/// Result of a statement.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ran {
-    /// True when the statement is not read-only. Otherwise the next three fields are 0.
-    pub wrote: bool,
-    pub last_insert_rowid: i64,
-    pub changes: u64,
-    /// Growth of `total_changes()`.
-    pub total_changes: u64,
-    /// Number of parameters that the statement took.
-    pub parameters: usize,
-    pub columns: usize,
-    pub rows: u64,
-}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Described {
@@ -417,9 +396,9 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns the schema version that the connection last followed.
-    fn schema_version(&self) -> i64 {
-        self.schema_version.load(Ordering::Relaxed)
+    fn read_schema_version(&self) -> Result<i64, SqlError> {
+        let ask = "/* quire */ PRAGMA main.schema_version";
+        self.run_own_statement(ask, |it| it.query_row([], |row| row.get(0)))
     }
 
     /// Refuses a statement if its text alone breaks a rule. Returns the text to prepare.
@@ -582,10 +561,11 @@ impl Connection {
     ) -> Result<Ran, SqlError> {
         let numbered = self.number(sql, params)?;
         if self.has_transcript() {
-            let sql = numbered.as_ref().map_or(Cow::Borrowed(sql), |it| it.sql.clone().into());
-            self.transcribe(&sql, params, surplus, numbered);
+            let rewritten = numbered.as_ref().map(|it| it.sql.clone());
+            let sql = rewritten.as_deref().unwrap_or(sql);
+            self.transcribe(sql, params, surplus, numbered);
             let ran =
-                self.listen(sink, |sink| self.step_text(&sql, params, surplus, sink).map(Some));
+                self.listen(sink, |sink| self.step_text(sql, params, surplus, sink).map(Some));
             return ran.map(Option::unwrap_or_default);
         }
         match numbered {

@@ -11,6 +11,9 @@
 /// Name and columns of the table by which a database makes each plain BEGIN concurrent. It is empty.
 pub(crate) const CONCURRENT_TABLE: (&str, &str) = ("_quire_concurrent", "(unused INTEGER)");
 
+/// Prefix of the statements that the node itself runs.
+const MARK: &str = "/* quire */";
+
 pub mod connection;
 pub(crate) mod functions;
 mod guard;

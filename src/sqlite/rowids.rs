@@ -89,6 +89,11 @@ impl Rowids {
         Counting(self.clone())
     }
 
+    /// Returns the number of concurrent transactions, with those that wait for their quorum.
+    pub(crate) fn users(&self) -> usize {
+        self.users.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn set_for_all(&self, is_for_all: bool) {
         self.is_for_all.store(is_for_all, Ordering::Relaxed);
     }
@@ -96,7 +101,7 @@ impl Rowids {
     /// True when a holder of the write slot may have to ask [`Rowids::is_contended`].
     #[inline]
     pub(super) fn concern_all(&self) -> bool {
-        self.is_for_all.load(Ordering::Relaxed) && self.users.load(Ordering::Relaxed) > 0
+        self.is_for_all.load(Ordering::Relaxed) && self.users() > 0
     }
 
     /// True when SQLite's next rowid may be one that is reserved.

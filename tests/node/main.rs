@@ -10,6 +10,7 @@ mod in_memory;
 mod large_files;
 mod layering;
 mod once;
+mod planted;
 mod power_cuts;
 mod random;
 mod refusals;

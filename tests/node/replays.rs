@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use quire::member::session::Answer;
 use quire::member::{Failure, Session};
-use quire::sqlite::{Cancel, Columns, RowSink, SqlError, ValueRef};
+use quire::sqlite::{Cancel, Columns, RowSink, SqlError, Value, ValueRef};
 use quire_base::Permission;
 use quire_fake_disk::FakeDisk;
 use rusqlite::ffi::SQLITE_BUSY_SNAPSHOT;
+use tokio::time::{Instant, sleep};
 
 use crate::common::{Collected, numbers};
 use crate::trio::{Trio, shop};
@@ -320,4 +321,105 @@ async fn while_most_transactions_conflict_they_begin_as_plain_ones() {
         first.run("COMMIT").await;
     }
     assert_eq!([had_slot[0], had_slot[99]], [true, false]);
+}
+
+/// SQLite changes a setting while it prepares the PRAGMA, so the replay must come before that.
+#[tokio::test(start_paused = true)]
+async fn a_later_setting_does_not_change_earlier_statements() {
+    for (setting, is_prepared) in [
+        ("PRAGMA case_sensitive_like = ON", false),
+        ("PRAGMA case_sensitive_like = ON", true),
+        ("PRAGMA query_only = ON", false),
+        ("PRAGMA quire_foreign_keys = OFF", false),
+    ] {
+        let child =
+            "CREATE TABLE child(of REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES(2)";
+        let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {child}")).await;
+        ada.run("BEGIN CONCURRENT; UPDATE t SET v = 'A' LIKE 'a'; DELETE FROM t WHERE id = 2")
+            .await;
+        if is_prepared {
+            ada.0.describe(setting).await.unwrap();
+        }
+        ada.run(setting).await;
+        ada.run("COMMIT").await;
+        assert_eq!(
+            bob.read("SELECT v, (SELECT count(*) FROM child) FROM t").await,
+            "1:0",
+            "{setting}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_writer_waits_for_the_replay_of_a_long_query() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    for begin in ["BEGIN CONCURRENT", "BEGIN"] {
+        ada.run(begin).await;
+        ada.read(&format!("{} SELECT max(i) FROM c, t WHERE id = 1", numbers(1_000_000))).await;
+        bob.run("UPDATE t SET v = v + 1 WHERE id = 2").await;
+        ada.conflicts("DELETE FROM t").await;
+        ada.run("ROLLBACK; BEGIN; ROLLBACK").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_cannot_catch_up_in_time_is_refused_as_in_sqlite() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN").await;
+    ada.read("SELECT v FROM t WHERE id = 1").await;
+    bob.run("DELETE FROM t WHERE id = 2; BEGIN IMMEDIATE").await;
+    ada.conflicts("DELETE FROM t").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connections_own_new_table_causes_no_conflict() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run(
+        "BEGIN IMMEDIATE; CREATE TABLE u(v); COMMIT; BEGIN CONCURRENT; INSERT INTO u VALUES(1)",
+    )
+    .await;
+    bob.run("DELETE FROM t").await;
+    ada.run("COMMIT").await;
+}
+
+/// A connection remembers how it has rewritten a statement.
+#[tokio::test(start_paused = true)]
+async fn a_repeated_insert_follows_its_parameters_and_its_table() {
+    let (_node, [mut ada, mut bob, mut eve]) = users(TABLE).await;
+    let insert = async |user: &mut User, id: Value| {
+        let ran = user.0.exec("INSERT INTO t VALUES(?, 0)", vec![id], &Cancel::default()).await;
+        ran.unwrap().last_insert_rowid
+    };
+    bob.run("BEGIN CONCURRENT").await;
+    ada.run("BEGIN CONCURRENT").await;
+    assert_eq!(insert(&mut bob, Value::Null).await, 3);
+    assert_eq!(insert(&mut ada, Value::Integer(-1)).await, -1);
+    assert_eq!(insert(&mut ada, Value::Null).await, 4);
+    assert_eq!(insert(&mut ada, Value::Integer(-2)).await, -2);
+    assert_eq!(insert(&mut ada, Value::Null).await, 5);
+    bob.run("COMMIT").await;
+    // The setting makes her keep this connection.
+    ada.run("COMMIT; PRAGMA recursive_triggers = ON").await;
+    eve.run("DROP TABLE t; CREATE TABLE t(x, y)").await;
+    ada.run("BEGIN CONCURRENT").await;
+    insert(&mut ada, Value::Null).await;
+    ada.run("COMMIT").await;
+    assert_eq!(eve.read("SELECT rowid, x IS NULL FROM t").await, "1:1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn commits_of_a_crowd_share_an_entry_and_wait_only_a_moment() {
+    let (node, mut all) = users::<16>(TABLE).await;
+    for user in &mut all {
+        user.run("BEGIN CONCURRENT; INSERT INTO t(v) VALUES(0)").await;
+    }
+    let last = || node.member(1).catalog().applied().last.unwrap().index;
+    let (before, began) = (last(), Instant::now());
+    let [ada, bob, ..] = &mut all;
+    let later = async {
+        sleep(Duration::from_millis(1)).await;
+        bob.run("COMMIT").await
+    };
+    tokio::join!(ada.run("COMMIT"), later);
+    assert_eq!((last() - before, began.elapsed()), (1, Duration::from_millis(2)));
 }

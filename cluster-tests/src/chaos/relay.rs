@@ -134,6 +134,11 @@ impl Relay {
         }
     }
 
+    /// Breaks all connections to node `to` and refuses new ones, as if its process had died.
+    pub fn refuse(&self, to: usize) {
+        self.listeners.lock().get(&to).inspect(|(_, task)| task.abort());
+    }
+
     pub fn heal(&self) {
         for carried in self.shared.links.lock().values() {
             carried.send_modify(|carried| carried.link = Link::QUICK);

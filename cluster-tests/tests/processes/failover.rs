@@ -3,15 +3,17 @@
 //! watches the healthy leader for an hour. `CHAOS_TIMES=30` runs 30 changes and watches for 30 s.
 //! `--nocapture` shows the measured times. The asserted limits are generous.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::chaos::relay::{Link, Relay};
 use cluster_tests::chaos::{Chance, failover};
 use cluster_tests::raw::Raw;
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
+use quire_base::ReadLevel;
 use quire_client::wire::Request;
 use tokio::task::{JoinSet, block_in_place};
 
@@ -58,6 +60,78 @@ async fn leaders_stay_under_full_load() -> Result<()> {
     println!("{} writes in {} s, terms {:?}", quiet.writes, lasting.as_secs(), quiet.terms);
     ensure!(quiet.failures.is_empty(), "{} failed: {:?}", quiet.failures.len(), quiet.failures);
     ensure!(quiet.terms.len() == 1, "elections without a reason: terms {:?}", quiet.terms);
+    Ok(())
+}
+
+/// A firewall makes a living leader look dead to its followers, which elect another one. Its clients
+/// still reach it. They must not read what the new leader has overwritten.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_behind_a_firewall_answers_no_stale_lease_read() -> Result<()> {
+    tokio::try_join!(
+        read_behind_firewall(None, &[], true),
+        read_behind_firewall(None, &[], false)
+    )?;
+    Ok(())
+}
+
+/// The same with members of the program `$QUIRE_TEST_EARLIER`. Node 1 leads.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs an earlier release"]
+async fn manual_no_lease_read_is_stale_beside_earlier_members() -> Result<()> {
+    let earlier = PathBuf::from(std::env::var("QUIRE_TEST_EARLIER")?);
+    for upgraded in [&[1][..], &[2], &[1, 2], &[2, 3]] {
+        for has_read in [true, false] {
+            read_behind_firewall(Some(earlier.clone()), upgraded, has_read).await?;
+        }
+    }
+    Ok(())
+}
+
+/// With `has_read`, the client has read at the lease level before the firewall closes.
+async fn read_behind_firewall(
+    program: Option<PathBuf>,
+    upgraded: &[usize],
+    has_read: bool,
+) -> Result<()> {
+    const READ: &str = "SELECT count(*) FROM t";
+    let relay = Arc::new(Relay::new(1));
+    let mut cluster =
+        Cluster::start_with(Options { program, ..Options::new(3).relay(&relay) }).await?;
+    cluster.upgrade();
+    for id in upgraded {
+        cluster.stop(*id)?;
+        cluster.restart(*id)?;
+        cluster.wait_for_roles("VVV").await?;
+    }
+    let client = cluster.client()?;
+    let shop = client.database("shop").timeout(PATIENCE);
+    shop.execute("CREATE TABLE t(x)", ()).await?;
+    let leads = async || {
+        // This fails while a member that has just started may not lead.
+        let _ = client.transfer(Some(1)).await;
+        Ok(cluster.leader().await.filter(|leader| *leader == 1))
+    };
+    wait_for("node 1 to lead", leads).await?;
+    // A member that has just started stays out of elections for a lease.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let mut reader = Raw::open(cluster.direct(1), "shop").await?;
+    let level = Request::ReadLevel { level: ReadLevel::Lease.code(), max_staleness_ms: 0 };
+    ensure!(reader.ask(&level).await?.failure().is_none());
+    for _ in 0..if has_read { 20 } else { 0 } {
+        ensure!(reader.integer(READ).await? == 0);
+    }
+
+    relay.refuse(1);
+    for follower in [2, 3] {
+        relay.set_both(1, follower, Link::CUT);
+        relay.reset(1, follower);
+    }
+    let cut = Instant::now();
+    let writer = cluster.client()?.database("shop").timeout(PATIENCE);
+    writer.execute("INSERT INTO t VALUES(1)", ()).await?;
+    println!("upgraded {upgraded:?}, lease reads {has_read}: written after {:.0?}", cut.elapsed());
+    let read = reader.integer(READ).await;
+    ensure!(!matches!(read, Ok(0)), "a stale read, with {upgraded:?} upgraded");
     Ok(())
 }
 

@@ -253,7 +253,7 @@ pub struct Limits {
     /// Bytes of the log that a checkpoint keeps for followers that are behind. Default 128 MiB.
     #[serde(with = "text::size")]
     pub log_keep_bytes: u64,
-    /// Size of a log file. Default 8 MiB, and at most 16 MiB.
+    /// Size of a log file. Default, and at most, 16 MiB.
     #[serde(with = "text::size")]
     pub log_segment_bytes: u64,
     /// Size of the data directory at which the disk counts as full, for tests. `none` in text means
@@ -418,7 +418,7 @@ impl Default for Limits {
             transaction_bytes: 4 << 30,
             overlay_bytes: 64 << 20,
             log_keep_bytes: 128 << 20,
-            log_segment_bytes: limits::LOG_SEGMENT_BYTES / 2,
+            log_segment_bytes: limits::LOG_SEGMENT_BYTES,
             disk_budget: None,
         }
     }

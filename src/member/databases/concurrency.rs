@@ -1,9 +1,12 @@
 //! Decides which transactions of a database are concurrent: by its setting, and by its conflicts.
+//! Also lets the commits of many concurrent transactions share an entry of the log.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use crate::sqlite::Rowids;
 
@@ -16,6 +19,12 @@ const CONFLICTS_MAX: u32 = 8 * WEIGHT;
 /// Limit of the score, and so of the plain transactions until the next concurrent one.
 const SCORE_MAX: u32 = CONFLICTS_MAX + 512;
 
+/// With at least this many concurrent transactions, a commit waits for more commits.
+const CROWD_MIN: usize = 12;
+
+/// Longest such wait.
+const GATHER_MAX: Duration = Duration::from_millis(2);
+
 #[derive(Default)]
 pub(crate) struct Concurrency {
     pub rowids: Arc<Rowids>,
@@ -23,6 +32,8 @@ pub(crate) struct Concurrency {
     setting: Mutex<Option<(i64, bool)>>,
     /// Rises while most concurrent transactions conflict.
     conflicts: AtomicU32,
+    /// Commits for which the proposer has not been woken yet.
+    gathered: Arc<AtomicUsize>,
 }
 
 impl Concurrency {
@@ -41,10 +52,30 @@ impl Concurrency {
         Ok(is_on)
     }
 
-    /// Returns false while a concurrent transaction would most likely do its work in vain.
+    /// Returns false while a concurrent transaction would most likely end in a conflict.
     pub(crate) fn admits(&self) -> bool {
         let lowered = |score: u32| (score > CONFLICTS_MAX).then(|| score - 1);
         self.conflicts.fetch_update(Ordering::Relaxed, Ordering::Relaxed, lowered).is_err()
+    }
+
+    /// Wakes the proposer for the commit of a concurrent transaction. An entry costs the members as
+    /// much processor time as a transaction. So in a crowd, this waits a moment for a quarter of it.
+    pub(super) fn gather(&self, proposer: &Arc<Notify>) {
+        let (crowd, count) =
+            (self.rowids.users(), self.gathered.fetch_add(1, Ordering::SeqCst) + 1);
+        let (gathered, proposer) = (self.gathered.clone(), proposer.clone());
+        let wake = move || {
+            gathered.store(0, Ordering::SeqCst);
+            proposer.notify_one();
+        };
+        if crowd < CROWD_MIN || count * 4 >= crowd {
+            wake();
+        } else if count == 1 {
+            quire_base::spawn(async move {
+                tokio::time::sleep(GATHER_MAX).await;
+                wake();
+            });
+        }
     }
 
     pub(crate) fn note_replay(&self, has_conflict: bool) {

@@ -278,6 +278,11 @@ impl Database {
         self.published.notify_one();
     }
 
+    /// Like [`Database::wake_proposer`], for the commit of a concurrent transaction.
+    pub(crate) fn wake_proposer_soon(&self) {
+        self.concurrency.gather(&self.published);
+    }
+
     /// Returns a handle with which another thread can wake the proposer, the task that appends
     /// deltas to the log.
     pub fn proposer(&self) -> Arc<Notify> {
@@ -328,6 +333,13 @@ impl Database {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
         self.readers.put(borrowed, limits::IDLE_CONNECTIONS_MAX);
+    }
+
+    /// Closes the unused connections of writers, and so frees their page caches.
+    pub(super) fn close_idle_writers(&self) {
+        self.slot.close_idle();
+        let idle = std::mem::take(&mut *self.own.idle.lock());
+        drop(idle);
     }
 
     /// Runs a query on this member's copy, without a session. A missing table has no rows.

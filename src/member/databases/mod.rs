@@ -141,6 +141,11 @@ impl Databases {
         self.open.lock().values().map(|database| database.slot().used_by()).collect()
     }
 
+    pub(crate) fn close_idle_writers(&self) {
+        let all: Vec<_> = self.open.lock().values().cloned().collect();
+        all.iter().for_each(|database| database.close_idle_writers());
+    }
+
     /// Closes the unused connections of databases that were dropped, replaced or renamed.
     fn forget_departed(&self) {
         let has_left = |_: &DatabaseId, it: &mut Arc<Database>| it.departure().is_some();

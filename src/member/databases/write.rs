@@ -195,6 +195,12 @@ impl WriteSlot {
         WriteSlot { shared: Arc::new(SlotState { line, store, connect, clock, contended }) }
     }
 
+    /// Closes the connection for autocommit statements, unless a holder uses it.
+    pub(super) fn close_idle(&self) {
+        let warm = self.shared.line.lock().warm.take();
+        drop(warm);
+    }
+
     pub fn is_used(&self) -> bool {
         self.shared.line.lock().holder.is_some()
     }

@@ -35,6 +35,9 @@ pub(crate) use waivers::Waivers;
 /// Time limit of [`Reads::try_to_catch_up`].
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
+/// Time limit of [`Reads::outwait_election`].
+const ELECTION_WAIT_MAX: Duration = Duration::from_millis(200);
+
 /// A quorum round has two forms. The *cheap round* only asks the fastest voters for their term.
 /// *openraft's round* asks all voters. A round waits this long for the cheap round, and then
 /// starts openraft's round as well.
@@ -146,6 +149,20 @@ impl Reads {
         // thread may have slept, or the task may have changed threads. So the call is repeated.
         self.rounds.expect_the_crowd();
         confirmed.unwrap_or(Err(Failure::NotLeader))
+    }
+
+    /// Waits for the end of a quick election, if one runs. A client that is told of no leader, or of
+    /// the dead one, would sleep much longer before it asks again.
+    pub(crate) async fn outwait_election(&self) {
+        let mut suspect = self.waivers.suspect.subscribe();
+        let Some(old) = *suspect.borrow() else { return };
+        let mut leadership = self.leader.watch_leadership();
+        tokio::select! {
+            biased;
+            _ = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|it| it.0 != old)) => {}
+            _ = suspect.wait_for(Option::is_none) => {}
+            () = tokio::time::sleep(ELECTION_WAIT_MAX) => {}
+        }
     }
 
     /// Answers [`Question::Term`].

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 
 use super::super::shared::{ANSWER_MAX, Shared};
@@ -95,19 +95,22 @@ pub(crate) struct Waivers {
     wanted: Notify,
     held: Mutex<Held>,
     disconnected: Notify,
+    /// The leader, while this follower probes it or campaigns against it.
+    pub(super) suspect: watch::Sender<Option<NodeId>>,
 }
 
 impl Waivers {
     pub(super) fn new(shared: Arc<Shared>) -> Waivers {
         let (wanted, disconnected) = (Notify::new(), Notify::new());
-        Waivers { shared, given: Mutex::default(), wanted, held: Mutex::default(), disconnected }
+        let (given, held, suspect) = Default::default();
+        Waivers { shared, given, wanted, held, disconnected, suspect }
     }
 
     pub(crate) async fn run(&self) {
         tokio::join!(self.give_and_take_back(), self.watch_leader());
     }
 
-    /// For a lease read in `term`, whose quorum has answered a request of `age` ago. Returns true if
+    /// For a lease read in `term`, after a quorum has answered a request of `age` ago. Returns true if
     /// no member of that quorum can end its lease early.
     pub(super) fn allow_lease(&self, term: u64, age: Duration, now: Duration) -> bool {
         let mut given = self.given.lock();
@@ -187,10 +190,12 @@ impl Waivers {
 
     async fn watch_leader(&self) {
         loop {
+            self.suspect.send_replace(None);
             self.disconnected.notified().await;
             let view = self.shared.core.view();
             let has_waiver = self.held.lock().may_end_lease(view.term);
             let Some((leader, address)) = view.leader.filter(|_| has_waiver) else { continue };
+            self.suspect.send_replace(Some(leader));
             if !self.refuses_connections(leader, &address).await || !self.use_waiver(view.term) {
                 continue;
             }

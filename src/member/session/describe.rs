@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::sqlite::connection::Described;
-use crate::sqlite::{RowSink, SqlError};
+use crate::sqlite::{Cancel, RowSink, SqlError};
 use quire_base::sql;
 
 use super::super::Failure;
@@ -28,7 +28,9 @@ impl Session {
         let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
         self.leave_old_epoch()?;
         if self.transcribing().is_some() {
-            Box::pin(self.before_describing(statement)).await?;
+            let mut pending = PendingVersions::default();
+            let left = self.before_setting(statement, &Cancel::default(), &mut pending).await;
+            Box::pin(self.finish(left, pending)).await?;
         }
         if self.own.is_none() {
             self.follow_replacement(&PendingVersions::default())?;

@@ -8,7 +8,7 @@
 
 use rusqlite::ffi;
 
-use crate::sqlite::{Cancel, Connection, Counting, SqlError};
+use crate::sqlite::{Cancel, Connection, SqlError};
 use quire_base::Permission;
 use quire_base::sql::{self, Control, Verb};
 
@@ -22,13 +22,6 @@ use super::work::Work;
 const CONFLICTS_MAX: u8 = 2;
 
 const CONFLICTED: &str = "another transaction has changed what it had read";
-
-#[derive(Default)]
-pub(super) struct Replays {
-    /// Set from a concurrent transaction's BEGIN until its last answer.
-    counting: Option<Counting>,
-    conflicts: u8,
-}
 
 impl Session {
     pub(super) fn transcribing(&self) -> Option<&Connection> {
@@ -45,7 +38,7 @@ impl Session {
             return;
         };
         if own.slot.is_some() {
-            self.replays.conflicts = 0;
+            self.conflicts = 0;
             return;
         }
         let concurrency = &self.database.concurrency;
@@ -53,14 +46,9 @@ impl Session {
         let is_concurrent =
             (is_default || sql::concurrent_word(begin).is_some()) && concurrency.admits();
         if is_concurrent {
-            self.replays.counting = Some(concurrency.rowids.count());
+            self.counting = Some(concurrency.rowids.count());
         }
         own.borrowed.connection.begin_transcript(is_concurrent, self.account.hold_nothing());
-    }
-
-    /// Follows the last answer of a transaction.
-    pub(super) fn end_replays(&mut self) {
-        self.replays.counting = None;
     }
 
     /// A concurrent transaction's pages count as its session's memory. With the slot they do not.
@@ -69,7 +57,7 @@ impl Session {
         if is_overtaken {
             self.member.metrics().conflicts.inc();
         }
-        let is_too_large = error.code == ffi::SQLITE_NOMEM && self.replays.counting.is_some();
+        let is_too_large = error.code == ffi::SQLITE_NOMEM && self.counting.is_some();
         self.begins_with_slot |= is_overtaken || is_too_large;
     }
 
@@ -118,16 +106,17 @@ impl Session {
         self.leave_transcript(writes, &work.cancel, pending).await.map(|()| false)
     }
 
-    /// Preparing a PRAGMA changes its setting already.
-    pub(super) async fn before_describing(&mut self, sql: &str) -> Result<(), Failure> {
-        if !sql::leaves_state(sql)
-            || self.transcribing().is_none_or(|it| it.can_transcribe(sql, &[]))
-        {
-            return Ok(());
+    /// Must come before `sql` is prepared, because that changes the setting of a PRAGMA already.
+    pub(super) async fn before_setting(
+        &mut self,
+        sql: &str,
+        cancel: &Cancel,
+        pending: &mut PendingVersions,
+    ) -> Result<(), Failure> {
+        match self.transcribing().is_some_and(|it| it.would_change_replay(sql)) {
+            true => Box::pin(self.leave_transcript(false, cancel, pending)).await,
+            false => Ok(()),
         }
-        let mut pending = PendingVersions::default();
-        let left = self.leave_transcript(false, &Cancel::default(), &mut pending).await;
-        self.finish(left, pending).await
     }
 
     async fn chooses_rowids<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
@@ -150,7 +139,7 @@ impl Session {
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
-        if self.concurrent().is_some_and(|it| writes || it.is_writing()) {
+        if self.concurrent().is_some_and(|it| it.is_writing() || writes && it.is_replay_short()) {
             self.validate(cancel, pending).await?;
         }
         self.transcribing().inspect(|it| it.end_transcript());
@@ -172,7 +161,11 @@ impl Session {
             _ => Ok(false),
         };
         self.transcribing().inspect(|it| it.end_transcript());
-        caught_up.inspect_err(|_| self.give_back_slot())
+        match caught_up.inspect_err(|_| self.give_back_slot()) {
+            // SQLite's refusal stands: a retry of the statement could not succeed.
+            Err(Failure::Busy) => Ok(false),
+            caught_up => caught_up,
+        }
     }
 
     async fn get_to_head(
@@ -203,12 +196,12 @@ impl Session {
         })?;
         self.database.concurrency.note_replay(!is_valid);
         if is_valid {
-            self.replays.conflicts = 0;
+            self.conflicts = 0;
             return Ok(());
         }
         self.member.metrics().conflicts.inc();
-        self.replays.conflicts = self.replays.conflicts.saturating_add(1);
-        self.begins_with_slot = self.replays.conflicts >= CONFLICTS_MAX;
+        self.conflicts = self.conflicts.saturating_add(1);
+        self.begins_with_slot = self.conflicts >= CONFLICTS_MAX;
         self.abort(CONFLICTED, pending);
         // Programs know a conflict by the start of SQLite's message.
         let text =

@@ -33,6 +33,7 @@ impl Session {
             return self.take_slot(work.verb, &work.cancel, pending).await.map(|()| true);
         }
         self.pin()?;
+        self.before_setting(&work.sql, &work.cancel, pending).await?;
         self.before_snapshot(&work.sql, pending).await?;
         let writes = self.will_write(work).await?;
         if self.transcribing().is_some()

@@ -3,7 +3,10 @@
 //! *Invariant*: the functions here block only while SQLite runs. They never wait for the write
 //! slot, a quorum or the client.
 
+use std::cell::Cell;
 use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sqlite::connection::Surplus;
 use crate::sqlite::connection::keys::dropped_table;
@@ -18,6 +21,21 @@ use super::route::{Kind, kind_of};
 /// A write may run on a thread that serves sockets only if its text and parameters together have at
 /// most this many bytes.
 const SMALL_BYTES_MAX: usize = 64 << 10;
+
+/// Returns [`sql::fingerprint`]. Programs repeat their statements, and a plain hash is much cheaper.
+fn shape_of(sql: &str) -> u64 {
+    thread_local! {
+        static RECENT: [Cell<(u64, u64)>; 256] = const { [const { Cell::new((0, 0)) }; 256] };
+    }
+    let hash = xxh3_64(sql.as_bytes());
+    RECENT.with(|recent| {
+        let known = &recent[usize::from(hash.to_le_bytes()[0])];
+        if known.get().0 != hash {
+            known.set((hash, sql::fingerprint(sql)));
+        }
+        known.get().1
+    })
+}
 
 /// Statement or batch that is ready to run. It is boxed, or each future on its way would hold a copy.
 pub(crate) struct Work<S> {
@@ -52,7 +70,7 @@ pub(crate) struct Query {
 impl Query {
     /// Returns a hash of the text without literals, like [`Work::shape`].
     pub(crate) fn shape(&self) -> u64 {
-        sql::fingerprint(&self.sql)
+        shape_of(&self.sql)
     }
 }
 
@@ -120,7 +138,7 @@ impl<S: RowSink> Work<S> {
     /// Returns a hash of the text without its literals, plus the length of a batch. The node uses
     /// this hash to remember which statements were slow.
     pub(crate) fn shape(&self) -> u64 {
-        sql::fingerprint(&self.sql).wrapping_add(self.batch.len() as u64)
+        shape_of(&self.sql).wrapping_add(self.batch.len() as u64)
     }
 
     /// Returns true if the text and the parameters together fit into [`SMALL_BYTES_MAX`].

@@ -186,7 +186,7 @@ impl DqliteConnection {
                 self.show_token(token.as_str().unwrap_or_default());
                 Response::Empty
             }
-            Request::Leader => self.leader(),
+            Request::Leader => Box::pin(self.leader()).await,
             Request::Client { .. } => {
                 Response::Welcome { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS }
             }

@@ -6,16 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use rusqlite::functions::FunctionFlags;
 
 use super::super::vfs;
-use super::{Connection, SqlError};
-
-/// A session's values of the SQL functions `last_insert_rowid()`, `changes()` and
-/// `total_changes()`. [`Connection::seed`] copies them to a connection that only this session uses.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Counters {
-    pub last_insert_rowid: i64,
-    pub changes: u64,
-    pub total_changes: u64,
-}
+use super::{Connection, Counters, SqlError};
 
 #[derive(Default)]
 pub(super) struct SeededCounters {

@@ -28,12 +28,10 @@ use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, RequestId, limits};
 use quire_store::pages::Store;
 
-use super::super::heap;
 use super::super::stored::{Recorder, Stored, from_malformed, replay};
-use super::{Cancel, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value, ValueRef};
-
-/// Prefix of the SQL text of the statements below, which the node itself runs.
-pub(super) const MARK: &str = "/* quire */";
+use super::super::{MARK, heap};
+use super::rows::hash_value;
+use super::{Cancel, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value};
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
 const COMMIT: &str = "/* quire */ COMMIT";
@@ -157,19 +155,6 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
         params.iter().for_each(|value| hash_value(&mut hash, value.as_ref()));
     }
     hash.digest()
-}
-
-pub(super) fn hash_value(hash: &mut Xxh3, value: ValueRef<'_>) {
-    let (code, bytes): (u8, &[u8]) = match value.stored() {
-        ValueRef::Integer(integer) => (1, &integer.to_le_bytes()),
-        ValueRef::Float(float) => (2, &float.to_bits().to_le_bytes()),
-        ValueRef::Text(text) => (3, text),
-        ValueRef::Blob(blob) => (4, blob),
-        _ => (5, &[]),
-    };
-    hash.update(&[code]);
-    hash.update(&(bytes.len() as u64).to_le_bytes());
-    hash.update(bytes);
 }
 
 fn reused() -> SqlError {

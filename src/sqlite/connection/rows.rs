@@ -1,5 +1,7 @@
 //! Steps a statement and passes its columns and rows to a [`RowSink`]. No row is kept here.
 
+use xxhash_rust::xxh3::Xxh3;
+
 use quire_client::wire::ValueRef;
 
 use super::super::query::{Row, Statement};
@@ -143,4 +145,17 @@ pub(super) fn tell_columns(
         sink.columns(Columns(Source::Statement(statement)))?;
     }
     Ok(count)
+}
+
+pub(super) fn hash_value(hash: &mut Xxh3, value: ValueRef<'_>) {
+    let (code, bytes): (u8, &[u8]) = match value.stored() {
+        ValueRef::Integer(integer) => (1, &integer.to_le_bytes()),
+        ValueRef::Float(float) => (2, &float.to_bits().to_le_bytes()),
+        ValueRef::Text(text) => (3, text),
+        ValueRef::Blob(blob) => (4, blob),
+        _ => (5, &[]),
+    };
+    hash.update(&[code]);
+    hash.update(&(bytes.len() as u64).to_le_bytes());
+    hash.update(bytes);
 }

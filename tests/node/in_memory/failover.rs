@@ -37,6 +37,18 @@ async fn followers_wait_for_no_lease_that_no_client_uses() {
     assert!(took < LEASE / 4, "{took:?}");
 }
 
+/// dqlite's Go driver sleeps for 200 ms if it finds no leader.
+#[tokio::test(start_paused = true)]
+async fn a_follower_holds_the_question_for_the_leader_until_it_knows() {
+    let (trio, old) = settled().await;
+    let follower = trio.member(old % 3 + 1);
+    trio.net.cut(&address(old));
+    sleep(Duration::from_millis(1)).await;
+    assert_eq!(follower.leadership().leader.unwrap().0, old);
+    follower.outwait_election().await;
+    assert_ne!(follower.leadership().leader.unwrap().0, old);
+}
+
 #[tokio::test(start_paused = true)]
 async fn followers_wait_out_the_lease_after_a_lease_read() {
     let (trio, leader) = settled().await;

@@ -1,4 +1,4 @@
-//! A quiet cluster keeps only the log that a member may need.
+//! A quiet cluster keeps only the log that a member may need, and no caches for writers.
 
 use std::time::Duration;
 
@@ -9,6 +9,18 @@ use tokio::time::sleep;
 use crate::trio::{Trio, address};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
+
+#[tokio::test(start_paused = true)]
+async fn the_cache_of_the_writer_is_freed() {
+    let trio = Trio::start().await;
+    let shop = trio.client().database("shop");
+    shop.execute("CREATE TABLE t AS SELECT randomblob(2000000) AS x", vec![]).await.unwrap();
+    let memory = trio.member(trio.leader().await).memory();
+    assert!(memory.used_bytes() > 2_000_000);
+    sleep(Duration::from_secs(60)).await;
+    assert!(memory.used_bytes() < 500_000, "{}", memory.used_bytes());
+    shop.execute("DELETE FROM t", vec![]).await.unwrap();
+}
 
 #[tokio::test(start_paused = true)]
 async fn the_log_stays_until_all_members_have_a_checkpoint_of_it() {
@@ -37,8 +49,7 @@ async fn the_log_stays_until_all_members_have_a_checkpoint_of_it() {
     trio.agree().await;
     sleep(Duration::from_secs(60)).await;
     for id in 1..=3 {
-        // The last segment, and the spare one.
-        assert!(files(&trio, id) <= 2, "node {id}");
+        assert_eq!(files(&trio, id), 1, "node {id}");
     }
     trio.stop_all().await;
 }

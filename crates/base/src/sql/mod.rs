@@ -154,6 +154,10 @@ impl Verb {
         match statement.as_bytes().first_chunk() {
             Some(b"SELECT " | b"select ") => Verb::Select,
             Some(b"INSERT " | b"insert ") => Verb::Insert,
+            Some(b"UPDATE " | b"update ") => Verb::Update,
+            Some(b"DELETE " | b"delete ") => Verb::Delete,
+            None if statement == "BEGIN" => Verb::Begin,
+            None if statement == "COMMIT" => Verb::Commit,
             _ => Verb::of_first_word(statement),
         }
     }

@@ -204,6 +204,21 @@ fn a_log_may_begin_anywhere() {
 }
 
 #[test]
+fn a_log_without_entries_has_one_file() {
+    for count in 1..60 {
+        let disk = FakeDisk::new();
+        let log = open(&disk);
+        wait(|done| log.append(entries(1, 0..count), done)).unwrap();
+        log.set_purge_limit(Some(count - 1));
+        wait(|done| log.purge(id(1, count - 1), done)).unwrap();
+        assert_eq!(disk.list("log").unwrap().len(), 1, "{count} entries");
+        wait(|done| log.append(entries(1, count..count + 3), done)).unwrap();
+        drop(log);
+        assert_eq!(all(&open(&disk)), entries(1, count..count + 3));
+    }
+}
+
+#[test]
 fn purged_segments_are_removed() {
     let disk = FakeDisk::new();
     let log = open(&disk);

@@ -372,7 +372,10 @@ impl Writer {
     fn write_group(&mut self) -> io::Result<()> {
         let bytes = self.building.bytes();
         if bytes > 0 {
-            if self.offset + bytes > self.segment.bytes {
+            // Without entries, the log needs only one file. It goes on in the spare.
+            let Group { purges, state, .. } = self.building;
+            let is_emptied = purges && state.purged == state.last && self.spare.is_some();
+            if is_emptied || self.offset + bytes > self.segment.bytes {
                 self.begin_segment(bytes)?;
             } else {
                 let buf = &mut self.building.buf[SEGMENT_HEADER_BYTES..];

@@ -7,7 +7,8 @@ use quire_client::wire::{Response, Text, code};
 use super::{DqliteConnection, Refusal};
 
 impl DqliteConnection {
-    pub(super) fn leader(&mut self) -> Response {
+    pub(super) async fn leader(&mut self) -> Response {
+        self.client.member().outwait_election().await;
         let (id, address) = self.client.member().leadership().leader.unwrap_or_default();
         self.named_itself = id == self.client.member().id();
         let address = Text::from(address::for_clients(&address));

@@ -98,6 +98,29 @@ impl Store {
         }
     }
 
+    /// Like [`Store::read_page`], for bytes from `offset` on. Each transaction reads the header so.
+    fn read_part(
+        &self,
+        page: PageNo,
+        version: u64,
+        stands: StillValid<'_>,
+        offset: usize,
+        out: &mut [u8],
+    ) -> Result<(), PagesError> {
+        let mut copy = |whole: &[u8]| {
+            let part = whole.get(offset..offset.saturating_add(out.len()));
+            let crosses = PagesError::Refused("a read crosses the end of a page");
+            part.map(|part| out.copy_from_slice(part)).ok_or(crosses)
+        };
+        if let Some(Body::Heap(bytes)) = self.overlay.read().find(page, version).map(|it| &it.body)
+        {
+            return copy(bytes);
+        }
+        let mut whole = vec![0; self.page_size];
+        self.read_page(page, version, stands, &mut whole)?;
+        copy(&whole)
+    }
+
     /// Reads a page from the base, ignoring the overlay. A fold calls this before it overwrites the
     /// page, to keep the old content for readers of older versions.
     pub(in crate::pages) fn read_base(
@@ -197,12 +220,7 @@ impl Snapshot {
         if offset == 0 && out.len() == self.store.page_size {
             self.store.read_page(page, version, stands, out)?;
         } else {
-            let mut whole = vec![0; self.store.page_size];
-            self.store.read_page(page, version, stands, &mut whole)?;
-            let end = offset.saturating_add(out.len());
-            let crosses = PagesError::Refused("a read crosses the end of a page");
-            let part = whole.get(offset..end).ok_or(crosses)?;
-            out.copy_from_slice(part);
+            self.store.read_part(page, version, stands, offset, out)?;
         }
         // Checks again: the snapshot may have become invalid during the read.
         self.check()?;

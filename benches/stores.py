@@ -2,20 +2,44 @@
 
 import contextlib
 import glob
+import json
 import os
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
+import urllib.request
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 # Starts a store in a directory, and returns the flags with which the Go program reaches it.
 Start = Callable[[Path, contextlib.ExitStack], list[str]]
 
+Process = subprocess.Popen[bytes]
+
 START_SECONDS_MAX = 60
+
+
+@contextlib.contextmanager
+def load_program() -> Iterator[str]:
+    """Builds the Go program in load/."""
+    with tempfile.TemporaryDirectory() as directory:
+        program = f"{directory}/load"
+        debian = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
+        command = ["go", "build", "-tags", "nosqlite3 libsqlite3", "-o", program]
+        subprocess.run(command, check=True, cwd=Path(__file__).with_name("load"), env=os.environ | debian)
+        yield program
+
+
+@contextlib.contextmanager
+def scratch(parent: str) -> Iterator[tuple[Path, contextlib.ExitStack]]:
+    """Yields a new directory, and a stack that stops its servers."""
+    with tempfile.TemporaryDirectory(dir=parent) as directory, contextlib.ExitStack() as running:
+        yield Path(directory), running
 
 
 def free_ports(count: int) -> list[int]:
@@ -29,7 +53,7 @@ def free_addresses(count: int) -> list[str]:
 
 
 @contextlib.contextmanager
-def server(directory: Path, *command: object, user: str | None = None) -> Iterator[None]:
+def server(directory: Path, *command: object, user: str | None = None) -> Iterator[Process]:
     """Runs a program, with its output in the directory's `log`."""
     words = [str(word) for word in command]
     with (
@@ -37,7 +61,7 @@ def server(directory: Path, *command: object, user: str | None = None) -> Iterat
         subprocess.Popen(words, stdout=log, stderr=log, cwd=directory, user=user) as process,
     ):
         try:
-            yield
+            yield process
         finally:
             # PostgreSQL's immediate stop also ends its children. The data of the others is not needed again.
             process.send_signal(signal.SIGQUIT if words[0].endswith("postgres") else signal.SIGKILL)
@@ -56,15 +80,47 @@ def wait_until(directory: Path, *command: object, prints: str = "", times: int =
     sys.exit(f"{' '.join(words)} did not succeed. The servers said:\n{(directory / 'log').read_text()}")
 
 
-def quire(program: Path) -> Start:
+class Quire:
+    """Three nodes. `command` runs one, up to its word `serve`."""
+
+    def __init__(self, directory: Path, running: contextlib.ExitStack, *command: object) -> None:
+        self.directory, self.running, self.command = directory, running, command
+        self.addresses = free_addresses(3)
+        self.members = ",".join(self.addresses)
+        self.flags = ["-store", "dqlite", "-at", self.members]
+        self.nodes = [self.start(node) for node in range(3)]
+        self.run("health")
+
+    def start(self, node: int) -> Process:
+        flags = ["--dir", node, "--address", self.addresses[node], "--cluster", self.members]
+        return self.running.enter_context(server(self.directory, *self.command, "serve", *flags))
+
+    def run(self, words: str) -> None:
+        wait_until(self.directory, self.command[-1], *words.split(), "--server", self.members)
+
+    def turn_concurrent_on(self) -> None:
+        self.run("database create peers")
+        self.run("concurrent on peers")
+
+    def state(self, node: int) -> dict[str, Any]:
+        with urllib.request.urlopen(f"http://{self.addresses[node]}/cluster", timeout=30) as answer:
+            return dict(json.load(answer))
+
+    def metric(self, node: int, name: str) -> float:
+        with urllib.request.urlopen(f"http://{self.addresses[node]}/metrics", timeout=30) as answer:
+            return float(answer.read().decode().split(f"\n{name} ")[1].split()[0])
+
+    def leader(self) -> int:
+        running = (node for node, process in enumerate(self.nodes) if process.poll() is None)
+        return max(running, key=lambda node: self.metric(node, "quire_is_leader"))
+
+
+def quire(program: Path, is_concurrent: bool) -> Start:
     def start(directory: Path, running: contextlib.ExitStack) -> list[str]:
-        addresses = free_addresses(3)
-        members = ",".join(addresses)
-        for node, address in enumerate(addresses):
-            flags = ["--dir", node, "--address", address, "--cluster", members]
-            running.enter_context(server(directory, program, "serve", *flags))
-        wait_until(directory, program, "health", "--server", members)
-        return ["-store", "dqlite", "-at", members]
+        cluster = Quire(directory, running, program.resolve())
+        if is_concurrent:
+            cluster.turn_concurrent_on()
+        return cluster.flags
 
     return start
 

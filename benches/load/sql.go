@@ -75,7 +75,7 @@ func (s sqlStore) load() error {
 		"CREATE TABLE transfer(id " + s.generatedKey + ", source INTEGER, target INTEGER, amount INTEGER)",
 		"CREATE TABLE account(id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)",
 		fmt.Sprintf(`WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < %d)
-			INSERT INTO account SELECT id, %d FROM n`, accounts, openingBalance),
+			INSERT INTO account SELECT id, %d FROM n`, *accounts, openingBalance),
 		"ANALYZE account",
 	} {
 		if _, err := s.db.Exec(statement); err != nil {

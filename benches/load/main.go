@@ -1,15 +1,18 @@
 // Runs workloads against one store, and prints a line of JSON for each.
 //
-//	peers -store postgres -at URL -seconds 2 insert:8 transfer:32
+//	load -store postgres -at URL -seconds 2 insert:8 transfer:32
 //
-// A workload is its name and its number of clients. run.py starts the stores.
+// A workload is its name, its number of clients, and optionally a number of operations
+// instead of a time: insert:8:1000. ../stores.py starts the stores.
 package main
 
 import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"log"
+	"math"
 	"math/rand"
 	"os"
 	"strconv"
@@ -20,12 +23,15 @@ import (
 )
 
 const (
-	accounts       = 100_000
 	openingBalance = 1_000
 	warmUp         = 300 * time.Millisecond
 )
 
 var (
+	accounts = flag.Int("accounts", 100_000, "the rows of the table of accounts")
+	seconds  = flag.Float64("seconds", 2, "the measured time of each workload")
+	steps    = flag.Bool("steps", false, "before and after each workload, print an empty line and wait for one")
+
 	payload = strings.Repeat("x", 100)
 
 	errConflict    = errors.New("conflict with another transaction")
@@ -58,15 +64,19 @@ var workloads = map[string]workload{
 		return func() error { return c.insertMany(100) }
 	},
 	"read": func(c client, random *rand.Rand) func() error {
-		return func() error { return c.read(1 + random.Intn(accounts)) }
+		return func() error { return c.read(1 + random.Intn(*accounts)) }
 	},
-	"transfer":       transfers(accounts, 0),
-	"transfer-pause": transfers(accounts, time.Millisecond),
+	"transfer":       transfers(math.MaxInt, 0),
+	"transfer-pause": transfers(math.MaxInt, time.Millisecond),
 	"transfer-hot":   transfers(10, 0),
 }
 
-func transfers(among int, pause time.Duration) workload {
+func transfers(amongMax int, pause time.Duration) workload {
 	return func(c client, random *rand.Rand) func() error {
+		among := *accounts
+		if among > amongMax {
+			among = amongMax
+		}
 		from := random.Intn(among)
 		to := (from + 1 + random.Intn(among-1)) % among
 		return func() error { return c.transfer(1+from, 1+to, pause) }
@@ -89,15 +99,26 @@ func backoff(attempt int, random *rand.Rand) {
 	time.Sleep(time.Duration(random.Int63n(int64(100*time.Microsecond) << attempt)))
 }
 
-// measure counts the operations that end within `length`, after the warm-up.
-func measure(s store, draw workload, clients int, length time.Duration) (result, error) {
-	var committed, conflicts atomic.Int64
+// step lets the caller read its counters while the connections are open and idle.
+func step() {
+	if *steps {
+		fmt.Println()
+		must(os.Stdin.Read(make([]byte, 1)))
+	}
+}
+
+// measure counts the operations that end within the measured time, after the warm-up.
+func measure(s store, draw workload, clients int, count int64) (result, error) {
+	var begun, committed, conflicts atomic.Int64
 	var stopped atomic.Bool
 	var running sync.WaitGroup
 	failures := make(chan error, clients)
 	work := func(c client, random *rand.Rand) {
 		defer running.Done()
 		for operation, attempt := draw(c, random), 0; !stopped.Load(); {
+			if attempt == 0 && count > 0 && begun.Add(1) > count {
+				return
+			}
 			switch err := operation(); {
 			case err == nil:
 				committed.Add(1)
@@ -122,22 +143,30 @@ func measure(s store, draw workload, clients int, length time.Duration) (result,
 		defer c.close()
 		connections[i] = c
 	}
+	step()
 	running.Add(clients)
 	for i, c := range connections {
 		go work(c, rand.New(rand.NewSource(int64(i))))
 	}
-	time.Sleep(warmUp)
+	if count == 0 {
+		time.Sleep(warmUp)
+	}
 	start, committedBefore, conflictsBefore := time.Now(), committed.Load(), conflicts.Load()
-	time.Sleep(length)
-	seconds := time.Since(start).Seconds()
+	if count == 0 {
+		time.Sleep(time.Duration(*seconds * float64(time.Second)))
+	} else {
+		running.Wait()
+	}
+	elapsed := time.Since(start).Seconds()
 	operations, retries := float64(committed.Load()-committedBefore), float64(conflicts.Load()-conflictsBefore)
 	stopped.Store(true)
 	running.Wait()
+	step()
 
 	if len(failures) > 0 {
 		return result{}, <-failures
 	}
-	measured := result{Rate: operations / seconds, committed: committed.Load()}
+	measured := result{Rate: operations / elapsed, committed: committed.Load()}
 	if operations > 0 {
 		measured.Retries = retries / operations
 	}
@@ -154,7 +183,7 @@ func must[T any](value T, err error) T {
 func main() {
 	kind := flag.String("store", "dqlite", "dqlite (also for Quire), postgres, sqlite or etcd")
 	at := flag.String("at", "", "the store's addresses, URL or file")
-	seconds := flag.Float64("seconds", 2, "the measured time of each workload")
+	leader := flag.Int("kill", 0, "instead of workloads: kill this process under writes, and time the gap")
 	flag.Parse()
 
 	var s store
@@ -164,15 +193,19 @@ func main() {
 		s = must(openSQL(*kind, *at))
 	}
 	must(0, s.load())
+	if *leader != 0 {
+		fmt.Println(must(s.(sqlStore).failOver(*leader)).Seconds())
+	}
 
 	var transferred int64
 	for _, argument := range flag.Args() {
-		name, clients, _ := strings.Cut(argument, ":")
+		parts := strings.Split(argument+":0", ":")
+		name := parts[0]
 		draw, known := workloads[name]
 		if !known {
 			log.Fatalf("unknown workload %q", name)
 		}
-		measured, err := measure(s, draw, must(strconv.Atoi(clients)), time.Duration(*seconds*float64(time.Second)))
+		measured, err := measure(s, draw, must(strconv.Atoi(parts[1])), must(strconv.ParseInt(parts[2], 10, 64)))
 		if errors.Is(err, errUnsupported) {
 			continue
 		} else if err != nil {
@@ -188,8 +221,9 @@ func main() {
 	// A rate counts only if the store did the work.
 	money, recorded, err := s.totals()
 	must(0, err)
-	if money != accounts*openingBalance || recorded != transferred {
+	opening := int64(*accounts) * openingBalance
+	if money != opening || recorded != transferred {
 		log.Fatalf("the accounts have %d of %d, and %d of %d transfers are recorded",
-			money, accounts*openingBalance, recorded, transferred)
+			money, opening, recorded, transferred)
 	}
 }

@@ -8,13 +8,10 @@ The stores take turns, each alone on the machine and new in each round. On Debia
 """
 
 import argparse
-import contextlib
 import json
-import os
 import statistics
 import subprocess
 import sys
-import tempfile
 from collections import defaultdict
 from pathlib import Path
 
@@ -38,26 +35,21 @@ PEERS: dict[str, stores.Start] = {
     "etcd": stores.etcd,
     "SQLite": stores.sqlite,
 }
+EARLIER = "earlier Quire"
 ROUND_SECONDS_MAX = 600
 
 # By workload and store: the rate of each round.
 Rates = dict[str, dict[str, list[float]]]
 
 
-def build(program: Path) -> None:
-    debian = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
-    command = ["go", "build", "-tags", "nosqlite3 libsqlite3", "-o", str(program)]
-    subprocess.run(command, check=True, cwd=Path(__file__).parent, env=os.environ | debian)
-
-
-def measure(program: Path, contestants: dict[str, stores.Start], args: argparse.Namespace) -> Rates:
+def measure(program: str, contestants: dict[str, stores.Start], args: argparse.Namespace) -> Rates:
     rates: Rates = {workload: defaultdict(list) for workload in args.workloads}
     names = list(contestants)
     for turn in range(args.rounds):
         for name in reversed(names) if turn % 2 else names:
-            with tempfile.TemporaryDirectory(dir=args.disk) as directory, contextlib.ExitStack() as running:
-                flags = contestants[name](Path(directory), running)
-                command = [str(program), *flags, "-seconds", str(args.seconds), *args.workloads]
+            with stores.scratch(args.disk) as (directory, running):
+                flags = contestants[name](directory, running)
+                command = [program, *flags, "-seconds", str(args.seconds), *args.workloads]
                 timeout = ROUND_SECONDS_MAX + args.seconds * len(args.workloads)
                 lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=timeout).stdout
             for result in map(json.loads, lines.splitlines()):
@@ -67,22 +59,26 @@ def measure(program: Path, contestants: dict[str, stores.Start], args: argparse.
     return rates
 
 
+def ratio(ours: list[float], theirs: list[float]) -> str:
+    """Returns the median of each round's ratio."""
+    ratios = [our / their for our, their in zip(ours, theirs, strict=False) if their]
+    return f"{statistics.median(ratios):.2f}" if ratios else ""
+
+
 def print_table(names: list[str], rates: Rates) -> None:
-    """Prints the medians, and Quire's ratio to the second store: the median of each round's ratio."""
-    print("| Workload |", " | ".join(names), f"| Against {names[1]} |")
-    print("|---|" + "---:|" * (len(names) + 1))
+    rivals = [name for name in names if name in (names[1], EARLIER)]
+    print("| Workload |", " | ".join(names + [f"Against {name}" for name in rivals]), "|")
+    print("|---|" + "---:|" * (len(names) + len(rivals)))
     for workload, rounds in rates.items():
         cells = [f"{statistics.median(rounds[name]):,.0f}" if name in rounds else "" for name in names]
-        pairs = zip(rounds[names[0]], rounds.get(names[1], []), strict=False)
-        ratios = [ours / theirs for ours, theirs in pairs if theirs]
-        ratio = f"{statistics.median(ratios):.2f}" if ratios else ""
-        print("|", " | ".join([WORKLOADS[workload], *cells, ratio]), "|")
+        ratios = [ratio(rounds["Quire"], rounds.get(name, [])) for name in rivals]
+        print("|", " | ".join([WORKLOADS[workload], *cells, *ratios]), "|")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("quire", type=Path, help="the program to measure")
-    parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build, to measure beside it")
+    parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build, without `quire concurrent on`")
     parser.add_argument("--peers", nargs="*", choices=PEERS, default=list(PEERS))
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
     parser.add_argument("--rounds", type=int, default=5)
@@ -91,16 +87,14 @@ def main() -> None:
     parser.add_argument("--picture", type=Path, metavar="SVG", help="where to draw the medians")
     args = parser.parse_args()
 
-    contestants = {"Quire": stores.quire(args.quire.resolve())} | {name: PEERS[name] for name in args.peers}
+    contestants = {"Quire": stores.quire(args.quire, is_concurrent=True)} | {name: PEERS[name] for name in args.peers}
     if args.earlier:
-        contestants["earlier Quire"] = stores.quire(args.earlier.resolve())
+        contestants[EARLIER] = stores.quire(args.earlier, is_concurrent=False)
     if len(contestants) < 2 or args.rounds < 1:
         parser.error("a comparison needs a round, and a peer or --earlier")
     names = list(contestants)
 
-    with tempfile.TemporaryDirectory() as scratch:
-        program = Path(scratch, "peers")
-        build(program)
+    with stores.load_program() as program:
         rates = measure(program, contestants, args)
     print_table(names, rates)
     if args.picture:

@@ -41,7 +41,7 @@ func (s *etcdStore) newKey(prefix string) string {
 func (s *etcdStore) load() error {
 	// A transaction has at most 128 operations.
 	puts := make([]etcd.Op, 100)
-	for first := 1; first <= accounts; first += len(puts) {
+	for first := 1; first <= *accounts; first += len(puts) {
 		for i := range puts {
 			puts[i] = etcd.OpPut(accountKey(first+i), strconv.Itoa(openingBalance))
 		}

@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""Compares two builds: the time from `kill -9` of the leader to the next acknowledged write of
+go-dqlite, and the elections of a healthy cluster on a busy machine. Needs the packages of peers.py."""
+
+import argparse
+import os
+import statistics
+import subprocess
+import sys
+from pathlib import Path
+
+import stores
+
+SPINNERS_PER_CORE = 4
+
+
+def gap(load: str, quire: Path, disk: str) -> float:
+    with stores.scratch(disk) as place:
+        cluster = stores.Quire(*place, quire)
+        leader = cluster.nodes[cluster.leader()]
+        return float(subprocess.check_output([load, *cluster.flags, "-accounts=1", f"-kill={leader.pid}"], timeout=60))
+
+
+def elections(load: str, quire: Path, disk: str, seconds: float) -> int:
+    with stores.scratch(disk) as (directory, running):
+        cluster = stores.Quire(directory, running, quire)
+        before = cluster.state(0)["term"]
+        for _ in range(SPINNERS_PER_CORE * len(os.sched_getaffinity(0))):
+            running.enter_context(stores.server(directory, sys.executable, "-c", "while True: pass"))
+        # An election ends the program with an error, and shows in the term.
+        command = [load, *cluster.flags, "-accounts=1", f"-seconds={seconds}", "insert:64"]
+        ended = subprocess.run(command, check=False, stdout=subprocess.DEVNULL, timeout=seconds + 60)
+        terms = max(cluster.state(node)["term"] for node in range(3)) - before
+        if not terms:
+            ended.check_returncode()
+        return int(terms)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("builds", nargs=2, type=Path, metavar="QUIRE", help="the old build, then the new one")
+    parser.add_argument("--kills", type=int, default=15)
+    parser.add_argument("--busy-seconds", type=float, default=30, help="of each of two rounds")
+    parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
+    args = parser.parse_args()
+    builds = [build.resolve() for build in args.builds]
+    with stores.load_program() as load:
+        gaps = [[gap(load, build, args.disk) for build in builds] for _ in range(args.kills)]
+        busy = [[elections(load, build, args.disk, args.busy_seconds) for build in builds] for _ in range(2)]
+    print("| Build | Median, ms | Longest, ms | Elections when busy |\n|---|---:|---:|---:|")
+    for name, times, terms in zip(("old", "new"), zip(*gaps, strict=True), zip(*busy, strict=True), strict=True):
+        print(f"| {name} | {statistics.median(times) * 1000:.0f} | {max(times) * 1000:.0f} | {sum(terms)} |")
+
+
+if __name__ == "__main__":
+    main()

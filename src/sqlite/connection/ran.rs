@@ -1,0 +1,34 @@
+//! What a connection is told about a statement, and what it reports afterwards.
+
+/// Rule for extra parameters, when a request has more than its statement takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Surplus {
+    /// The extra parameters belong to the following statements of the request.
+    Kept,
+    /// Extra parameters are an error: the statement does not run.
+    Refused,
+}
+
+/// Result of a statement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ran {
+    /// True when the statement is not read-only. Otherwise the next three fields are 0.
+    pub wrote: bool,
+    pub last_insert_rowid: i64,
+    pub changes: u64,
+    /// Growth of `total_changes()`.
+    pub total_changes: u64,
+    /// Number of parameters that the statement took.
+    pub parameters: usize,
+    pub columns: usize,
+    pub rows: u64,
+}
+
+/// A session's values of the SQL functions `last_insert_rowid()`, `changes()` and
+/// `total_changes()`. `Connection::seed` copies them to a connection that only this session uses.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counters {
+    pub last_insert_rowid: i64,
+    pub changes: u64,
+    pub total_changes: u64,
+}

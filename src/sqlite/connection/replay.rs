@@ -1,0 +1,280 @@
+//! Writes the [`Transcript`] of a transaction. A *replay* runs its statements again at head. If the
+//! client would be told the same, the transaction goes on there, as if it had begun there.
+//!
+//! A plain transaction has a transcript until its first write. A *concurrent* one also writes, to
+//! pages that stay private. docs/decisions/0060-validate-by-replay.md has the reasons.
+//!
+//! *Invariant*: private pages are never published. A transaction that goes on after a replay has run
+//! each statement at head, with the same answer. After a conflict, nothing of a replay is kept.
+
+use rusqlite::ffi;
+
+use quire_base::limits;
+use quire_base::memory::Held;
+use quire_base::planted::{Bug, planted};
+use quire_base::sql::{self, Control};
+use quire_store::pages::Snapshot;
+
+use super::super::inputs::Inputs;
+use super::super::pragma;
+use super::targets::Numbered;
+use super::transcript::{Hearing, Listener, Step, Told, Transcript, bytes_of, is_stop};
+use super::{
+    Cancel, Connection, Ran, RowSink, STEPS_BETWEEN_CHECKS, SqlError, Surplus, Value, note_blocking,
+};
+
+const BEGIN: &str = "/* quire */ BEGIN";
+
+/// True for a statement that a rollback does not undo, so that a replay must leave it out.
+fn is_lasting(sql: &str) -> bool {
+    sql::leaves_state(sql)
+        || pragma::is_setting(sql)
+        || quire_schema::foreign_keys_switch(sql).is_some()
+}
+
+impl Connection {
+    /// Begins the transcript of a transaction, directly after its BEGIN.
+    pub(crate) fn begin_transcript(&self, is_concurrent: bool, held: Held) {
+        let checks = limits::TRANSCRIPT_STEPS_MAX / u64::from(STEPS_BETWEEN_CHECKS.unsigned_abs());
+        self.link.set_private(is_concurrent);
+        *self.transcript.borrow_mut() = Some(Box::new(Transcript {
+            steps: Vec::new(),
+            is_concurrent,
+            is_closed: false,
+            defers_keys: false,
+            counters: self.counters(),
+            checks_max: self.stop.checks() + checks,
+            bytes: 0,
+            held,
+            hearing: None,
+        }));
+    }
+
+    /// Ends the transcript. A transaction with private writes is rolled back.
+    pub(crate) fn end_transcript(&self) {
+        if self.transcript.take().is_some() {
+            if self.link.is_private() && self.is_writing() {
+                self.roll_back();
+            }
+            self.link.set_private(false);
+        }
+    }
+
+    /// Comes before a write. Returns true if it is the first of a plain transaction, which a replay
+    /// may take to head. The write is no part of the transcript, and the caller ends that afterwards.
+    pub(crate) fn close_transcript(&self) -> bool {
+        if self.link.is_private() {
+            return false;
+        }
+        if !self.is_replay_short() {
+            self.end_transcript();
+        }
+        self.transcript.borrow_mut().as_mut().map(|it| it.is_closed = true).is_some()
+    }
+
+    #[inline]
+    pub(crate) fn has_transcript(&self) -> bool {
+        self.transcript.borrow().is_some()
+    }
+
+    /// True when other writers may wait for a replay of the statements so far.
+    pub(crate) fn is_replay_short(&self) -> bool {
+        self.transcript.borrow().as_ref().is_some_and(|it| self.stop.checks() <= it.checks_max)
+    }
+
+    /// True for a setting with which a replay would run the earlier statements.
+    pub(crate) fn would_change_replay(&self, sql: &str) -> bool {
+        let has_steps = self.transcript.borrow().as_ref().is_some_and(|it| !it.steps.is_empty());
+        has_steps && is_lasting(sql) && !pragma::is_harmless(sql)
+    }
+
+    /// True when the transcript has room for this statement.
+    pub(crate) fn can_transcribe(&self, sql: &str, params: &[Value]) -> bool {
+        let fits = |it: &Transcript| {
+            it.held.bytes() == it.bytes as u64
+                && it.bytes + bytes_of(sql, params) <= limits::TRANSCRIPT_BYTES_MAX
+        };
+        self.is_replay_short() && self.transcript.borrow().as_deref().is_some_and(fits)
+    }
+
+    /// Adds a statement to the transcript, if there is one. Its answer must go through
+    /// [`Connection::listen`].
+    pub(super) fn transcribe(
+        &self,
+        sql: &str,
+        params: &[Value],
+        surplus: Surplus,
+        numbered: Option<Numbered>,
+    ) {
+        let mut transcript = self.transcript.borrow_mut();
+        let Some(transcript) = transcript.as_mut() else { return };
+        let is_outer =
+            matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
+        transcript.hearing =
+            (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(Hearing::default);
+        if transcript.hearing.is_none() {
+            return;
+        }
+        let (sql, first_rowid, claim) = match numbered {
+            Some(Numbered { sql, first_rowid, claim }) => (sql, Some(first_rowid), claim),
+            None => (sql.into(), None, None),
+        };
+        transcript.grow(bytes_of(&sql, params));
+        // A copy, because a parameter may keep the buffer of its whole request alive.
+        let params = params.iter().map(|value| value.as_ref().stored().to_value()).collect();
+        let (inputs, told) = (Inputs::new(first_rowid), Told { hash: 0, cut_after: Some(0) });
+        transcript.steps.push(Step { sql, params, surplus, inputs, claim, told });
+    }
+
+    /// Runs the last statement of the transcript, or its next slice. `work` returns `None` if more
+    /// rows follow.
+    pub(super) fn listen(
+        &self,
+        sink: &mut dyn RowSink,
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
+    ) -> Result<Option<Ran>, SqlError> {
+        let heard = self.transcript.borrow_mut().take_if(|it| it.hearing.is_some());
+        let Some(mut transcript) = heard else { return work(sink) };
+        let Transcript { steps, hearing: Some(hearing), .. } = &mut *transcript else {
+            return work(sink);
+        };
+        let Some(step) = steps.last_mut() else { return work(sink) };
+        let bytes_before = step.inputs.bytes();
+        let mut listener = Listener { hearing, client: Some(sink), cut_after: None };
+        let ran = step.inputs.supply(|| work(&mut listener));
+        let end = ran.as_ref().map(|ran| ran.map(drop)).transpose();
+        step.told = hearing.told(end, self.ran.get());
+        let more = step.inputs.bytes() - bytes_before;
+        transcript.grow(more);
+        *self.transcript.borrow_mut() = Some(transcript);
+        ran
+    }
+
+    /// Notes that the last statement of the transcript could not begin.
+    pub(super) fn note_refusal(&self, error: SqlError) -> SqlError {
+        if let Some(Transcript { steps, hearing: Some(hearing), .. }) =
+            self.transcript.borrow_mut().as_deref_mut()
+            && let Some(step) = steps.last_mut()
+        {
+            step.told = hearing.told(Some(Err(&error)), None);
+        }
+        error
+    }
+
+    /// Moves the transaction to head. Returns false for a conflict.
+    ///
+    /// A concurrent transaction must hold the write slot. Afterwards it is a plain one without a
+    /// transcript, or it is rolled back. A plain transaction stays at its snapshot if this fails.
+    pub(crate) fn replay(&self, cancel: &Cancel) -> Result<bool, SqlError> {
+        let replayed = self.stop.watch(cancel, || self.replay_or_undo());
+        self.after_replay();
+        match self.within_time(replayed) {
+            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(false),
+            replayed => replayed,
+        }
+    }
+
+    /// Like [`Connection::replay`]. Returns `None` if it takes too many steps: call that one next.
+    pub(crate) fn try_short_replay(&self, cancel: &Cancel) -> Option<Result<bool, SqlError>> {
+        self.within_budget(cancel, || self.replay_or_undo()).inspect(|_| self.after_replay())
+    }
+
+    fn after_replay(&self) {
+        self.transcript.borrow_mut().take_if(|it| it.is_concurrent || self.is_autocommit());
+        if self.is_autocommit() {
+            self.link.set_private(false);
+        }
+    }
+
+    fn replay_or_undo(&self) -> Result<bool, SqlError> {
+        note_blocking();
+        let Some(mut transcript) = self.transcript.take() else { return Ok(false) };
+        let counters = self.counters();
+        let (replayed, is_open) = match self.begin_again(&mut transcript) {
+            Ok(snapshot) => match self.run_again(&mut transcript.steps) {
+                Ok(true) => (Ok(true), true),
+                failed if transcript.is_concurrent => (failed, false),
+                failed => match self.go_back(&mut transcript, snapshot) {
+                    Ok(()) => (failed, true),
+                    Err(error) => (Err(error), false),
+                },
+            },
+            Err(error) => (Err(error), false),
+        };
+        let replayed = replayed.map_err(|error| self.explain(error));
+        if !is_open {
+            self.roll_back();
+        }
+        self.seed(&counters);
+        *self.transcript.borrow_mut() = Some(transcript);
+        replayed
+    }
+
+    /// Rolls back, and begins a plain transaction. Returns the snapshot of the old one.
+    fn begin_again(&self, transcript: &mut Transcript) -> Result<Option<Snapshot>, SqlError> {
+        self.query.take();
+        let defers_keys = self.stop.uncounted(|| self.defers_keys());
+        let snapshot = self.link.taking_snapshot(|| self.stop.uncounted(|| self.roll_back()));
+        // With pages that are still private, this fails.
+        self.stop.uncounted(|| self.run_own_statement(BEGIN, |it| it.execute([])))?;
+        self.link.set_private(false);
+        transcript.defers_keys |= defers_keys?;
+        self.stop.uncounted(|| self.defer_keys(transcript.defers_keys))?;
+        self.seed(&transcript.counters);
+        Ok(snapshot)
+    }
+
+    fn run_again(&self, steps: &mut [Step]) -> Result<bool, SqlError> {
+        let mut schema_version = None;
+        for (number, step) in steps.iter_mut().enumerate() {
+            let Step { sql, params, surplus, inputs, claim, told } = step;
+            if told.cut_after == Some(0) {
+                continue;
+            }
+            if let Some(claim) = claim
+                && !self.claim(sql, claim, &mut schema_version)?
+            {
+                return Ok(false);
+            }
+            let mut hearing = Hearing::default();
+            let mut listener =
+                Listener { hearing: &mut hearing, client: None, cut_after: told.cut_after };
+            inputs.rewind();
+            let ran = inputs.supply(|| self.step_text(sql, params, *surplus, &mut listener));
+            let is_equal = hearing.told(Some(ran.as_ref().map(drop)), self.ran.get()) == *told;
+            let is_equal = is_equal || number == 0 && planted(Bug::AnswerNotCompared);
+            match ran {
+                _ if is_equal && !self.is_autocommit() => {}
+                Err(error)
+                    if is_stop(&error)
+                        || error.undoes()
+                        || error.primary() == ffi::SQLITE_CORRUPT =>
+                {
+                    return Err(error);
+                }
+                _ => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Gives a transaction that has only read its snapshot and its savepoints again.
+    fn go_back(
+        &self,
+        transcript: &mut Transcript,
+        snapshot: Option<Snapshot>,
+    ) -> Result<(), SqlError> {
+        self.begin_again(transcript)?;
+        self.stop.uncounted(|| {
+            self.link.beginning_on(snapshot, || self.read_schema_version())?;
+            for step in transcript.steps.iter().filter(|it| sql::control(&it.sql).is_some()) {
+                match self.internally(&step.sql) {
+                    // It names no savepoint, and has failed before.
+                    Err(error) if error.code == ffi::SQLITE_ERROR => {}
+                    done => done?,
+                }
+            }
+            Ok(())
+        })
+    }
+}

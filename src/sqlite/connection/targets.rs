@@ -1,0 +1,237 @@
+//! What a connection knows about the tables that its inserts name, to choose their rowids.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quire_base::sql;
+
+use super::super::insert::Layout;
+use super::super::rowids::{Reporter, Reserved};
+use super::super::tokens::{is_any, quoted, tokens};
+use super::super::{MARK, Value, ValueRef};
+
+/// Finds the definitions of triggers that mention a name, and that of its table.
+const DEFINITIONS: &str = "SELECT type = 'trigger', tbl_name = ?1 COLLATE NOCASE, sql \
+    FROM (SELECT * FROM main.sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema) \
+    WHERE type = 'trigger' AND instr(lower(sql), lower(?1)) OR type = 'table' AND name = ?1";
+
+/// Limit of the names in [`Numbering::targets`].
+const TARGETS_MAX: usize = 256;
+
+/// Limits of [`Numbering::plans`], and of the text of each.
+const PLANS_MAX: usize = 32;
+const PLAN_BYTES_MAX: usize = 2 << 10;
+
+#[derive(Default)]
+pub(super) struct Numbering {
+    pub reporter: Option<Arc<Reporter>>,
+    /// By the name in the statement.
+    targets: RefCell<BTreeMap<String, Target>>,
+    /// By the statement's text, with a bit for each parameter that has a value other than NULL.
+    plans: RefCell<BTreeMap<Box<str>, (u128, Plan)>>,
+    /// Set while the open transaction may have changed the schema. A rollback would undo that.
+    is_schema_unsure: Cell<bool>,
+}
+
+#[derive(Clone)]
+pub(super) enum Target {
+    /// Its inserts set no `last_insert_rowid()` that depends on other sessions.
+    WithoutRowids,
+    /// The node cannot choose its rowids.
+    Closed,
+    Table(Arc<Table>),
+}
+
+pub(super) struct Table {
+    pub name: String,
+    pub layout: Layout,
+    pub schema_version: i64,
+    /// Query for [`Largest`].
+    pub largest: String,
+    /// Query for a row within a range of rowids, and for the sequence.
+    pub within: String,
+    pub has_replace_rule: bool,
+    /// True when a trigger may write to the table, and so take a number within a statement.
+    pub is_in_trigger: bool,
+}
+
+#[derive(Clone)]
+pub(super) enum Plan {
+    AsWritten,
+    /// SQLite will choose rowids.
+    NeedsSlot,
+    Numbered {
+        table: Arc<Table>,
+        sql: Arc<str>,
+        rows: i64,
+    },
+}
+
+/// A statement with its rowids.
+pub(super) struct Numbered {
+    pub sql: Arc<str>,
+    pub first_rowid: i64,
+    /// `None` for the holder of the write slot.
+    pub claim: Option<Claim>,
+}
+
+/// What a replay must check before it uses the rowids.
+pub(super) struct Claim {
+    pub table: Arc<Table>,
+    pub reserved: Reserved,
+}
+
+impl Numbering {
+    pub(super) fn forget_tables(&self) {
+        self.targets.borrow_mut().clear();
+        self.plans.borrow_mut().clear();
+    }
+
+    pub(super) fn note_schema_change(&self) {
+        self.forget_tables();
+        self.is_schema_unsure.set(true);
+    }
+
+    pub(super) fn note_no_transaction(&self) {
+        self.is_schema_unsure.set(false);
+    }
+
+    /// Calls `read` once for each name and schema.
+    pub(super) fn target<E>(
+        &self,
+        name: &str,
+        read: impl FnOnce() -> Result<Target, E>,
+    ) -> Result<Target, E> {
+        if let Some(known) = self.targets.borrow().get(name) {
+            return Ok(known.clone());
+        }
+        let target = read()?;
+        if !self.is_schema_unsure.get() {
+            let mut targets = self.targets.borrow_mut();
+            if targets.len() == TARGETS_MAX {
+                targets.clear();
+            }
+            targets.insert(name.to_owned(), target.clone());
+        }
+        Ok(target)
+    }
+
+    /// Calls `make` unless the statement has a plan for this schema, and for these NULLs.
+    pub(super) fn plan<E>(
+        &self,
+        sql: &str,
+        params: &[Value],
+        make: impl FnOnce() -> Result<Plan, E>,
+    ) -> Result<Plan, E> {
+        if sql.len() > PLAN_BYTES_MAX || params.len() > u128::BITS as usize {
+            return make();
+        }
+        let has_value = |it: &Value| !matches!(it.as_ref().stored(), ValueRef::Null);
+        let given = params.iter().rev().fold(0, |bits, it| bits << 1 | u128::from(has_value(it)));
+        if let Some((_, plan)) = self.plans.borrow().get(sql).filter(|(of, _)| *of == given) {
+            return Ok(plan.clone());
+        }
+        let plan = make()?;
+        if !self.is_schema_unsure.get() {
+            let mut plans = self.plans.borrow_mut();
+            if plans.len() == PLANS_MAX {
+                plans.clear();
+            }
+            plans.insert(sql.into(), (given, plan.clone()));
+        }
+        Ok(plan)
+    }
+}
+
+/// Uses PRAGMA statements, because a client's temporary table can hide `pragma_table_list`.
+pub(super) fn read_target(
+    raw: &rusqlite::Connection,
+    name: &str,
+    schema_version: i64,
+) -> rusqlite::Result<Target> {
+    let mut found: Vec<(String, String, String, bool)> = Vec::new();
+    raw.pragma(None, "table_list", name, |row| {
+        found.push((row.get("schema")?, row.get("name")?, row.get("type")?, row.get("wr")?));
+        Ok(())
+    })?;
+    // A temporary table comes before the stored one, unless the statement names `main`.
+    let is_hidden = found.iter().any(|(schema, ..)| schema == "temp");
+    let name = match found.into_iter().find(|(schema, ..)| schema == "main") {
+        None | Some((.., true)) => return Ok(Target::WithoutRowids),
+        Some((_, _, kind, _)) if kind == "view" => return Ok(Target::WithoutRowids),
+        // A definition could double the quotes of such a name, and the search would miss it.
+        Some((_, name, kind, _))
+            if kind == "table" && !is_hidden && !name.contains(['\'', '"', '`']) =>
+        {
+            name
+        }
+        Some(_) => return Ok(Target::Closed),
+    };
+
+    let (mut is_in_trigger, mut has_replace_rule, mut is_autoincrement) = (false, false, false);
+    let mut definitions = raw.prepare(DEFINITIONS)?;
+    for definition in definitions.query_map([&name], |row| row.try_into())? {
+        let (is_trigger, is_on_table, sql): (bool, bool, String) = definition?;
+        let has = |word| sql::words(&sql).any(|found| is_any(found, &[word]));
+        if is_trigger && is_on_table && is_before_insert(&sql) {
+            // SQLite gives such a trigger -1 as the rowid.
+            return Ok(Target::Closed);
+        }
+        is_in_trigger |= is_trigger;
+        has_replace_rule |= !is_trigger && has("REPLACE");
+        is_autoincrement |= !is_trigger && has("AUTOINCREMENT");
+    }
+
+    let layout = read_layout(raw, &name)?;
+    let Some(rowid) = layout.rowid() else { return Ok(Target::Closed) };
+    let table = format!("main.{}", quoted(&name));
+    let sequence = match is_autoincrement {
+        true => {
+            format!("SELECT CAST(seq AS INTEGER) FROM main.sqlite_sequence WHERE name = '{name}'")
+        }
+        false => "SELECT 0".to_owned(),
+    };
+    let with_sequence = |first: String| format!("{MARK} SELECT {first}, ifnull(({sequence}), 0)");
+    Ok(Target::Table(Arc::new(Table {
+        largest: with_sequence(format!("ifnull((SELECT max({rowid}) FROM {table}), 0)")),
+        within: with_sequence(format!(
+            "EXISTS(SELECT 1 FROM {table} WHERE {rowid} BETWEEN ?1 AND ?2)"
+        )),
+        name,
+        layout,
+        schema_version,
+        has_replace_rule,
+        is_in_trigger,
+    })))
+}
+
+fn read_layout(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Layout> {
+    let mut layout = Layout { columns: Vec::new(), key: None };
+    raw.pragma(Some("main"), "table_xinfo", table, |row| {
+        let name: String = row.get("name")?;
+        if row.get("pk")? {
+            layout.key = Some(name.clone());
+        }
+        layout.columns.push((name, !row.get::<_, bool>("hidden")?));
+        Ok(())
+    })?;
+    // Every primary key has an index, except one that is the rowid.
+    raw.pragma(Some("main"), "index_list", table, |row| {
+        if row.get_ref("origin")?.as_bytes()? == b"pk" {
+            layout.key = None;
+        }
+        Ok(())
+    })?;
+    Ok(layout)
+}
+
+/// True for a trigger that runs before an insert, which is also the default. A trigger's name can
+/// be AFTER.
+fn is_before_insert(trigger: &str) -> bool {
+    let head: Vec<&str> = tokens(trigger).take_while(|it| !is_any(it, &["ON"])).collect();
+    match head[..] {
+        [_create, _trigger, _name, time, _event] if is_any(time, &["AFTER"]) => false,
+        _ => head.last().is_some_and(|event| is_any(event, &["INSERT"])),
+    }
+}
