@@ -634,8 +634,9 @@ impl Connection {
     ) -> Result<Ran, SqlError> {
         let before = self.raw.total_changes();
         let returning = statement.column_count() > 0;
+        let mut changes = None;
         let stepped = if returning {
-            self.step_returning(statement, sink)
+            self.step_returning(statement, sink, &mut changes)
         } else {
             self.unless_committed(step_all(statement, sink))
         };
@@ -653,10 +654,13 @@ impl Connection {
         if Verb::of(sql).counts_changes() {
             self.counters.counted.store(true, Ordering::Relaxed);
         }
+        if let Some(changes) = changes.filter(|it| *it != self.raw.changes()) {
+            self.seed(&Counters { changes, ..self.counters() });
+        }
         let ran = Ran {
             wrote: true,
             last_insert_rowid: self.raw.last_insert_rowid(),
-            changes: self.raw.changes(),
+            changes: changes.unwrap_or(self.raw.changes()),
             total_changes: self.raw.total_changes() - before,
             ..Ran::default()
         };
@@ -696,6 +700,7 @@ impl Connection {
         &self,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
+        changes: &mut Option<u64>,
     ) -> Result<(usize, u64), SqlError> {
         if self.is_autocommit() {
             let stepped = step_rows(statement, sink);
@@ -709,6 +714,8 @@ impl Connection {
         let mut sink = RefusalNotingSink { sink, refused: false };
         self.in_savepoint(|| {
             let stepped = step_all(statement, &mut sink);
+            // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
+            *changes = Some(self.raw.changes());
             let lacks_row = |error: &SqlError| error.undoes() || error.code == ffi::SQLITE_TOOBIG;
             let undo = sink.refused || stepped.as_ref().is_err_and(lacks_row);
             (stepped, undo)

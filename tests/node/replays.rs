@@ -423,3 +423,14 @@ async fn commits_of_a_crowd_share_an_entry_and_wait_only_a_moment() {
     tokio::join!(ada.run("COMMIT"), later);
     assert_eq!((last() - before, began.elapsed()), (1, Duration::from_millis(2)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_insert_with_returning_counts_its_rows_and_not_those_of_an_index() {
+    let (_node, [mut ada]) = users("CREATE VIRTUAL TABLE words USING fts5(word)").await;
+    for begin in ["BEGIN", "BEGIN CONCURRENT"] {
+        ada.run(begin).await;
+        ada.read("INSERT INTO words VALUES('a'), ('b'), ('c') RETURNING word").await;
+        assert_eq!(ada.read("SELECT changes()").await, "3");
+        ada.run("COMMIT").await;
+    }
+}

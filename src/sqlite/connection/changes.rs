@@ -205,7 +205,8 @@ impl Connection {
         }
         let changes_schema = !Verb::of(sql).counts_changes();
         let mut sink = RefusalNotingSink { sink, refused: false };
-        self.in_savepoint(|| {
+        let mut counters = None;
+        let ran = self.in_savepoint(|| {
             let schema = match changes_schema.then(|| self.read_schema_numbers()).transpose() {
                 Ok(schema) => schema,
                 Err(error) => return (Err(error), true),
@@ -217,14 +218,14 @@ impl Connection {
                     return (Err(error), true);
                 }
             };
-            let counters = self.counters();
-            let recorded = self.take_records().and_then(|it| self.record(&it, schema));
-            self.seed(&counters);
-            match recorded {
+            counters = Some(self.counters());
+            match self.take_records().and_then(|it| self.record(&it, schema)) {
                 Ok(()) => (ran, false),
                 Err(error) => (Err(error), true),
             }
-        })
+        });
+        counters.inspect(|counters| self.seed(counters));
+        ran
     }
 
     /// Runs a statement while the collector is on. Fails if the statement must be undone. The inner
