@@ -15,8 +15,7 @@ QUIET_SECONDS = 60
 
 def report(when: str, cluster: stores.Quire) -> None:
     leader = cluster.leader()
-    status = Path(f"/proc/{cluster.nodes[leader].pid}/status").read_text()
-    memory = int(status.split("VmRSS:")[1].split()[0]) * 1024
+    memory = stores.memory_bytes(cluster.nodes[leader])
     files = (path.stat() for path in Path(cluster.directory, str(leader)).rglob("*"))
     directory = sum(max(file.st_size, file.st_blocks * 512) for file in files)
     database = sum(path.stat().st_size for path in Path(cluster.directory, str(leader)).rglob("*.db"))

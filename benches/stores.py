@@ -125,14 +125,24 @@ def quire(program: Path, is_concurrent: bool) -> Start:
     return start
 
 
-def dqlite(directory: Path, running: contextlib.ExitStack) -> list[str]:
-    addresses = free_addresses(3)
+def demos(directory: Path, running: contextlib.ExitStack, libraries: object = "") -> tuple[list[str], list[Process]]:
+    """Runs go-dqlite's program `dqlite-demo` three times, with libdqlite from `libraries` if given."""
+    addresses, processes = free_addresses(3), []
     for node, (address, api) in enumerate(zip(addresses, free_addresses(3), strict=True)):
-        join = ["--join", addresses[0]] if node else []
-        running.enter_context(server(directory, "dqlite-demo", "--dir", node, "--db", address, "--api", api, *join))
+        flags = ["--dir", node, "--db", address, "--api", api, *(["--join", addresses[0]] if node else [])]
+        demo = server(directory, "env", f"LD_LIBRARY_PATH={libraries}", "dqlite-demo", *flags)
+        processes.append(running.enter_context(demo))
         wait_until(directory, "dqlite", "-s", addresses[0], "demo", ".cluster", prints=address)
     wait_until(directory, "dqlite", "-s", addresses[0], "demo", ".cluster", prints="voter", times=3)
-    return ["-store", "dqlite", "-at", ",".join(addresses)]
+    return ["-store", "dqlite", "-at", ",".join(addresses)], processes
+
+
+def dqlite(directory: Path, running: contextlib.ExitStack) -> list[str]:
+    return demos(directory, running)[0]
+
+
+def memory_bytes(process: Process, field: str = "VmRSS") -> int:
+    return int(Path(f"/proc/{process.pid}/status").read_text().split(f"{field}:")[1].split()[0]) * 1024
 
 
 def etcd(directory: Path, running: contextlib.ExitStack) -> list[str]:

@@ -5,6 +5,8 @@ use std::env;
 use std::path::Path;
 use std::process::Command;
 
+const GO_DQLITE: &str = "/usr/share/gocode/src/github.com/canonical/go-dqlite";
+
 fn runs(program: &str, argument: &str) -> bool {
     Command::new(program).arg(argument).output().is_ok_and(|output| output.status.success())
 }
@@ -19,8 +21,9 @@ fn main() {
     let tools = [
         ("curl", runs("curl", "--version")),
         ("go", has_go),
-        ("go-dqlite", has_go && exists("/usr/share/gocode/src/github.com/canonical/go-dqlite")),
+        ("go-dqlite", has_go && exists(GO_DQLITE)),
         ("javascript", runs("node", "--version") && exists("clients/javascript/generated")),
+        ("libdqlite", has_go && runs("pkg-config", "dqlite") && exists(GO_DQLITE)),
         ("python", is_set("QUIRE_TEST_PYTHON") || exists("../target/tools/python/bin/alembic")),
         ("script", runs("script", "--version")),
         ("sqlite3", runs("sqlite3", "--version")),

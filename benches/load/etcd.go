@@ -70,8 +70,8 @@ func (s *etcdStore) connect() (client, error) { return s, nil }
 
 func (s *etcdStore) close() error { return nil }
 
-func (s *etcdStore) insert() error {
-	_, err := s.Put(ctx, s.newKey("item/"), payload)
+func (s *etcdStore) insert(value string) error {
+	_, err := s.Put(ctx, s.newKey("item/"), value)
 	return err
 }
 

@@ -7,6 +7,7 @@
 package main
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -48,7 +49,7 @@ type store interface {
 
 // A client is one connection. After errConflict, nothing of the operation is kept.
 type client interface {
-	insert() error
+	insert(value string) error
 	insertMany(rows int) error
 	read(account int) error
 	transfer(from, to int, pause time.Duration) error
@@ -59,7 +60,15 @@ type client interface {
 type workload func(client, *rand.Rand) func() error
 
 var workloads = map[string]workload{
-	"insert": func(c client, _ *rand.Rand) func() error { return c.insert },
+	"insert": func(c client, _ *rand.Rand) func() error {
+		return func() error { return c.insert(payload) }
+	},
+	// 4,000 of these are a gigabyte.
+	"large": func(c client, random *rand.Rand) func() error {
+		value := make([]byte, 125_000)
+		must(random.Read(value))
+		return func() error { return c.insert(hex.EncodeToString(value)) }
+	},
 	"txn100": func(c client, _ *rand.Rand) func() error {
 		return func() error { return c.insertMany(100) }
 	},

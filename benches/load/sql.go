@@ -150,7 +150,7 @@ func (c sqlClient) transaction(pause time.Duration, body ...request) error {
 	return nil
 }
 
-func (c sqlClient) insert() error { return c.classify(execute(c.add, payload)()) }
+func (c sqlClient) insert(value string) error { return c.classify(execute(c.add, value)()) }
 
 func (c sqlClient) insertMany(rows int) error {
 	inserts := make([]request, rows)

@@ -54,14 +54,47 @@ pub fn go_clients() -> Result<&'static Path> {
     built.as_deref().map_err(|error| anyhow!("{error:#}"))
 }
 
+/// Builds the program of `clients/app` once. It links Debian's libdqlite.
+pub fn go_app() -> Result<&'static Path> {
+    static BUILT: OnceLock<Result<PathBuf>> = OnceLock::new();
+    let built = BUILT.get_or_init(|| {
+        let program = std::env::current_exe()?.with_extension("go-app");
+        go_build(&Path::new(ROOT).join("cluster-tests/clients/app"), &program, "libsqlite3", "1")?;
+        Ok(program)
+    });
+    built.as_deref().map_err(|error| anyhow!("{error:#}"))
+}
+
+/// Installs Quire's libdqlite once, as a user would. Returns the prefix.
+pub fn libdqlite() -> Result<&'static Path> {
+    static INSTALLED: OnceLock<Result<PathBuf>> = OnceLock::new();
+    let installed = INSTALLED.get_or_init(|| {
+        let test = std::env::current_exe()?;
+        let named = std::env::var_os("QUIRE_TEST_LIBDQLITE").map(PathBuf::from);
+        // Cargo puts the library beside the tests that depend on it.
+        let library = named.unwrap_or_else(|| test.with_file_name("libdqlite.so"));
+        let prefix = test.with_extension("libdqlite");
+        let mut install = Command::new(Path::new(ROOT).join("crates/dqlite/install"));
+        let output = install.args([&prefix, &library]).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(prefix)
+    });
+    installed.as_deref().map_err(|error| anyhow!("{error:#}"))
+}
+
 /// Builds the Go package in `dir`. The build uses only installed packages, and no network.
 pub fn build_go(dir: &Path, program: &Path) -> Result<()> {
+    go_build(dir, program, "nosqlite3", "0")
+}
+
+fn go_build(dir: &Path, program: &Path, tags: &str, cgo: &str) -> Result<()> {
     let output = Command::new("go")
-        .args(["build", "-tags", "nosqlite3", "-o"])
+        .args(["build", "-tags", tags, "-o"])
         .arg(program)
         .arg(".")
         .current_dir(dir)
-        .envs([("GO111MODULE", "off"), ("GOPATH", GOPATH), ("GOFLAGS", ""), ("CGO_ENABLED", "0")])
+        .envs([("GO111MODULE", "off"), ("GOPATH", GOPATH), ("GOFLAGS", ""), ("CGO_ENABLED", cgo)])
+        .env("CGO_LDFLAGS_ALLOW", "-Wl,-z,now")
         .output()
         .context("Go is missing: run `.ci/tools`")?;
     ensure!(output.status.success(), "go build: {}", String::from_utf8_lossy(&output.stderr));

@@ -52,6 +52,10 @@ pub(crate) async fn answer(member: &Arc<Member>, body: &[u8]) -> Result<Bytes, P
 
 /// Runs a job on the clients' runtime. Dropping the future ends the job.
 pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
+    if member.config().hosted.is_some() {
+        // Each client of a host would be able to write files with the host's rights.
+        return Err("a node of libdqlite runs no schedules: use `quire backup`".to_owned());
+    }
     let of = member.clone();
     let work = std::panic::AssertUnwindSafe(async move { carry_out(&of, job).await });
     let (task, result) = work.catch_unwind().remote_handle();

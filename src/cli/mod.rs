@@ -11,6 +11,7 @@
 //! the node prints the reason of a fatal error.
 
 mod cert;
+mod dqlite;
 mod recover;
 mod salvage;
 mod serve;
@@ -51,6 +52,10 @@ enum Action {
     Cert(cert::CertCommand),
     /// Copy the undamaged data out of a stopped node's data directory
     Salvage(salvage::SalvageArgs),
+    /// Convert the data of a stopped dqlite cluster, for Quire's libdqlite
+    ImportDqlite(dqlite::ImportArgs),
+    /// Convert the data of Quire's libdqlite back, for dqlite's
+    ExportDqlite(dqlite::ExportArgs),
 }
 
 impl From<NodeError> for CommandError {
@@ -91,6 +96,8 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         }
         Action::Cert(command) => cert::run(&command)?,
         Action::Salvage(args) => salvage::run(&args)?,
+        Action::ImportDqlite(args) => dqlite::import(&args)?,
+        Action::ExportDqlite(args) => dqlite::export(&args)?,
     }
     Ok(ExitCode::SUCCESS)
 }

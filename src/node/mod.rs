@@ -15,6 +15,7 @@ mod calls;
 mod checkpoints;
 mod error;
 mod gate;
+pub mod hosted;
 mod in_process;
 mod memory_limit;
 mod recovery;
@@ -60,7 +61,7 @@ use gate::{NodeGate, Program};
 use in_process::InProcess;
 use memory_limit::default_memory_limit;
 use recovery::losses::LossWatch;
-use recovery::{ended, losses, silence};
+use recovery::{ended, losses, relist, silence};
 use startup::checks::{
     NO_IDENTITY, at_own_address, check_log_reaches, check_not_ended, check_not_running,
     check_same_cluster, claim, covered_beyond_log, finish_install, identify, refuse_newer_formats,
@@ -195,8 +196,10 @@ impl Node {
         let program = Program::read(&config)?;
         let tls = security::load(&config)?;
         let dialer = tls.as_ref().map_or(dialer.clone(), |tls| tls.dialer(dialer));
-        let known = StoredIdentity::load(&*disk)?;
+        StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
+        relist::carry_out(&disk, &config)?;
+        let known = StoredIdentity::load(&*disk)?;
         losses::refuse_marked(&*disk)?;
         let is_new = known.is_none();
         if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
@@ -348,7 +351,9 @@ impl Node {
             clients: clients.clone(),
         };
         let (in_process, arriving) = InProcess::new(&config);
-        let bound = has_directory.then(|| security::bind_control(&config.data_dir)).flatten();
+        let of_host = config.hosted.as_ref().and_then(|hosted| hosted.control_dir.as_ref());
+        let control_dir = has_directory.then_some(&config.data_dir).or(of_host);
+        let bound = control_dir.and_then(|dir| security::bind_control(dir));
         let (control_listener, control) = bound.unzip();
         let listeners =
             Listeners { public: listener, in_process: arriving, control: control_listener };
@@ -382,7 +387,9 @@ impl Node {
         let registration = Registration {
             id: stored.id,
             known: [config.known_addresses(), stored.others].concat(),
-            would_found: config.bootstrap && config.known_addresses().is_empty(),
+            would_found: config.bootstrap
+                && config.known_addresses().is_empty()
+                && config.hosted.is_none(),
             address: config.listed_address(),
             founding,
             member: member.clone(),
@@ -475,7 +482,7 @@ impl Node {
 
     /// Makes another voter the leader, and another member a voter in place of this node, if
     /// possible.
-    async fn hand_over(&self) {
+    pub async fn hand_over(&self) {
         let handed =
             tokio::time::timeout(limits::HANDOVER_AT_STOP_MAX, self.member.leave_leadership());
         let made_voter = handed.await.unwrap_or_else(|_| {

@@ -177,6 +177,9 @@ pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
 
 /// Warns about each way in which a stranger can become an admin.
 pub(super) fn warn_if_open(config: &Config, access: &Access) {
+    if config.hosted.is_some() {
+        return;
+    }
     let is_open = access.rules().is_open();
     if public_address(config).is_some() && config.insecure {
         tracing::warn!(

@@ -87,7 +87,7 @@ fn age_of(acked: &SerdeInstantOf<TypeConfig>) -> Duration {
     acked.into_inner().elapsed()
 }
 
-pub(super) fn members_of(membership: &Membership) -> Vec<MemberInfo> {
+pub(crate) fn members_of(membership: &Membership) -> Vec<MemberInfo> {
     let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
     let role = |id: &NodeId, peer: &Peer| if voters.contains(id) { Role::Voter } else { peer.role };
     let member = |(id, peer): (&NodeId, &Peer)| MemberInfo {

@@ -19,6 +19,7 @@ pub use admin::schema::SchemaReporter;
 pub use client::records::SessionRecords;
 pub use context::ConnectionContext;
 pub use net::closings::Closings;
+pub(crate) use net::listen::Callers;
 pub use net::listen::{Listener, Listeners, serve};
 pub use net::sockets::Sockets;
 pub use quire_config::local::TUNNEL;

@@ -87,7 +87,7 @@ fn some_code_has_one_place() {
                 wrong.push(format!("{path}: {code}"));
             }
         };
-        only("unsafe {", place == "sqlite");
+        only("unsafe {", place == "sqlite" || place == "dqlite");
         only("std::fs::File", place == "disk" || COMMANDS.contains(&place.as_str()));
         only("Instant::now()", place != "store" && place != "sqlite" || path.ends_with("tests.rs"));
         only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));

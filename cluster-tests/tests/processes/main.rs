@@ -24,6 +24,7 @@ mod image;
 mod import;
 mod large;
 mod levels;
+mod libdqlite;
 mod log_damage;
 mod membership;
 mod migrate;

@@ -188,7 +188,7 @@ impl NodeArgs {
         let switch = |is_on: bool| is_on.then_some(Value::Boolean(true));
         for (flag, key, value) in [
             ("--dir", "data_dir", text(&self.dir)),
-            ("--id", "id", self.id.map(|id| i64::try_from(id).unwrap_or(i64::MAX).into())),
+            ("--id", "id", self.id.map(|id| id.to_string().into())),
             ("--address", "address", text(&self.address)),
             ("--listen", "listen", text(&self.listen)),
             ("--advertise", "advertise", text(&self.advertise)),

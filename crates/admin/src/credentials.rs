@@ -169,4 +169,8 @@ impl Dial for ControlDial {
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
+
+    fn has_relay(&self) -> bool {
+        true
+    }
 }

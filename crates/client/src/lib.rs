@@ -198,7 +198,7 @@ impl Client {
     ///
     /// [`DriverError::Invalid`]: the address is malformed.
     pub fn at(&self, address: &str) -> Result<Client, DriverError> {
-        address::check(address)?;
+        address::check_for(&*self.inner.options.dial, address)?;
         let (options, background) = (self.inner.options.clone(), self.inner.pool.background());
         let target = Target::Member(address.into());
         Ok(Client::with_target(options, target, Arc::default(), background))

@@ -111,7 +111,8 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
     let has_transaction = values.iter().any(|value| value.key == "timeouts.transaction");
     for Override { key, value, place } in values {
         let known = known_value(&table, &key, &place)?;
-        if std::mem::discriminant(&known) != std::mem::discriminant(&value) {
+        // An id is a number or a text.
+        if key != "id" && std::mem::discriminant(&known) != std::mem::discriminant(&value) {
             return Err(ConfigError(format!("{place}: it must be {}", kind(&known))));
         }
         set(&mut table, &key, value);
@@ -193,7 +194,10 @@ fn from_environment(
 fn parse_like(known: &Value, text: &str, place: &str) -> Result<Value, ConfigError> {
     let parsed = match known {
         Value::String(_) => Some(Value::String(text.to_owned())),
-        Value::Integer(_) => text.parse().ok().map(Value::Integer),
+        Value::Integer(_) => text.parse().map(Value::Integer).ok().or_else(|| {
+            // Only an id may be this large.
+            text.parse::<u64>().is_ok().then(|| Value::String(text.to_owned()))
+        }),
         Value::Boolean(_) => match text {
             "true" | "1" => Some(Value::Boolean(true)),
             "false" | "0" => Some(Value::Boolean(false)),

@@ -59,6 +59,9 @@ pub struct Config {
     /// if the node is the only voter. Only the flag `--accept-loss` sets this field.
     #[serde(skip)]
     pub accept_loss: bool,
+    /// Set by Quire's `libdqlite.so.0`, and by no file or flag.
+    #[serde(skip)]
+    pub hosted: Option<Hosted>,
     /// True when unencrypted traffic is allowed on addresses other than loopback. A cluster then
     /// has access control only after `quire access on`. Default false.
     pub insecure: bool,
@@ -104,6 +107,15 @@ pub enum PeerTls {
     /// Peers may use plain text too, while a cluster changes to TLS.
     Accept,
     Demand,
+}
+
+/// The node runs in a *host*: a program that was written for dqlite. The host decides who may
+/// connect, what an address means, and who is a member.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Hosted {
+    /// Directory of the control socket. Without it, the node has none.
+    pub control_dir: Option<PathBuf>,
 }
 
 /// Properties of this member that the leader uses when it assigns roles.
@@ -349,6 +361,7 @@ impl Default for Config {
             bootstrap: false,
             wait: false,
             accept_loss: false,
+            hosted: None,
             insecure: false,
             secret_file: None,
             invite_file: None,

@@ -19,7 +19,14 @@ pub const TUNNEL: [u8; 8] = *b"QUIREVIA";
 /// Reads the address at which the directory's node last started, if possible.
 pub fn last_address(dir: &Path) -> Option<String> {
     let text = std::fs::read_to_string(dir.join(IDENTITY_FILE)).ok()?;
-    Some(text.parse::<toml::Table>().ok()?.get("address")?.as_str()?.to_owned())
+    // A table of TOML could not hold an id from 2^63.
+    #[derive(serde::Deserialize)]
+    struct Identity {
+        address: String,
+        #[serde(rename = "id")]
+        _id: Option<u64>,
+    }
+    toml::from_str(&text).ok().map(|it: Identity| it.address)
 }
 
 /// Returns the addresses that belong to this machine. May block, because it looks up names.

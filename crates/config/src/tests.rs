@@ -21,6 +21,22 @@ fn uncommented(text: &str) -> String {
 }
 
 #[test]
+fn an_id_has_64_bits_in_each_source() {
+    let (largest, dir) = (u64::MAX.to_string(), tempfile::tempdir().unwrap());
+    let from = |id: &str| Config::load(None, [("QUIRE_ID".to_owned(), id.to_owned())], &[]);
+    let config = from(&largest).unwrap();
+    assert_eq!(config.id, Some(u64::MAX));
+    std::fs::write(dir.path().join("printed"), config.to_toml()).unwrap();
+    assert_eq!(Config::from_file(&dir.path().join("printed")), Ok(config));
+    for wrong in ["-1", "one", "18446744073709551616"] {
+        assert!(from(wrong).unwrap_err().0.contains("whole number"), "{wrong}");
+    }
+    let identity = format!("id = {largest}\naddress = \"a:1\"\n");
+    std::fs::write(dir.path().join(crate::local::IDENTITY_FILE), identity).unwrap();
+    assert_eq!(crate::local::last_address(dir.path()).as_deref(), Some("a:1"));
+}
+
+#[test]
 fn node_toml_shows_every_key_at_its_default() {
     let text = example("node.toml");
     assert_eq!(toml::from_str::<Config>(&text).unwrap(), Config::default());

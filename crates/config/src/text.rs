@@ -91,14 +91,30 @@ as_text!(
 
 /// A node's id; 0 means none.
 pub(crate) mod id {
+    use serde::de::Error as _;
     use serde::{Deserialize, Deserializer, Serializer};
 
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "it must be a whole number from 0 to 18446744073709551615")]
+    enum Written {
+        Number(u64),
+        /// TOML has no numbers from 2^63.
+        Digits(String),
+    }
+
     pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
-        Ok(Some(u64::deserialize(from)?).filter(|id| *id != 0))
+        let id = match Written::deserialize(from)? {
+            Written::Number(id) => id,
+            Written::Digits(id) => {
+                id.parse().map_err(|_| D::Error::custom("it must be a whole number"))?
+            }
+        };
+        Ok(Some(id).filter(|id| *id != 0))
     }
 
     pub(crate) fn serialize<S: Serializer>(value: &Option<u64>, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_u64(value.unwrap_or(0))
+        let id = value.unwrap_or(0);
+        if i64::try_from(id).is_ok() { to.serialize_u64(id) } else { to.collect_str(&id) }
     }
 }
 

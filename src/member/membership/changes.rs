@@ -52,7 +52,9 @@ impl Membership {
 
     pub(crate) async fn remove_member(&self, id: NodeId) -> Result<(), ChangeFailure> {
         self.leader.check_leads()?;
-        self.check_disks_without(id)?;
+        if self.shared.config.hosted.is_none() {
+            self.check_disks_without(id)?;
+        }
         if id != self.shared.id {
             return self.shared.core.remove(id, ChangeTurn::Now).await;
         }

@@ -64,10 +64,15 @@ impl Membership {
         // True if the node's data directory has no log and no stored vote. If such a node is listed
         // as a voter, it has lost entries that it had acknowledged.
         let is_empty = matches!(past, Past::Fresh | Past::Told);
-        let changed = match members.iter().find(|member| member.id == id) {
+        let known = members.iter().find(|member| member.id == id);
+        // Only a host adds members and gives them addresses.
+        let is_hosted = self.shared.config.hosted.is_some();
+        let address = known.filter(|_| is_hosted).map_or(address, |it| &it.address);
+        let changed = match known {
             None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
                 return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
             }
+            None if is_hosted => return None,
             // A request can name any id and any address. So the leader adds the node only if a node
             // with that id answers a ping at `address`.
             None if !self.answers_at(id, address).await => {
@@ -217,7 +222,8 @@ impl Membership {
     /// that address yet. Does nothing if another process still answers as that member at the listed
     /// address.
     pub(crate) async fn note_moved(&self, id: NodeId, address: &str) {
-        let Some(listed) = self.shared.listed(id) else { return };
+        let listed = self.shared.listed(id).filter(|_| self.shared.config.hosted.is_none());
+        let Some(listed) = listed else { return };
         if listed.address == address || !self.runs_elsewhere(&listed, address).await {
             self.shared.network.moved(id, &listed.address, address);
         }

@@ -11,9 +11,11 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 
 use crate::raft::command::{Decoded, decode};
-use crate::raft::membership::Members;
+use crate::raft::core::members_of;
+use crate::raft::membership::{Members, decode_membership, read_stored_membership};
+use crate::raft::types::Membership;
 use quire_base::codec::Reader;
-use quire_base::{DatabaseId, DatabaseName, Executor, NodeId, Randomness};
+use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, NodeId, Randomness};
 use quire_disk::{self, Disk, RealDisk};
 use quire_store::log::{
     self, Done, Entry, EntryKind, Log, LogError, LogId, LogOptions, LogState, ReadOnlyLog, Vote,
@@ -35,6 +37,8 @@ pub struct Offline {
     state: LogState,
     /// Last known membership.
     pub members: Members,
+    /// The same with roles.
+    pub(crate) listed: Vec<MemberInfo>,
     /// Databases and their versions, after all entries of the log.
     pub databases: BTreeMap<String, u64>,
 }
@@ -61,7 +65,11 @@ impl Offline {
             )),
             error => failed(error),
         })?;
-        let (_, mut members) = Members::of_record(recorded.membership.into()).map_err(failed)?;
+        let mut membership = Membership::default();
+        if !recorded.membership.is_empty() {
+            let stored = read_stored_membership(&mut Reader::shared(recorded.membership.into()));
+            membership = stored.map_err(failed)?.membership().clone();
+        }
         let mut versions = Versions::default();
         versions.known.extend(
             described
@@ -74,14 +82,15 @@ impl Offline {
             let Some(Entry { kind, payload, id }) = entry else { continue };
             match kind {
                 EntryKind::Blank => {}
-                EntryKind::Membership => members = Members::of_entry(payload).map_err(failed)?,
+                EntryKind::Membership => membership = decode_membership(payload).map_err(failed)?,
                 EntryKind::Command if Some(id) <= recorded.last => {}
                 EntryKind::Command => versions.note(index, &payload),
             }
         }
         let visible = |(name, _): &(String, u64)| DatabaseName::new(name).is_ok();
         let databases = versions.known.into_values().filter(visible).collect();
-        Ok(Offline { disk, stored, state: look.state(), members, databases })
+        let (members, listed) = (Members::of(&membership), members_of(&membership));
+        Ok(Offline { disk, stored, state: look.state(), members, listed, databases })
     }
 
     pub fn node(&self) -> NodeId {
@@ -111,27 +120,8 @@ impl Offline {
         let alone = Members::alone(self.stored.id, &self.stored.address);
         let payload = alone.encode().ok_or_else(|| failed("a membership without an address"))?;
         let kept = self.keep_a_copy().map_err(failed)?;
-        let Offline { disk, mut stored, members, .. } = self;
-        let (cluster, own) = (stored.cluster_id(), stored.id);
-        let others = members.addresses.iter().filter(|(id, _)| **id != own);
-        stored.old_members.extend(others.map(|(_, address)| old_member(cluster, address)));
-        stored.recovered_at = None;
-        log::forget_end(&*disk).map_err(failed)?;
-        silence::forget_others(&*disk).map_err(failed)?;
-        let (recorded, _) = Catalog::recorded_on(&*disk).map_err(failed)?;
-        let options = LogOptions { covered: recorded.last, ..LogOptions::default() };
-        let log = Log::open(disk.clone(), Executor::Inline, options).map_err(failed)?;
-        // An interrupted install may have left a snapshot that is newer than the log.
-        let catalog = Catalog::open(disk.clone()).map_err(failed)?;
-        finish_install(&log, &catalog)?;
-        check_log_reaches(&log, &catalog)?;
-        let (id, cluster) = (stored.id, random.next_u64().max(1));
-        // Stores the new cluster id before the new membership. After a crash in between, the node
-        // still has the old membership. But the old members refuse the new cluster id, so the node
-        // cannot form a quorum with them.
-        let stored =
-            StoredIdentity { silent: false, entries_needed: None, ..stored.in_cluster(cluster) };
-        stored.store(&*disk).map_err(failed)?;
+        let (disk, id, address) = (self.disk.clone(), self.stored.id, self.stored.address.clone());
+        let log = self.enter_cluster(random.next_u64().max(1), id, address, |it| it == id)?;
         let LogState { vote, last, .. } = log.state();
         let term = vote.map_or(0, |vote| vote.term).max(last.map_or(0, |last| last.term)) + 1;
         let index = last.map_or(0, |last| last.index + 1);
@@ -145,6 +135,37 @@ impl Offline {
         losses::unmark(&*disk).map_err(failed)?;
         stamp::renew(&*disk).map_err(failed)?;
         Ok(kept)
+    }
+
+    /// Makes the directory that of node `id` in `cluster`, and opens its log for the new membership.
+    /// Old members are told that their cluster has ended, unless they stay.
+    pub(super) fn enter_cluster(
+        self,
+        cluster: u64,
+        id: NodeId,
+        address: String,
+        stays: impl Fn(NodeId) -> bool,
+    ) -> Result<Log, NodeError> {
+        let Offline { disk, mut stored, members, .. } = self;
+        let old = stored.cluster_id();
+        let gone = members.addresses.iter().filter(|(id, _)| old != cluster && !stays(**id));
+        stored.old_members.extend(gone.map(|(_, address)| old_member(old, address)));
+        log::forget_end(&*disk).map_err(failed)?;
+        silence::forget_others(&*disk).map_err(failed)?;
+        let (recorded, _) = Catalog::recorded_on(&*disk).map_err(failed)?;
+        let options = LogOptions { covered: recorded.last, ..LogOptions::default() };
+        let log = Log::open(disk.clone(), Executor::Inline, options).map_err(failed)?;
+        // An interrupted install may have left a snapshot that is newer than the log.
+        let catalog = Catalog::open(disk.clone()).map_err(failed)?;
+        finish_install(&log, &catalog)?;
+        check_log_reaches(&log, &catalog)?;
+        // Stores the new cluster id before the new membership. After a crash in between, the node
+        // still has the old membership. But the old members refuse the new cluster id, so the node
+        // cannot form a quorum with them.
+        let (silent, entries_needed, recovered_at) = (false, None, None);
+        let stored = StoredIdentity { id, address, silent, entries_needed, recovered_at, ..stored };
+        stored.in_cluster(cluster).store(&*disk).map_err(failed)?;
+        Ok(log)
     }
 
     /// Copies the log, `node.toml` and the checkpoint record into a new directory.
@@ -253,7 +274,7 @@ impl Versions {
     }
 }
 
-fn durable(call: impl FnOnce(Done)) -> Result<(), NodeError> {
+pub(super) fn durable(call: impl FnOnce(Done)) -> Result<(), NodeError> {
     let (tell, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(tell.send(result))));
     receiver.recv().map_err(failed)?.map_err(failed)
@@ -264,7 +285,7 @@ pub(super) fn failed(error: impl ToString) -> NodeError {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::raft::command::create;
     use quire_base::SplitMix;
@@ -272,7 +293,7 @@ mod tests {
 
     /// Node 2 of a cluster of three. Its log has a vote and three entries that are not known to be
     /// committed. One entry creates a database.
-    fn survivor() -> FakeDisk {
+    pub(crate) fn survivor() -> FakeDisk {
         let disk = FakeDisk::new();
         let stored = StoredIdentity::new(2, "b:2").in_cluster(77);
         stored.store(&disk).unwrap();
@@ -294,7 +315,7 @@ mod tests {
         disk
     }
 
-    fn look(disk: &FakeDisk) -> Offline {
+    pub(crate) fn look(disk: &FakeDisk) -> Offline {
         Offline::look_at(Arc::new(disk.clone())).unwrap()
     }
 

@@ -20,7 +20,7 @@ use crate::member::membership::{JoinAnswer, Past};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::Identity;
 use crate::raft::messages::{PeerRequest, Question};
-use crate::server::Listener;
+use crate::server::{Callers, Listener};
 use crate::tls::Tls;
 use quire_base::{Env, NodeId, limits};
 use quire_disk::Disk;
@@ -97,7 +97,8 @@ pub(crate) async fn open_log(
             Examined::Needs(gap) => {
                 let peers = peers(&**disk, config, stored)?;
                 let repair = LogRepair { disk, gap: &gap, place, peers };
-                lending(listener, tls, disk, stored, env, repair.run(stored, dialer)).await?
+                lending(listener, tls, disk, config, stored, env, repair.run(stored, dialer))
+                    .await?
             }
             Examined::Unprovable => {
                 Err(format!("{place}, and the lost entries cannot be reconstructed"))
@@ -111,7 +112,7 @@ pub(crate) async fn open_log(
                 // the node keeps the log, and sends its entries to peers that ask, until a leader
                 // has removed this node's vote.
                 let giving_up = give_vote_up(&**disk, config, stored, dialer);
-                lending(listener, tls, disk, stored, env, giving_up).await?;
+                lending(listener, tls, disk, config, stored, env, giving_up).await?;
                 // `set_aside` moves the log away, and the members' addresses may be stored only in
                 // the log. So the addresses are saved in `node.toml` first.
                 stored.others = peers(&**disk, config, stored)?.into_keys().collect();
@@ -135,6 +136,7 @@ async fn lending<T>(
     listener: &mut Listener,
     tls: Option<&Tls>,
     disk: &Arc<dyn Disk>,
+    config: &Config,
     stored: &StoredIdentity,
     env: &Env,
     work: impl Future<Output = T>,
@@ -149,7 +151,7 @@ async fn lending<T>(
     tokio::select! {
         biased;
         done = work => done,
-        never = listener.lend_entries(&identity, tls, lend) => match never {},
+        never = listener.lend_entries_to(Callers::of_node(config), &identity, tls, lend) => match never {},
     }
 }
 

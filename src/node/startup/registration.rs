@@ -234,7 +234,7 @@ impl Registration {
     /// Corrects this node's own address in the membership. Called on the leader.
     async fn list_self(&self) -> Result<(), String> {
         let members = self.member.leadership().members;
-        let here = |address: &str| address == self.address;
+        let here = |address: &str| address == self.address || self.member.config().hosted.is_some();
         if members.iter().any(|member| member.id == self.id && !here(&member.address)) {
             let moved = self.member.move_self(&self.address).await;
             moved.map_err(|failure| failure.to_string())?;

@@ -13,6 +13,8 @@ use quire_disk::{self, Disk};
 
 const PATH: &str = "stamp";
 
+const RECOVERED: &[u8] = b"recovered\n";
+
 /// True if the directory is a copy, or its stamp is damaged. Earlier builds wrote no stamp.
 pub(super) fn is_copy(disk: &dyn Disk) -> io::Result<bool> {
     if !disk.exists(PATH)? {
@@ -35,6 +37,15 @@ pub(crate) fn renew(disk: &dyn Disk) -> io::Result<bool> {
     file.sync()?;
     disk.rename(NEW, PATH)?;
     disk.sync_dir("").map(|()| true)
+}
+
+/// Makes the directory count as a copy, after a recovery with several voters.
+pub(crate) fn mark_recovered(disk: &dyn Disk) -> io::Result<()> {
+    quire_disk::replace(disk, PATH, RECOVERED)
+}
+
+pub(super) fn is_recovered(disk: &dyn Disk) -> bool {
+    quire_disk::read_all(disk, PATH).is_ok_and(|content| content == RECOVERED)
 }
 
 fn remove(disk: &dyn Disk, path: &str) -> io::Result<()> {

@@ -48,6 +48,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(1);
 const ADDRESSES_MAX: usize = 1024;
 
 const COPY: &str = "its data directory is a copy, and may lack acknowledged writes";
+const RECOVERED: &str = "its cluster was recovered or imported";
 const ALWAYS: &str = "`member.wait_for_voters` is set";
 
 /// Decides at the start if the node is sure of its directory. Returns the reason if it is not.
@@ -58,6 +59,7 @@ pub(crate) fn examine(
     promises: &Promises,
 ) -> io::Result<Option<&'static str>> {
     let cause = match stamp::is_copy(disk)? {
+        true if stamp::is_recovered(disk) => Some(RECOVERED),
         true => Some(COPY),
         false => config.member.wait_for_voters.then_some(ALWAYS),
     };

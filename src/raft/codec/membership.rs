@@ -12,7 +12,7 @@ use super::fields::ReadFields as _;
 use super::fields::{put_log_id_option, put_text};
 use crate::raft::types::{Membership, Peer, StoredMembership, log_id, raft_log_id};
 use quire_base::codec::{Malformed, Reader};
-use quire_base::{NodeId, Role};
+use quire_base::{MemberInfo, NodeId, Role};
 use quire_store::log::LogId;
 
 /// Layout that this build writes.
@@ -36,6 +36,15 @@ pub fn decode_membership(bytes: Bytes) -> Result<Membership, Malformed> {
     let membership = read_membership(&mut reader)?;
     reader.finish()?;
     Ok(membership)
+}
+
+/// Encodes members with their roles. `None` without a voter.
+pub(crate) fn encode_listed(members: &[MemberInfo]) -> Option<Bytes> {
+    let voters: BTreeSet<NodeId> = members.iter().filter(|it| it.votes()).map(|it| it.id).collect();
+    let peer = |it: &MemberInfo| (it.id, Peer { address: it.address.clone(), role: it.role });
+    let nodes: BTreeMap<_, _> = members.iter().map(peer).collect();
+    voters.first()?;
+    Some(encode_membership(&Membership::new(vec![voters], nodes).ok()?))
 }
 
 /// Writes a membership with the log id of its entry.

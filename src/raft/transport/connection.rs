@@ -379,8 +379,12 @@ pub enum ConnectError {
     Refused { address: String, reason: String },
 }
 
+/// Further attempts after a relay has closed a connection. With Go 1.19, go-dqlite's relay fails at
+/// each TLS handshake that resumes a session.
+const RELAY_REPEATS: u32 = 3;
+
 /// Connects to node `to` at `address`, within [`limits::PEER_CONNECT_TIMEOUT`]. If `to` is 0, any
-/// node may answer. Makes one attempt: the caller decides about retries.
+/// node may answer. The caller decides about later retries.
 pub fn connect(
     dialer: &Arc<dyn Dial>,
     identity: &Arc<Identity>,
@@ -391,7 +395,7 @@ pub fn connect(
     let address = address::for_members(address).to_owned();
     let (dialer, identity) = (dialer.clone(), identity.clone());
     async move {
-        let handshake = async {
+        let handshake = || async {
             let mut stream = dialer.dial(&address).await?;
             stream.write_all(&PREAMBLE).await?;
             let mut connection = PeerConnection::new(stream);
@@ -406,7 +410,20 @@ pub fn connect(
             connection.admit();
             Ok(((connection, claim), answer))
         };
-        let limited = tokio::time::timeout(limits::PEER_CONNECT_TIMEOUT, handshake).await;
+        let attempts = async {
+            let is_closed = |error: &io::Error| {
+                use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+                matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+            };
+            let mut repeats = if dialer.has_relay() { RELAY_REPEATS } else { 0 };
+            loop {
+                match handshake().await {
+                    Err(error) if repeats > 0 && is_closed(&error) => repeats -= 1,
+                    done => return done,
+                }
+            }
+        };
+        let limited = tokio::time::timeout(limits::PEER_CONNECT_TIMEOUT, attempts).await;
         match limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(((connection, claim), Admission::Admitted { cluster, node, promise, lease_ms })) => {
                 let local = identity.cluster();

@@ -43,7 +43,7 @@ async fn run(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
         Request::Add { id, address } => {
             // Checks leadership first, so that a follower answers "not leader" for any address.
             member.leading_term()?;
-            let address = check_address(&address).await?;
+            let address = check_address(member, &address).await?;
             member.add_member(id, address).await?;
         }
         Request::Assign { id, role } => {
@@ -61,9 +61,12 @@ async fn run(member: &Arc<Member>, request: Request) -> Result<(), Refusal> {
 }
 
 /// Checks that other nodes can dial the address of a new member.
-async fn check_address(address: &Text) -> Result<&str, Refusal> {
+async fn check_address<'a>(member: &Member, address: &'a Text) -> Result<&'a str, Refusal> {
     let refuse = |why: String| Refusal::new(code::ERROR, why);
     let address = address.as_str().ok_or_else(|| refuse("the address is not UTF-8".to_owned()))?;
+    if member.config().hosted.is_some() {
+        return address::check_opaque(address).map(|()| address).map_err(refuse);
+    }
     address::check(address).map_err(refuse)?;
     if address::has_host_name(address) {
         let asked = tokio::time::timeout(RESOLVE_MAX, tokio::net::lookup_host(address)).await;

@@ -172,10 +172,13 @@ impl Dispatcher {
     async fn serve_client(self: Arc<Dispatcher>, mut accepted: Accepted, word: Word) -> Option<()> {
         // The upgrade fails if the node is stopping and no longer waits for clients.
         let serving = self.serving.upgrade()?;
+        // dqlite has no HTTP, so a host does not guard against web pages.
+        let has_http =
+            accepted.origin != Origin::Client || self.context.member.config().hosted.is_none();
         if let Some(handshake) = Handshake::from_word(u64::from_le_bytes(word)) {
             let (context, stopping) = (self.context.clone(), self.stopping.clone());
             gateway::serve(accepted, handshake, context, stopping, serving).await;
-        } else if is_http(word) {
+        } else if is_http(word) && has_http {
             accepted.stream.unread(&word);
             self.on_clients(accepted, |dispatcher, accepted| async move {
                 let _serving = serving;
@@ -192,7 +195,7 @@ impl Dispatcher {
             self.refuse("unknown", "protocol", why);
             // A small number is another version of dqlite's protocol. Its client would take the
             // text for a frame.
-            (u64::from_le_bytes(word) > u64::from(u8::MAX)).then_some(())?;
+            (has_http && u64::from_le_bytes(word) > u64::from(u8::MAX)).then_some(())?;
             accepted.stream.write_all(PROTOCOLS.as_bytes()).await.ok()?;
             self.unless_closed(accepted.permit.state(), accepted.stream.let_read()).await?;
         }

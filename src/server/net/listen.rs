@@ -19,7 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
-use rustix::process::{Resource, getrlimit};
+use rustix::process::{Resource, geteuid, getpid, getrlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{mpsc, watch};
@@ -35,6 +35,7 @@ use quire_base::address::Kind;
 use quire_base::limits;
 use quire_client::Stream;
 use quire_client::wire::Handshake;
+use quire_config::Config;
 
 use super::accepted::{Accepted, Origin};
 use super::dispatch::Dispatcher;
@@ -57,6 +58,32 @@ pub enum Listener {
     /// Streams that the application hands over. After the channel's sender is dropped, `accept`
     /// never returns.
     Streams(mpsc::Receiver<Box<dyn Stream>>),
+}
+
+/// The processes that may connect to a Unix socket. The connections of others are closed.
+#[derive(Clone, Copy)]
+pub(crate) enum Callers {
+    Any,
+    ThisUserOrRoot,
+    ThisProcess,
+}
+
+impl Callers {
+    /// A host checks its clients and peers itself, and then passes them on.
+    pub(crate) fn of_node(config: &Config) -> Callers {
+        if config.hosted.is_some() { Callers::ThisProcess } else { Callers::Any }
+    }
+
+    fn include(self, stream: &UnixStream) -> bool {
+        let peer = || stream.peer_cred().ok();
+        match self {
+            Callers::Any => true,
+            Callers::ThisUserOrRoot => {
+                peer().is_some_and(|it| [0, geteuid().as_raw()].contains(&it.uid()))
+            }
+            Callers::ThisProcess => peer().and_then(|it| it.pid()) == Some(getpid().as_raw_pid()),
+        }
+    }
 }
 
 struct Incoming {
@@ -133,6 +160,16 @@ impl Listener {
         tls: Option<&Tls>,
         read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
     ) -> Infallible {
+        self.lend_entries_to(Callers::Any, identity, tls, read).await
+    }
+
+    pub(crate) async fn lend_entries_to(
+        &mut self,
+        callers: Callers,
+        identity: &Identity,
+        tls: Option<&Tls>,
+        read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
+    ) -> Infallible {
         let serve = async |stream| {
             let peer = tokio::time::timeout(limits::HANDSHAKE_TIMEOUT, accept_peer(stream, tls));
             if let Ok(Some(stream)) = peer.await {
@@ -146,7 +183,7 @@ impl Listener {
             tokio::select! {
                 biased;
                 Some(()) = served.next() => {}
-                incoming = self.accept(), if served.len() < BORROWERS_MAX => match incoming {
+                incoming = self.accept(callers), if served.len() < BORROWERS_MAX => match incoming {
                     Ok(incoming) => served.push(serve(incoming.stream)),
                     Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
                 }
@@ -154,7 +191,7 @@ impl Listener {
         }
     }
 
-    async fn accept(&mut self) -> io::Result<Incoming> {
+    async fn accept(&mut self, callers: Callers) -> io::Result<Incoming> {
         match self {
             Listener::Tcp(listener) => {
                 let (stream, from) = loop {
@@ -169,7 +206,12 @@ impl Listener {
                 Ok(Incoming { stream: Box::new(stream), from, descriptors })
             }
             Listener::Unix(listener) => {
-                let (stream, _) = listener.accept().await?;
+                let stream = loop {
+                    let (stream, _) = listener.accept().await?;
+                    if callers.include(&stream) {
+                        break stream;
+                    }
+                };
                 let descriptors = Descriptors::at(&stream);
                 Ok(Incoming { stream: Box::new(stream), from: None, descriptors })
             }
@@ -229,17 +271,9 @@ pub struct Listeners {
     pub control: Option<UnixListener>,
 }
 
-/// Waits for a connection to the control socket. Other users' connections are closed.
 async fn accept_control(control: &mut Option<Listener>) -> io::Result<Incoming> {
     let Some(listener) = control else { return std::future::pending().await };
-    loop {
-        let incoming = listener.accept().await?;
-        let unix = (&*incoming.stream as &dyn Any).downcast_ref::<UnixStream>();
-        let user = unix.and_then(|unix| unix.peer_cred().ok()).map(|peer| peer.uid());
-        if user == Some(0) || user == Some(rustix::process::geteuid().as_raw()) {
-            return Ok(incoming);
-        }
-    }
+    listener.accept(Callers::ThisUserOrRoot).await
 }
 
 /// Accepts connections until `stopping` is true. Then waits until the clients are answered and
@@ -255,6 +289,7 @@ pub async fn serve(
     let (context, Listeners { mut public, mut in_process, control }) =
         (&dispatcher.context, listeners);
     let mut control = control.map(Listener::Unix);
+    let callers = Callers::of_node(context.member.config());
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
         let (incoming, origin, trusted_as) = tokio::select! {
@@ -264,11 +299,11 @@ pub async fn serve(
                 context.closings.log_repeated();
                 continue;
             }
-            incoming = in_process.accept() => (incoming, Origin::Client, Some("this process")),
+            incoming = in_process.accept(Callers::Any) => (incoming, Origin::Client, Some("this process")),
             incoming = accept_control(&mut control) => {
                 (incoming, Origin::Control, Some("control socket"))
             }
-            incoming = public.accept() => (incoming, Origin::Client, None),
+            incoming = public.accept(callers) => (incoming, Origin::Client, None),
         };
         match incoming {
             Ok(Incoming { stream, from, descriptors }) => {

@@ -32,6 +32,12 @@ pub trait Dial: Send + Sync {
     fn needs_callers_runtime(&self) -> bool {
         false
     }
+
+    /// Returns true if another program passes the connections on. It may know addresses of any form.
+    /// And it may close a new connection, because its own next step has failed.
+    fn has_relay(&self) -> bool {
+        false
+    }
 }
 
 /// TCP and Unix sockets in plain text.
@@ -63,6 +69,11 @@ impl Dial for PlainDial {
 /// Refuses a malformed address, so that a typo is reported before any attempt to connect.
 pub(crate) fn check(address: &str) -> Result<(), DriverError> {
     check_listen(address).map_err(DriverError::Invalid)
+}
+
+/// Like [`check`], unless `dial` knows better.
+pub(crate) fn check_for(dial: &dyn Dial, address: &str) -> Result<(), DriverError> {
+    if dial.has_relay() { Ok(()) } else { check(address) }
 }
 
 #[cfg(test)]

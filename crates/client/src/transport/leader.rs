@@ -380,7 +380,7 @@ impl Leaders {
                 Some(named) if *named == **address => {
                     self.verify(address, connection, answered).await
                 }
-                Some(named) if super::address::check(named).is_ok() => {
+                Some(named) if super::address::check_for(&*self.options.dial, named).is_ok() => {
                     Probe::Names(named.into(), connection)
                 }
                 _ => Probe::Fails(Outcome::Broke(format!("named `{named}`, which is no address"))),

@@ -1,0 +1,140 @@
+//! Clusters of a program on go-dqlite's package `app`.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use cluster_tests::{copy_dir, wait_for};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::host::{Host, Library, kill, start};
+
+const COUNT: &str = "query SELECT count(*) FROM written";
+
+/// Waits until the host's writer has 20 more acknowledged rows. The host ends if it misses one.
+async fn writes_on(host: &mut Host) -> Result<()> {
+    let before: u64 = host.insist("check").await?.parse()?;
+    let more =
+        async || Ok((host.insist("check").await?.parse::<u64>()? > before + 20).then_some(()));
+    wait_for("more rows", more).await
+}
+
+/// Moves the leader to the front.
+async fn leader_first(hosts: &mut [Host], roles: &str) -> Result<Vec<String>> {
+    let (leader, members) = hosts[0].wait_for_roles(roles).await?;
+    let at = hosts.iter().position(|it| it.address == leader).context("the leader")?;
+    hosts.swap(0, at);
+    Ok(members)
+}
+
+async fn life_of_a_cluster(dir: &Path, flags: &[String]) -> Result<()> {
+    let mut hosts = Host::all(4, dir, flags)?;
+    start(&mut hosts[..3], Library::Quire).await?;
+    hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
+    leader_first(&mut hosts[..3], "000").await?;
+
+    hosts[1].ask("write").await?;
+    writes_on(&mut hosts[1]).await?;
+    hosts[0].kill().await?;
+    writes_on(&mut hosts[1]).await?;
+    start(&mut hosts[..1], Library::Quire).await?;
+    hosts[1].kill().await?;
+    start(&mut hosts[1..2], Library::Quire).await?;
+
+    // A fourth member stands by, and takes the vote of a leader that leaves.
+    start(&mut hosts[3..], Library::Quire).await?;
+    leader_first(&mut hosts, "0001").await?;
+    hosts[1].ask("write").await?;
+    writes_on(&mut hosts[1]).await?;
+    hosts[0].ask("handover").await?;
+    hosts[0].ask("close").await?;
+    hosts[0].kill().await?;
+    let (leader, members) = hosts[1].wait_for_roles("0002").await?;
+    let is_spare = |it: &String| it.ends_with(&format!("{},2", hosts[0].address));
+    ensure!(leader != hosts[0].address && members.iter().any(is_spare), "{members:?}");
+    writes_on(&mut hosts[1]).await?;
+
+    // Two of the three voters are lost. The last one goes on alone.
+    hosts[1].kill().await?;
+    start(&mut hosts[1..2], Library::Quire).await?;
+    leader_first(&mut hosts[1..], "0002").await?;
+    let rows = hosts[1].insist(COUNT).await?;
+    kill(&mut hosts[1..]).await?;
+    let survivor = &mut hosts[1..2];
+    let own = members.iter().find(|it| it.contains(&survivor[0].address)).context("its id")?;
+    survivor[0].spawn(Library::Quire)?.ask(&format!("reconfigure {own}")).await?;
+    start(survivor, Library::Quire).await?;
+    survivor[0].wait_for_roles("0").await?;
+    ensure!(survivor[0].ask(COUNT).await? == rows);
+    survivor[0].ask("exec INSERT INTO written VALUES(1)").await.map(drop)
+}
+
+#[tokio::test]
+#[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
+async fn a_cluster_survives_kills_handovers_and_a_lost_quorum() -> Result<()> {
+    life_of_a_cluster(tempfile::tempdir()?.path(), &[]).await
+}
+
+/// With TLS, all traffic passes the host: its connect function, and its proxy to an abstract socket.
+#[tokio::test]
+#[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
+async fn a_cluster_with_tls_survives_the_same() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (pem, own) = (dir.path().join("pem"), rcgen::generate_simple_self_signed(["app".into()])?);
+    std::fs::write(&pem, own.cert.pem() + &own.signing_key.serialize_pem())?;
+    life_of_a_cluster(dir.path(), &[format!("-tls={}", pem.display())]).await
+}
+
+/// LXD 5.0 recovers each member by itself. Two that are behind are a quorum, and start first.
+#[tokio::test]
+#[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
+async fn members_that_are_recovered_apart_wait_for_the_newest() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut hosts = Host::all(3, dir.path(), &[])?;
+    start(&mut hosts, Library::Quire).await?;
+    hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
+    let members = leader_first(&mut hosts, "000").await?;
+    hosts[1].kill().await?;
+    hosts[0].ask("exec INSERT INTO written VALUES(1), (2)").await?;
+    hosts[0].kill().await?;
+    hosts[2].kill().await?;
+    // The third machine is replaced, and gets a copy of the older directory.
+    std::fs::remove_dir_all(hosts[2].dir.join("quire"))?;
+    let reconfigure = format!("reconfigure {}", members.join(" "));
+    for host in &mut hosts[..2] {
+        host.spawn(Library::Quire)?.ask(&reconfigure).await?;
+    }
+    copy_dir(&hosts[1].dir.join("quire"), &hosts[2].dir.join("quire"))?;
+
+    for host in &mut hosts[1..] {
+        host.spawn(Library::Quire)?.ask("start").await?;
+    }
+    let behind = quire_client::Client::new([hosts[1].address.clone()], Default::default())?
+        .at(&hosts[1].address)?;
+    let waits = async || {
+        let status = format!("{:?}", behind.status().await?);
+        Ok(status.contains("until all voters answer").then_some(()))
+    };
+    wait_for("the older members to wait", waits).await?;
+    start(&mut hosts[..1], Library::Quire).await?;
+    for host in &mut hosts[1..] {
+        host.insist("open shop").await?;
+        ensure!(host.insist(COUNT).await? == "2");
+    }
+    hosts[0].kill().await?;
+    hosts[1].insist("exec REPLACE INTO written VALUES(3)").await?;
+    ensure!(hosts[2].insist(COUNT).await? == "3");
+    Ok(())
+}
+
+/// A web page can send a request to a port of its browser's machine.
+#[tokio::test]
+#[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
+async fn the_port_of_a_host_speaks_no_http() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut hosts = Host::all(1, dir.path(), &[])?;
+    start(&mut hosts, Library::Quire).await?;
+    let mut browser = tokio::net::TcpStream::connect(&hosts[0].address).await?;
+    browser.write_all(b"GET /db HTTP/1.0\r\n\r\n").await?;
+    ensure!(!matches!(browser.read(&mut [0]).await, Ok(1)));
+    Ok(())
+}

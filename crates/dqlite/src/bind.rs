@@ -1,0 +1,66 @@
+//! The socket at which a node listens. The host binds it before any runtime exists.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{self, UnixListener};
+
+use quire::base::{Env, limits};
+use quire::server::Listener;
+
+use crate::failure::Failure;
+
+const DEFAULT_PORT: u16 = 8080;
+
+/// Attempts to find a free name.
+const NAMES_MAX: usize = 100;
+
+pub(crate) enum Bound {
+    Tcp(TcpListener),
+    Abstract(UnixListener),
+}
+
+/// Adds dqlite's default port to a bare IP address.
+pub(crate) fn with_port(address: &str) -> String {
+    let bare = address.trim_matches(['[', ']']).parse::<IpAddr>();
+    bare.map_or(address.to_owned(), |ip| SocketAddr::new(ip, DEFAULT_PORT).to_string())
+}
+
+impl Bound {
+    /// Also returns the address, with the chosen name for `@`.
+    pub(crate) fn at(address: &str) -> Result<(Bound, String), Failure> {
+        let named = |name: &str| {
+            let listener = UnixListener::bind_addr(&net::SocketAddr::from_abstract_name(name)?)?;
+            Ok((Bound::Abstract(listener), format!("@{name}")))
+        };
+        // Linux's own names have five hexadecimal digits, too.
+        let free = |_| named(&format!("{:05x}", Env::real().random.next_u64() >> 44)).ok();
+        let bound: io::Result<_> = match address.strip_prefix('@') {
+            Some("") => (0..NAMES_MAX).find_map(free).ok_or(io::ErrorKind::AddrInUse.into()),
+            Some(name) => named(name),
+            None => {
+                TcpListener::bind(with_port(address)).map(|it| (Bound::Tcp(it), address.into()))
+            }
+        };
+        bound.map_err(|error| {
+            let why = format!("cannot bind {address}: {error}");
+            let is_misuse = error.kind() == io::ErrorKind::InvalidInput;
+            if is_misuse { Failure::Misuse(why) } else { Failure::Error(why) }
+        })
+    }
+
+    /// Must run within a runtime.
+    pub(crate) fn into_listener(self) -> io::Result<Listener> {
+        Ok(match self {
+            Bound::Tcp(tcp) => {
+                rustix::net::listen(&tcp, limits::CONNECTING_MAX)?;
+                tcp.set_nonblocking(true)?;
+                Listener::Tcp(tcp.try_into()?)
+            }
+            Bound::Abstract(unix) => {
+                unix.set_nonblocking(true)?;
+                Listener::Unix(unix.try_into()?)
+            }
+        })
+    }
+}

@@ -1,0 +1,229 @@
+//! Connections to other members, through the host's function.
+//!
+//! That function blocks, and go-dqlite runs only one call at a time, for up to 5 s. A node waits
+//! for just one second. So members that worked come first, a member that took long to fail must
+//! wait, and a socket that came too late is kept for the next attempt.
+//!
+//! *Invariant*: one thread makes the calls, and none after the node's stop.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ffi::{CStr, CString};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::thread::{Builder, JoinHandle};
+use std::time::{Duration, Instant};
+
+use futures::channel::oneshot;
+use futures::future::BoxFuture;
+use parking_lot::{Condvar, Mutex, MutexGuard};
+use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
+use rustix::net::{AddressFamily, getsockname};
+use tokio::net::{TcpStream, UnixStream};
+
+use quire::client::{Dial, Stream};
+use quire::raft::connection::{NodeDial, prepare_tcp};
+
+use crate::bind::with_port;
+
+/// The host's function.
+pub(crate) type Connect = Arc<dyn Fn(&CStr) -> Option<OwnedFd> + Send + Sync>;
+
+/// After a failed call, its address waits this many times as long as the call took.
+const BACKOFF: u32 = 3;
+const BACKOFF_MAX: Duration = Duration::from_secs(15);
+
+/// Age up to which a late socket is used. The other member soon closes a silent one.
+const LATE_MAX: Duration = Duration::from_secs(3);
+
+/// Above this number, addresses without a waiting attempt are forgotten.
+const ADDRESSES_MAX: usize = 256;
+
+#[derive(Default)]
+struct Peer {
+    /// An attempt that has given up stays, until the next one takes its place.
+    waiting: VecDeque<oneshot::Sender<OwnedFd>>,
+    late: Option<(Instant, OwnedFd)>,
+    /// Set if the last call failed.
+    retry_at: Option<Instant>,
+    called_at: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// `None` after the stop.
+    peers: Mutex<Option<BTreeMap<String, Peer>>>,
+    changed: Condvar,
+}
+
+pub(crate) struct Connector {
+    /// The node's address, and where it listens.
+    own: (String, String),
+    /// `None` if the host has no function.
+    queue: Option<Arc<Queue>>,
+}
+
+/// Dropping it waits for a running call, and ends the thread.
+pub(crate) struct Calls(Arc<Queue>, Option<JoinHandle<()>>);
+
+impl Drop for Calls {
+    fn drop(&mut self) {
+        *self.0.peers.lock() = None;
+        self.0.changed.notify_one();
+        let _ = self.1.take().map(JoinHandle::join);
+    }
+}
+
+impl Connector {
+    pub(crate) fn start(
+        own: (String, String),
+        connect: Option<Connect>,
+    ) -> io::Result<(Connector, Option<Calls>)> {
+        let Some(connect) = connect else { return Ok((Connector { own, queue: None }, None)) };
+        let queue =
+            Arc::new(Queue { peers: Mutex::new(Some(BTreeMap::new())), ..Queue::default() });
+        let of = queue.clone();
+        let thread =
+            Builder::new().name("quire-connect".into()).spawn(move || of.serve(&connect))?;
+        Ok((Connector { own, queue: Some(queue.clone()) }, Some(Calls(queue, Some(thread)))))
+    }
+}
+
+impl Dial for Connector {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async move {
+            match &self.queue {
+                // A host need not know the way to itself: a lone LXD has the address `1`.
+                _ if address == self.own.0 => NodeDial.dial(&with_port(&self.own.1)).await,
+                None => NodeDial.dial(&with_port(address)).await,
+                // The function gives no reason. A refusal lets an election begin at once.
+                Some(queue) => stream_of(queue.ask(address).await.map_err(|_| {
+                    io::Error::new(io::ErrorKind::ConnectionRefused, "the host cannot connect")
+                })?),
+            }
+        })
+    }
+
+    fn has_relay(&self) -> bool {
+        self.queue.is_some()
+    }
+}
+
+fn stream_of(socket: OwnedFd) -> io::Result<Box<dyn Stream>> {
+    ioctl_fionbio(&socket, true)?;
+    if getsockname(&socket)?.address_family() == AddressFamily::UNIX {
+        return Ok(Box::new(UnixStream::from_std(socket.into())?));
+    }
+    let tcp = TcpStream::from_std(socket.into())?;
+    prepare_tcp(&tcp)?;
+    Ok(Box::new(tcp))
+}
+
+impl Queue {
+    /// The sender is dropped if there is no connection.
+    fn ask(&self, address: &str) -> oneshot::Receiver<OwnedFd> {
+        let ((sender, receiver), mut peers) = (oneshot::channel(), self.peers.lock());
+        let Some(peers) = peers.as_mut() else { return receiver };
+        if peers.len() > ADDRESSES_MAX {
+            peers.retain(|_, peer| !peer.waiting.is_empty());
+        }
+        let peer = peers.entry(address.to_owned()).or_default();
+        if let Some((_, socket)) = peer.late.take().filter(|(at, _)| at.elapsed() < LATE_MAX) {
+            let _ = sender.send(socket);
+        } else if peer.retry_at.is_none_or(|at| at <= Instant::now()) {
+            peer.waiting.retain(|it| !it.is_canceled());
+            peer.waiting.push_back(sender);
+            self.changed.notify_one();
+        }
+        receiver
+    }
+
+    fn serve(&self, connect: &Connect) {
+        let mut guard = self.peers.lock();
+        while let Some(peers) = guard.as_mut() {
+            let wanted = peers.iter().filter(|(_, peer)| !peer.waiting.is_empty());
+            let next = wanted.min_by_key(|(_, peer)| (peer.retry_at.is_some(), peer.called_at));
+            let Some(address) = next.map(|(address, _)| address.clone()) else {
+                self.changed.wait(&mut guard);
+                continue;
+            };
+            let began = Instant::now();
+            let call = || connect(&CString::new(address.as_str()).ok()?);
+            let socket = MutexGuard::unlocked(&mut guard, call);
+            if let Some(peer) = guard.as_mut().and_then(|peers| peers.get_mut(&address)) {
+                peer.deliver(socket.filter(|it| fcntl_setfd(it, FdFlags::CLOEXEC).is_ok()), began);
+            }
+        }
+    }
+}
+
+impl Peer {
+    fn deliver(&mut self, socket: Option<OwnedFd>, began: Instant) {
+        let now = Instant::now();
+        self.called_at = Some(now);
+        self.retry_at = socket.is_none().then(|| now + BACKOFF_MAX.min((now - began) * BACKOFF));
+        let Some(mut socket) = socket else { return self.waiting.clear() };
+        while let Some(sender) = self.waiting.pop_front() {
+            let Err(unsent) = sender.send(socket) else { return };
+            socket = unsent;
+        }
+        self.late = Some((now, socket));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::{Receiver, Sender, channel};
+
+    use futures::executor::block_on;
+
+    use super::*;
+
+    /// A host that names each address, and then waits to be told if the call succeeds.
+    fn host() -> (Arc<Queue>, Receiver<String>, Sender<bool>, Calls) {
+        let ((called, calls), (answer, answers)) = (channel(), channel());
+        let answers = Mutex::new(answers);
+        let connect: Connect = Arc::new(move |address| {
+            called.send(address.to_str().unwrap().to_owned()).unwrap();
+            let succeeds = answers.lock().recv() == Ok(true);
+            succeeds.then(|| std::os::unix::net::UnixStream::pair().unwrap().0.into())
+        });
+        let (connector, thread) = Connector::start(Default::default(), Some(connect)).unwrap();
+        (connector.queue.unwrap(), calls, answer, thread.unwrap())
+    }
+
+    #[test]
+    fn a_member_that_worked_comes_before_one_that_failed() {
+        let (queue, calls, answer, _thread) = host();
+        let past = Instant::now();
+        let failed = Peer { retry_at: Some(past), ..Peer::default() };
+        queue.peers.lock().as_mut().unwrap().insert("dead".to_owned(), failed);
+        let busy = queue.ask("busy");
+        assert_eq!(calls.recv().unwrap(), "busy");
+        let (dead, live) = (queue.ask("dead"), queue.ask("live"));
+        [true, true, false].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
+        assert_eq!([busy, live, dead].map(|it| block_on(it).is_ok()), [true, true, false]);
+        assert_eq!(calls.try_iter().collect::<Vec<_>>(), ["live", "dead"]);
+    }
+
+    #[test]
+    fn a_late_socket_serves_the_next_attempt() {
+        let (queue, calls, answer, _thread) = host();
+        drop(queue.ask("slow"));
+        calls.recv().unwrap();
+        let other = queue.ask("other");
+        [true, true].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
+        block_on(other).unwrap();
+        assert!(queue.ask("slow").try_recv().unwrap().is_some());
+        assert_eq!(calls.try_iter().collect::<Vec<_>>(), ["other"]);
+    }
+
+    #[test]
+    fn a_member_that_took_long_to_fail_is_not_called_for_a_while() {
+        let (queue, calls, _answer, _thread) = host();
+        let mut peer = Peer::default();
+        peer.deliver(None, Instant::now().checked_sub(Duration::from_secs(5)).unwrap());
+        queue.peers.lock().as_mut().unwrap().insert("dead".to_owned(), peer);
+        assert!(queue.ask("dead").try_recv().is_err() && calls.try_recv().is_err());
+    }
+}

@@ -1,0 +1,156 @@
+//! A node as its host sees it: settings first, and then a start and a stop.
+
+use std::ffi::{CStr, CString};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use quire::base::{MemberInfo, NodeId, address};
+use quire::node::Config;
+use quire::node::config::{Log, Timeouts};
+use quire::node::hosted::HostDir;
+
+use crate::bind::Bound;
+use crate::connect::Connect;
+use crate::failure::Failure;
+use crate::running::Running;
+
+/// Names the directory of the control socket. The commands read the same variable.
+const CONTROL: &str = "QUIRE_CONTROL";
+
+/// The variable of the setting `log.level`.
+const LOG_LEVEL: &str = "QUIRE_LOG__LEVEL";
+
+pub(crate) struct Handle {
+    dir: HostDir,
+    config: Config,
+    bind_address: Option<CString>,
+    /// The socket of `bind_address`, until the start.
+    bound: Option<Bound>,
+    connect: Option<Connect>,
+    running: Option<Running>,
+    last_failure: CString,
+}
+
+impl Handle {
+    pub(crate) fn new(id: NodeId, address: &str, dir: HostDir) -> Handle {
+        let (config, last_failure) = (dir.config(id, address), CString::default());
+        let (bind_address, bound, connect, running) = (None, None, None, None);
+        Handle { dir, config, bind_address, bound, connect, running, last_failure }
+    }
+
+    pub(crate) fn check_arguments(&self) -> Result<(), Failure> {
+        if self.config.id == Some(0) {
+            return Err(Failure::misuse("no node has the id 0"));
+        }
+        if !self.dir.path().is_dir() {
+            return Err(Failure::Error(format!("{} is no directory", self.dir.path().display())));
+        }
+        address::check_opaque(&self.config.address).map_err(Failure::Misuse)
+    }
+
+    pub(crate) fn note_failure(&mut self, why: &str) {
+        self.last_failure = CString::new(why).unwrap_or_default();
+    }
+
+    pub(crate) fn last_failure(&self) -> &CStr {
+        &self.last_failure
+    }
+
+    pub(crate) fn settings(&mut self) -> Result<&mut Config, Failure> {
+        match self.running {
+            Some(_) => Err(Failure::misuse("the node runs: stop it first")),
+            None => Ok(&mut self.config),
+        }
+    }
+
+    pub(crate) fn bind(&mut self, address: &str) -> Result<(), Failure> {
+        self.settings()?;
+        self.bound = None;
+        let (bound, name) = Bound::at(address)?;
+        (self.bound, self.bind_address) = (Some(bound), CString::new(name).ok());
+        Ok(())
+    }
+
+    pub(crate) fn bind_address(&self) -> Option<&CStr> {
+        self.bind_address.as_deref()
+    }
+
+    pub(crate) fn set_connect(&mut self, connect: Connect) -> Result<(), Failure> {
+        self.settings()?;
+        self.connect = Some(connect);
+        Ok(())
+    }
+
+    pub(crate) fn set_latency(&mut self, latency: Duration) -> Result<(), Failure> {
+        if !(Duration::from_millis(1)..=Duration::from_secs(3600)).contains(&latency) {
+            return Err(Failure::misuse("a latency is from 1 ms to an hour"));
+        }
+        let (timeouts, least) = (&mut self.settings()?.timeouts, Timeouts::default());
+        timeouts.heartbeat = least.heartbeat.max(latency * 3 / 2);
+        timeouts.election_min = least.election_min.max(latency * 15);
+        timeouts.election_max = least.election_max.max(latency * 30);
+        let longest = timeouts.election_max;
+        self.config.roles.offline_after = self.config.roles.offline_after.max(longest * 2);
+        Ok(())
+    }
+
+    pub(crate) fn start(&mut self) -> Result<(), Failure> {
+        let mut config = self.settings()?.clone();
+        start_logging();
+        if let Some(hosted) = &mut config.hosted {
+            hosted.control_dir = control_dir(self.dir.path())?;
+        }
+        let named = self.bind_address().map(CStr::to_string_lossy);
+        let at = named.map_or(config.address.clone(), |it| it.into_owned());
+        let (bound, at) =
+            self.bound.take().map_or_else(|| Bound::at(&at), |it| Ok((it, at.clone())))?;
+        self.running =
+            Some(Running::start(self.dir.clone(), config, bound, at, self.connect.clone())?);
+        Ok(())
+    }
+
+    pub(crate) fn hand_over(&mut self) -> Result<(), Failure> {
+        self.running.as_ref().ok_or(Failure::misuse("the node does not run"))?.hand_over()
+    }
+
+    pub(crate) fn stop(&mut self) -> Result<(), Failure> {
+        self.running.take().ok_or(Failure::misuse("the node does not run"))?.stop()
+    }
+
+    pub(crate) fn recover(&mut self, members: &[MemberInfo]) -> Result<(), Failure> {
+        self.settings()?;
+        start_logging();
+        // go-dqlite shows only the code of this failure.
+        Ok(self.dir.recover(members).inspect_err(|error| tracing::error!(%error, "no recovery"))?)
+    }
+
+    /// Returns its index and its term.
+    pub(crate) fn last_entry(&mut self) -> Result<(u64, u64), Failure> {
+        self.settings()?;
+        Ok(self.dir.last_entry()?.map_or((0, 0), |last| (last.index, last.term)))
+    }
+}
+
+fn start_logging() {
+    let start = |level: String| quire_admin::logging::start(&Log { level, ..Log::default() }).ok();
+    let _ = std::env::var(LOG_LEVEL).ok().and_then(start).or_else(|| start("warn".to_owned()));
+}
+
+fn control_dir(data: &Path) -> Result<Option<PathBuf>, Failure> {
+    let Some(dir) = std::env::var_os(CONTROL).filter(|it| !it.is_empty()) else { return Ok(None) };
+    let dir = PathBuf::from(dir);
+    let wrong = |why: String| Failure::Error(format!("{CONTROL}={}: {why}", dir.display()));
+    let existing = dir.ancestors().find_map(|it| it.canonicalize().ok());
+    if existing.zip(data.canonicalize().ok()).is_some_and(|(it, data)| it.starts_with(data)) {
+        // LXD copies that directory while it runs, and would fail at a socket.
+        return Err(wrong("name a directory outside of the node's".to_owned()));
+    }
+    quire::disk::create_private_dir(&dir).map_err(|error| wrong(error.to_string()))?;
+    if std::os::unix::net::UnixStream::connect(dir.join(quire::node::security::CONTROL_SOCKET))
+        .is_ok()
+    {
+        tracing::warn!(dir = %dir.display(), "another node has that control socket, so this one has none");
+        return Ok(None);
+    }
+    Ok(Some(dir))
+}

@@ -1,0 +1,13 @@
+//! `libdqlite.so.0`: a [hosted](quire::node::hosted) node behind dqlite's C interface.
+//! `include/dqlite.h` describes each function, and docs/libdqlite.md the whole.
+//!
+//! *Invariant*: no panic leaves a function. Loading the library starts no thread, and it sets no
+//! signal handler. Only `ffi` and `signals` have unsafe code.
+
+mod bind;
+mod connect;
+mod failure;
+mod ffi;
+mod handle;
+mod running;
+mod signals;

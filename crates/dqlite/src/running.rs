@@ -1,0 +1,89 @@
+//! The thread that starts a node, watches it, and stops it. The host's threads only wait for it, so
+//! they need no runtime, and keep their signal masks.
+
+use std::sync::{Arc, mpsc};
+use std::thread::{Builder, JoinHandle};
+
+use tokio::sync::mpsc as orders;
+
+use quire::node::hosted::HostDir;
+use quire::node::{Config, Node};
+
+use crate::bind::Bound;
+use crate::connect::{Connect, Connector};
+use crate::failure::Failure;
+use crate::signals::block_signals;
+
+/// Gets a message when the start or the handover is done.
+type Done = mpsc::SyncSender<()>;
+
+pub(crate) struct Running {
+    /// Dropping it stops the node.
+    handovers: orders::Sender<Done>,
+    thread: JoinHandle<Result<(), String>>,
+}
+
+impl Running {
+    /// `bound` listens at `bind_address`.
+    pub(crate) fn start(
+        dir: HostDir,
+        config: Config,
+        bound: Bound,
+        bind_address: String,
+        connect: Option<Connect>,
+    ) -> Result<Running, Failure> {
+        let ((started, has_started), (handovers, asked)) =
+            (mpsc::sync_channel(1), orders::channel(1));
+        let run = move || {
+            block_signals();
+            let text = |error: std::io::Error| error.to_string();
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let own = (config.address.clone(), bind_address);
+            let (connector, _calls) = Connector::start(own, connect).map_err(text)?;
+            runtime.map_err(text)?.block_on(async {
+                let listener = bound.into_listener().map_err(text)?;
+                let node = dir.start(config, listener, Arc::new(connector)).await;
+                let node = node.map_err(|error| error.to_string())?;
+                let _ = started.send(());
+                watch(node, asked).await
+            })
+        };
+        let thread = Builder::new().name("quire-host".to_owned()).spawn(run);
+        let thread = thread.map_err(|error| Failure::Error(format!("no thread: {error}")))?;
+        let running = Running { handovers, thread };
+        match has_started.recv() {
+            Ok(()) => Ok(running),
+            Err(_) => running.stop().and(Err(Failure::Error("the node did not start".to_owned()))),
+        }
+    }
+
+    pub(crate) fn hand_over(&self) -> Result<(), Failure> {
+        let (done, is_done) = mpsc::sync_channel(1);
+        // After an error, `done` is gone.
+        let _ = self.handovers.try_send(done);
+        is_done.recv().map_err(|_| Failure::Error("an error has ended the node".to_owned()))
+    }
+
+    pub(crate) fn stop(self) -> Result<(), Failure> {
+        drop(self.handovers);
+        let panicked = |_| Err("the node panicked: this is a bug".to_owned());
+        self.thread.join().unwrap_or_else(panicked).map_err(Failure::Error)
+    }
+}
+
+/// Stops the node when the host asks, or after a fatal error. Clients then look for another member.
+async fn watch(node: Node, mut handovers: orders::Receiver<Done>) -> Result<(), String> {
+    let ended = loop {
+        tokio::select! {
+            biased;
+            why = node.wait_fatal() => break Err(why),
+            asked = handovers.recv() => {
+                let Some(done) = asked else { break Ok(()) };
+                node.hand_over().await;
+                let _ = done.send(());
+            }
+        }
+    };
+    node.stop_with_cluster().await;
+    ended
+}

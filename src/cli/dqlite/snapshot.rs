@@ -1,0 +1,112 @@
+//! dqlite's snapshots. `snapshot-TERM-INDEX-TIME` has each database with its write-ahead log, and may
+//! be one frame of LZ4. The same name with `.meta` has the members.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write as _};
+use std::path::Path;
+
+use anyhow::{Result, bail, ensure};
+use lz4_flex::frame::FrameDecoder;
+
+use crate::node::salvage::Salvaged;
+use quire_base::MemberInfo;
+
+use super::encoding::{FORMAT, Fields as _, checksum, encode_members, numbers, padded};
+use super::pages::{JOURNAL_AT, Pages, page_size};
+
+const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
+
+const WAL_HEADER_BYTES: u64 = 32;
+const FRAME_HEADER_BYTES: u64 = 24;
+
+/// dqlite reads every database with this page size.
+const PAGE_BYTES: usize = 4096;
+
+pub(super) fn members(meta: &Path) -> Result<Vec<MemberInfo>> {
+    let mut bytes = &std::fs::read(meta)?[..];
+    bytes.format()?;
+    let sum = bytes.number()?;
+    ensure!(sum == u64::from(checksum(bytes)), "it is damaged or cut short");
+    let _index_and_length = bytes.array::<16>()?;
+    bytes.members()
+}
+
+pub(super) fn read(path: &Path, pages: &mut Pages) -> Result<()> {
+    let mut file = BufReader::new(File::open(path)?);
+    let mut content: Box<dyn Read> = match file.fill_buf()?.starts_with(&LZ4) {
+        true => Box::new(FrameDecoder::new(file)),
+        false => Box::new(file),
+    };
+    content.format()?;
+    for _ in 0..content.number()? {
+        let (name, bytes, wal_bytes) = (content.text::<8>()?, content.number()?, content.number()?);
+        let copied = io::copy(&mut content.by_ref().take(bytes), &mut pages.file(&name)?)?;
+        ensure!(copied == bytes, "it is cut short");
+        if wal_bytes > 0 {
+            apply_wal(&mut content, wal_bytes, &name, pages)?;
+        }
+    }
+    // This read also checks LZ4's checksum.
+    ensure!(content.read(&mut [0])? == 0, "it is damaged: it goes on after its last database");
+    Ok(())
+}
+
+/// dqlite keeps only whole transactions there. SQLite's numbers are big-endian.
+fn apply_wal(wal: &mut dyn Read, bytes: u64, name: &str, pages: &mut Pages) -> Result<()> {
+    let header: [u8; WAL_HEADER_BYTES as usize] = wal.array()?;
+    let mut page = vec![0; page_size(u16::from_be_bytes([header[10], header[11]]))?];
+    let frame_bytes = FRAME_HEADER_BYTES + page.len() as u64;
+    ensure!(bytes % frame_bytes == WAL_HEADER_BYTES, "it is damaged: a log has a part of a page");
+    for _ in 0..bytes / frame_bytes {
+        let [a, b, c, d, ..] = wal.array::<{ FRAME_HEADER_BYTES as usize }>()?;
+        wal.fill(&mut page)?;
+        pages.write(name, u32::from_be_bytes([a, b, c, d]).into(), &page)?;
+    }
+    Ok(())
+}
+
+/// Writes the directory of a dqlite that has only a snapshot.
+pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Salvaged]) -> Result<()> {
+    let (format, term, index) = (u64::from(FORMAT), 1, 1);
+    let name = format!("snapshot-{term}-{index}-1");
+    let databases: Vec<_> =
+        databases.iter().filter(|it| it.pages > 0 || it.lost.is_some()).collect();
+    let mut out = BufWriter::new(File::create_new(dir.join(&name))?);
+    out.write_all(&numbers(&[format, databases.len() as u64]))?;
+    databases.into_iter().try_for_each(|database| write_database(&mut out, database))?;
+    out.into_inner()?.sync_all()?;
+
+    let list = encode_members(members);
+    let body = [numbers(&[index, list.len() as u64]), list].concat();
+    let meta = [numbers(&[format, checksum(&body).into()]), body].concat();
+    // Without a term here, dqlite would found a new cluster.
+    let (version, voted_for) = (1, 0);
+    let vote = numbers(&[format, version, term, voted_for]);
+    for (name, bytes) in [(format!("{name}.meta"), meta), ("metadata1".to_owned(), vote)] {
+        let mut file = File::create_new(dir.join(name))?;
+        file.write_all(&bytes).and_then(|()| file.sync_all())?;
+    }
+    Ok(())
+}
+
+fn write_database(out: &mut BufWriter<File>, database: &Salvaged) -> Result<()> {
+    let Salvaged { name, pages, page_size, lost, .. } = database;
+    if let Some(why) = lost {
+        bail!("the database {name} is damaged ({why}): name another member's directory");
+    }
+    ensure!(*page_size == PAGE_BYTES, "{name} has pages of {page_size} bytes, dqlite {PAGE_BYTES}");
+    out.write_all(&padded([name.as_bytes(), &[0]].concat()))?;
+    out.write_all(&numbers(&[u64::from(*pages) * PAGE_BYTES as u64, 0]))?;
+    let mut page = [0; PAGE_BYTES];
+    for number in 1..=*pages {
+        ensure!(
+            database.read(number, &mut page)?,
+            "page {number} of the database {name} is damaged: name another member's directory"
+        );
+        if number == 1 {
+            page[JOURNAL_AT..][..2].fill(2);
+        }
+        out.write_all(&page)?;
+    }
+    Ok(())
+}
