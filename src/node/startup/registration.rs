@@ -70,8 +70,10 @@ impl Registration {
         let promises = network.promises();
         let mut said = String::new();
         let mut listed = self.past().await == Past::Member;
+        let mut leadership = self.member.watch_leadership();
         loop {
             let is_silent = promises.is_silent();
+            leadership.mark_unchanged();
             if is_silent && let Err(error) = self.hooks.remember_silence(true).await {
                 tracing::warn!(%error, "cannot store in node.toml that this node is silent");
             }
@@ -102,6 +104,9 @@ impl Registration {
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 () = promises.wait_until_silent(), if !is_silent => {}
                 () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
+                // A node that was just added may get a vote at once, and cannot campaign with it
+                // before the leader has answered.
+                Ok(()) = leadership.changed(), if !listed => {}
                 () = tokio::time::sleep(pause) => {}
             }
         }

@@ -45,7 +45,8 @@ async fn life_of_a_cluster(dir: &Path, flags: &[String]) -> Result<()> {
     leader_first(&mut hosts, "0001").await?;
     hosts[1].ask("write").await?;
     writes_on(&mut hosts[1]).await?;
-    hosts[0].ask("handover").await?;
+    // go-dqlite adjusts roles meanwhile, and one change refuses another, as in dqlite.
+    hosts[0].insist("handover").await?;
     hosts[0].ask("close").await?;
     hosts[0].kill().await?;
     let (leader, members) = hosts[1].wait_for_roles("0002").await?;
