@@ -19,6 +19,7 @@ fn main() {
     };
     let has_go = runs("go", "version");
     let tools = [
+        ("chromium", runs("chromium", "--version")),
         ("curl", runs("curl", "--version")),
         ("go", has_go),
         ("go-dqlite", has_go && exists(GO_DQLITE)),

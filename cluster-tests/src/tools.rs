@@ -29,6 +29,12 @@ pub fn python() -> Result<PathBuf> {
     installed("QUIRE_TEST_PYTHON", "python/bin/python")
 }
 
+/// Returns the directory of Django's source distribution.
+pub fn django() -> Result<PathBuf> {
+    let tests = installed("QUIRE_TEST_DJANGO", "django/tests/runtests.py")?;
+    Ok(tests.ancestors().nth(2).context("the directory of Django")?.to_owned())
+}
+
 pub fn minio() -> Result<PathBuf> {
     installed("QUIRE_TEST_MINIO", "servers/bin/minio")
 }

@@ -49,5 +49,5 @@ pub(crate) use databases::{database, write};
 pub(crate) use health::diagnosis;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
-pub(crate) use system::{builds, losses};
+pub(crate) use system::{builds, losses, replicas};
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

@@ -3,23 +3,26 @@
 //! written in Rust here. The answers equal SQLite's, except that `regexp` has the syntax of the
 //! crate `regex`.
 //!
-//! All these functions are deterministic and have no side effects, so views may use them. Indexes
-//! and generated columns may use the mathematical functions and `regexp`.
+//! `django` and `dates` have the functions that Django expects, and `vector` those of libSQL.
+//!
+//! No function has a side effect, so views may use them. Indexes and generated columns may use the
+//! scalar ones that are not random.
 
+mod dates;
+mod django;
 mod percentile;
+mod scalar;
 mod series;
+mod vector;
 
-use std::borrow::Cow;
 use std::cell::RefCell;
 
 use regex::bytes::{Regex, RegexBuilder};
-use rusqlite::functions::{Context, FunctionFlags};
-use rusqlite::types::{Value, ValueRef};
+use rusqlite::functions::Context;
+use rusqlite::types::Value;
 use rusqlite::{Connection, Error, Result};
 
-const FLAGS: FunctionFlags = FunctionFlags::SQLITE_UTF8
-    .union(FunctionFlags::SQLITE_DETERMINISTIC)
-    .union(FunctionFlags::SQLITE_INNOCUOUS);
+use scalar::{FLAGS, Number, number, real, text};
 
 /// Size limit of a compiled pattern of `regexp`. The same limit applies to the cache that the crate
 /// `regex` builds while it matches the pattern.
@@ -98,6 +101,9 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
     }
     connection.create_scalar_function("pi", 0, FLAGS, |_| Ok(std::f64::consts::PI))?;
     connection.create_scalar_function("regexp", 2, FLAGS, |context| regexp(context))?;
+    dates::register(connection)?;
+    django::register(connection)?;
+    vector::register(connection)?;
     percentile::register(connection)?;
     series::register(connection)
 }
@@ -105,44 +111,6 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
 /// Returns `x` if it is positive, else NaN. The logarithm of 0 then becomes NULL, not -infinity.
 fn positive(x: f64) -> f64 {
     if x > 0.0 { x } else { f64::NAN }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Number {
-    Integer(i64),
-    Real(f64),
-}
-
-impl Number {
-    fn as_real(self) -> f64 {
-        match self {
-            Number::Integer(integer) => integer as f64,
-            Number::Real(real) => real,
-        }
-    }
-}
-
-fn real(context: &Context<'_>, argument: usize) -> Option<f64> {
-    number(context.get_raw(argument)).map(Number::as_real)
-}
-
-/// Converts a value to a number. A text is accepted if it is a number, such as `'2.5'`.
-fn number(value: ValueRef<'_>) -> Option<Number> {
-    match value {
-        ValueRef::Integer(integer) => Some(Number::Integer(integer)),
-        ValueRef::Real(real) => Some(Number::Real(real)),
-        ValueRef::Text(text) => {
-            let is_blank = |c| matches!(c, ' ' | '\t'..='\r');
-            let text = str::from_utf8(text).ok()?.trim_matches(is_blank);
-            if let Ok(integer) = text.parse() {
-                return Some(Number::Integer(integer));
-            }
-            // Rust also parses "inf" and "nan", but SQLite does not. `plain` excludes these words.
-            let plain = text.bytes().all(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte));
-            text.parse().ok().filter(|_| plain).map(Number::Real)
-        }
-        ValueRef::Null | ValueRef::Blob(_) => None,
-    }
 }
 
 /// Implements `regexp(pattern, text)`, which SQLite calls for `text REGEXP pattern`. For any
@@ -177,22 +145,13 @@ fn compile(pattern: &[u8]) -> std::result::Result<Regex, String> {
     })
 }
 
-fn text(value: ValueRef<'_>) -> Option<Cow<'_, [u8]>> {
-    match value {
-        ValueRef::Null => None,
-        ValueRef::Integer(integer) => Some(integer.to_string().into_bytes().into()),
-        ValueRef::Real(real) => Some(format!("{real:?}").into_bytes().into()),
-        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => Some(bytes.into()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// Evaluates the SQL expressions in `values`, which are separated by "; ". Returns the results
     /// as SQL literals.
-    fn ask(values: &str) -> Result<String> {
+    pub(super) fn ask(values: &str) -> Result<String> {
         let connection = Connection::open_in_memory()?;
         register(&connection)?;
         let sql = format!("SELECT concat_ws(' ', {})", quoted(values));

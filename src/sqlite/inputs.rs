@@ -112,18 +112,23 @@ unsafe fn fill_randomly(out: *mut u8, len: c_int) {
     SUPPLIED.with_borrow_mut(|inputs| inputs.as_mut().map(|it| it.repeat_random(fresh)));
 }
 
+/// Returns random bytes that a replay of the running statement gets again.
+pub(super) fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    // SAFETY: `bytes` has that many bytes.
+    unsafe { fill_randomly(bytes.as_mut_ptr(), N.try_into().unwrap_or(0)) };
+    bytes
+}
+
 unsafe extern "C" fn random(
     context: *mut ffi::sqlite3_context,
     _: c_int,
     _: *mut *mut ffi::sqlite3_value,
 ) {
-    let mut bytes = [0; 8];
-    // SAFETY: `bytes` has 8 bytes, and SQLite passes a valid context.
-    unsafe {
-        fill_randomly(bytes.as_mut_ptr(), 8);
-        // `abs()` fails for the lowest integer.
-        ffi::sqlite3_result_int64(context, i64::from_le_bytes(bytes).max(-i64::MAX));
-    }
+    // `abs()` fails for the lowest integer.
+    let number = i64::from_le_bytes(random_bytes()).max(-i64::MAX);
+    // SAFETY: SQLite passes a valid context.
+    unsafe { ffi::sqlite3_result_int64(context, number) }
 }
 
 unsafe extern "C" fn randomblob(

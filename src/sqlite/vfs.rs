@@ -670,18 +670,23 @@ unsafe extern "C" fn x_sleep(_: *mut ffi::sqlite3_vfs, microseconds: c_int) -> c
     microseconds
 }
 
+/// Returns the time of the running statement.
+pub(super) fn unix_millis() -> i64 {
+    let machine = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    inputs::now(|| {
+        let unix: Duration =
+            CLOCK.with_borrow(|clock| clock.as_ref().map_or_else(machine, |it| it.unix()));
+        i64::try_from(unix.as_millis()).unwrap_or_default()
+    })
+}
+
 /// Returns the time for CURRENT_TIMESTAMP and similar functions.
 unsafe extern "C" fn x_current_time_int64(
     _: *mut ffi::sqlite3_vfs,
     out: *mut ffi::sqlite3_int64,
 ) -> c_int {
     guard(|| {
-        let machine = || SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        let since_epoch = inputs::now(|| {
-            let unix: Duration =
-                CLOCK.with_borrow(|clock| clock.as_ref().map_or_else(machine, |it| it.unix()));
-            i64::try_from(unix.as_millis()).unwrap_or_default()
-        });
+        let since_epoch = unix_millis();
         // SAFETY: SQLite passes a valid pointer for the time.
         unsafe { *out = EPOCH_JULIAN_MS + since_epoch };
         Ok(())

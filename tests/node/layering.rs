@@ -88,7 +88,10 @@ fn some_code_has_one_place() {
             }
         };
         only("unsafe {", place == "sqlite" || place == "dqlite");
-        only("std::fs::File", place == "disk" || COMMANDS.contains(&place.as_str()));
+        only(
+            "std::fs::File",
+            place == "disk" || path.contains("/replica/") || COMMANDS.contains(&place.as_str()),
+        );
         only("Instant::now()", place != "store" && place != "sqlite" || path.ends_with("tests.rs"));
         only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
         only("rusqlite::", place != "raft");

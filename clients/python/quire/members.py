@@ -1,4 +1,4 @@
-"""HTTP/1.1 to the members of a cluster, for `quire.events`.
+"""HTTP/1.1 to the members of a cluster, for `quire.events` and for Django's test databases.
 
 Requests go to the leader if it is known, and else to any member. A request may take any time. The
 client leaves a silent member only if that member does not answer `/livez` on a new connection.
@@ -248,10 +248,14 @@ class Members:
 
     def call(self, method: str, path: str, body: object = None, has_key: bool = False) -> Any:
         """Returns the JSON of the answer. A write without a key must be safe to repeat."""
+        data = b"" if body is None else json.dumps(body, allow_nan=False).encode()
+        return json.loads(self.send(method, path, data, has_key))
+
+    def send(self, method: str, path: str, data: bytes = b"", has_key: bool = False) -> bytes:
+        """Like `call`, with the bytes of both bodies."""
         headers = self._credentials.auth_header + "Content-Type: application/json\r\n"
         if has_key:
             headers += f"Idempotency-Key: {os.urandom(16).hex()}\r\n"
-        data = b"" if body is None else json.dumps(body, allow_nan=False).encode()
         retries, in_doubt = Retries(self.failover_timeout), False
         tls_refusals: set[str] = set()
         try:
@@ -273,7 +277,7 @@ class Members:
                 else:
                     self._give_back(channel)
                     if 200 <= status < 300:
-                        return json.loads(answer)
+                        return answer
                     reason = refusal = _make_refusal(status, answer)
                     in_doubt = status in _DOUBTFUL or (in_doubt and not _is_final(refusal))
                     if status not in _REPEATED:

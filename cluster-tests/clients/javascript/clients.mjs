@@ -1,6 +1,6 @@
 // Unmodified JavaScript clients do their ordinary work against a cluster with TLS and a token.
 //
-// Usage: node clients.mjs URLS libsql|drizzle|prisma
+// Usage: node clients.mjs URLS libsql|socket|replica|drizzle|prisma
 //
 // URLS names an empty database on each node, with commas between them. The first node is a
 // follower. QUIRE_TEST_TOKEN holds the token. After the line `kill the leader`, the program waits
@@ -8,9 +8,11 @@
 
 import assert from "node:assert/strict";
 import { createInterface } from "node:readline";
-import { createClient } from "@libsql/client/http";
 
-const [urls, scenario] = [process.argv[2].split(","), process.argv[3]];
+const scenario = process.argv[3];
+const isSocket = scenario === "socket";
+const urls = process.argv[2].replaceAll("https:", isSocket ? "libsql:" : "https:").split(",");
+const { createClient } = await import(`@libsql/client/${{ socket: "ws", replica: "node" }[scenario] ?? "http"}`);
 const config = { url: urls[0], authToken: process.env.QUIRE_TEST_TOKEN };
 const wrongConfig = { ...config, authToken: "qt_wrong" };
 const input = createInterface({ input: process.stdin });
@@ -25,8 +27,8 @@ const FLOATS = [0.1 + 0.2, -Number.MAX_VALUE, 1.0715660391465826e-75, Number.MIN
 const MANY = 10_000;
 const NUMBERS = `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${MANY})`;
 
-/** The code for a transaction on a leader that was killed. */
-const LOST = /^(STREAM_EXPIRED|TRANSACTION_LOST)$/;
+/** The code for a transaction on a leader that was killed. That leader may have had the socket. */
+const LOST = isSocket ? /^(STREAM_EXPIRED|TRANSACTION_(LOST|CLOSED))$/ : /^(STREAM_EXPIRED|TRANSACTION_LOST)$/;
 
 async function killLeader() {
   console.log("kill the leader");
@@ -131,6 +133,29 @@ async function libsql() {
   same(await names(), "a,d,e,f,g");
   await addTwo();
   await checkEverywhere("SELECT group_concat(name, '' ORDER BY id) FROM author", [["adefghi"]]);
+}
+
+async function replica() {
+  const url = `file:${process.env.QUIRE_TEST_CREDENTIALS}/replica.db`;
+  const [db, remote] = [createClient({ ...config, url, syncUrl: urls[0] }), createClient(config)];
+  const follows = async (sql) => {
+    await db.sync();
+    same(arrays(await db.execute(sql)), arrays(await remote.execute(sql)), sql);
+  };
+  await remote.execute(`CREATE TABLE number AS ${NUMBERS} SELECT i, vector32('[1,2]') v FROM n`);
+  await follows("SELECT i, vector_extract(v) FROM number");
+  await db.execute("DELETE FROM number WHERE i > 5000");
+  same(arrays(await db.execute("SELECT count(*) FROM number")), [[5000]]);
+  await killLeader();
+  await remote.execute("DELETE FROM number WHERE i % 2");
+  await follows("SELECT i FROM number");
+
+  const headers = { authorization: `Bearer ${config.authToken}` };
+  const body = await (await fetch(`${urls[0]}file`, { headers })).arrayBuffer();
+  await remote.executeMultiple("DROP TABLE number; CREATE TABLE other(a)");
+  await follows("SELECT name FROM sqlite_schema");
+  assert.ok((await fetch(`${urls[0]}file?replace`, { method: "PUT", headers, body })).ok);
+  await follows("SELECT i FROM number");
 }
 
 async function drizzle() {
@@ -281,7 +306,7 @@ async function prisma() {
   await db.$disconnect();
 }
 
-await { libsql, drizzle, prisma }[scenario]();
+await { libsql, socket: libsql, replica, drizzle, prisma }[scenario]();
 console.log(`ok ${scenario}`);
-input.close();
-process.stdin.destroy();
+// Open sockets would keep the program running.
+process.stdout.write("", () => process.exit());

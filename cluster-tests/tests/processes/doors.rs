@@ -4,16 +4,20 @@
 mod certificates;
 mod changes;
 mod clients;
+mod console;
 mod cost;
 mod hostile;
 mod hrana;
 mod kills;
 mod marks;
+mod origins;
 mod query;
+mod replicas;
 mod roles;
 mod rules;
 mod seeing;
 mod settings;
+mod sockets;
 mod texts;
 
 use std::path::Path;

@@ -29,8 +29,15 @@ fn the_go_driver() -> Result<()> {
 #[test]
 #[cfg_attr(lacks = "python", ignore = "needs python")]
 fn the_python_client() -> Result<()> {
-    let quick =
-        ["like_sqlite3", "lost_messages", "concurrent", "credentials", "events", "dialect.Dialect"];
+    let quick = [
+        "like_sqlite3",
+        "lost_messages",
+        "concurrent",
+        "credentials",
+        "events",
+        "django",
+        "dialect.Dialect",
+    ];
     let chosen = size(&quick[..], &[], &[]).iter().map(|name| format!("tests.test_{name}"));
     run(Command::new(python()?).args(["-B", "-m", "unittest"]).args(chosen), "python")
 }

@@ -4,7 +4,7 @@
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::tools::python;
+use cluster_tests::tools::{django, python};
 use cluster_tests::{Cluster, Options, PATIENCE, Shared};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -65,4 +65,16 @@ async fn sqlalchemys_orm() -> Result<()> {
 #[cfg_attr(lacks = "python", ignore = "needs python")]
 async fn alembics_batch_mode_keeps_the_rows() -> Result<()> {
     run_on(&*CLUSTER.get().await?, "alembic_batch.py", "alembic").await
+}
+
+/// `clients/django/differences.txt` lists the tests that may fail.
+#[tokio::test]
+#[ignore = "long, needs Django's source"]
+async fn djangos_own_tests() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut suite = Command::new(python()?);
+    suite.args(["-B", concat!(env!("CARGO_MANIFEST_DIR"), "/clients/django/suite.py")]);
+    let status = suite.arg(cluster.servers()).arg(django()?).kill_on_drop(true).status().await?;
+    ensure!(status.success());
+    Ok(())
 }

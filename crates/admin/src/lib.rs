@@ -14,8 +14,8 @@ pub mod run;
 use args::LogArgs;
 use cluster::{digest, health, members, sessions, top, users};
 use data::{
-    backup, concurrent, database, dump, erasures, events, leases, migrate, projections, restore,
-    schema,
+    backup, concurrent, database, dump, erasures, events, leases, migrate, projections, replicas,
+    restore, schema,
 };
 use process::{CommandError, block_on, block_on_detached};
 use run::config;
@@ -72,6 +72,8 @@ pub enum Command {
     Changes(users::AdminArgs<users::ChangesCommand>),
     /// Let the transactions of a database run side by side, without a change of its programs
     Concurrent(users::AdminArgs<concurrent::ConcurrentCommand>),
+    /// Choose who may keep embedded replicas of a database
+    Replicas(users::AdminArgs<replicas::ReplicasCommand>),
 }
 
 pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<(), CommandError> {
@@ -98,6 +100,7 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<(), Comma
         Command::Access(args) => block_on(args.run(users::access))??,
         Command::Changes(args) => block_on(args.run(users::changes))??,
         Command::Concurrent(args) => block_on(args.run(concurrent::run))??,
+        Command::Replicas(args) => block_on(args.run(replicas::run))??,
     }
     Ok(())
 }

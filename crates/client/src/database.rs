@@ -47,11 +47,11 @@ use quire_base::{Freshness, ReadLevel, limits};
 /// ```
 #[derive(Clone)]
 pub struct Database {
-    client: Client,
+    pub(super) client: Client,
     name: Arc<str>,
     level: Freshness,
     from: ReadFrom,
-    timeout: Duration,
+    pub(super) timeout: Duration,
     /// Set only in the handle of a [`Session`](super::Session).
     pub(super) last_writes: Option<Arc<LastWrites>>,
 }

@@ -26,6 +26,7 @@
 //! | [`store`] | the saved list of servers: memory, a YAML file, an SQLite table |
 //! | `last_writes` | checks that SQL calls `last_insert_rowid()` on the connection that inserted |
 //! | `dump` | downloads a whole database |
+//! | `replica` | a local copy of a database (feature `replica`) |
 //! | `catalog` | creates, renames, drops and imports databases; schedules of backups |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
 //! | `metrics` | counters of a client; the feature `metrics` exports them to the crate `metrics` |
@@ -63,6 +64,8 @@ mod error;
 mod last_writes;
 mod metrics;
 mod options;
+#[cfg(feature = "replica")]
+mod replica;
 mod retry;
 mod session;
 mod settings;
@@ -87,6 +90,8 @@ pub use error::{Attempt, DriverError, Outcome};
 pub use metrics::Metrics;
 pub use options::{Options, ReadFrom};
 pub use quire_base::sql;
+#[cfg(feature = "replica")]
+pub use replica::{Replica, Synced};
 pub use retry::request_id::RequestId;
 pub use session::Session;
 #[cfg(feature = "sqlite")]

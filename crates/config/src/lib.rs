@@ -93,6 +93,9 @@ pub struct Config {
     pub peer_tls: PeerTls,
     /// More host names under which clients reach the node. Default none.
     pub extra_names: Vec<String>,
+    /// Origins of web pages that may use the node, such as `https://shop.example`. `*` means all,
+    /// while access control is on. Default none.
+    pub cors_origins: Vec<String>,
     pub member: MemberSettings,
     pub roles: Roles,
     pub schema: Schema,
@@ -373,6 +376,7 @@ impl Default for Config {
             peer_trusted_ca_file: None,
             peer_tls: PeerTls::Demand,
             extra_names: Vec::new(),
+            cors_origins: Vec::new(),
             member: MemberSettings::default(),
             roles: Roles::default(),
             schema: Schema::default(),
@@ -470,6 +474,7 @@ impl Config {
         self.check_addresses()?;
         self.check_paths()?;
         self.check_tls()?;
+        self.check_origins()?;
         self.check_timeouts()?;
         self.check_limits()?;
         self.check_roles()?;
@@ -569,6 +574,26 @@ impl Config {
             |name: &&String| rustls::pki_types::ServerName::try_from(name.as_str()).is_err();
         match self.extra_names.iter().find(is_wrong) {
             Some(name) => wrong(format!("extra_names: \"{name}\" is no host name or IP address")),
+            None => Ok(()),
+        }
+    }
+
+    /// A browser sends an origin in one form only, so any other form would never match.
+    fn check_origins(&self) -> Check {
+        let is_origin = |origin: &str| {
+            origin.split_once("://").is_some_and(|(scheme, host)| {
+                let default_port = if scheme == "http" { ":80" } else { ":443" };
+                !scheme.is_empty()
+                    && !host.is_empty()
+                    && !host.ends_with(default_port)
+                    && host.bytes().all(|it| it.is_ascii_alphanumeric() || b".-_:[]".contains(&it))
+            })
+        };
+        match self.cors_origins.iter().find(|origin| *origin != "*" && !is_origin(origin)) {
+            Some(origin) => wrong(format!(
+                "cors_origins: \"{origin}\" is no origin: write it like https://shop.example or \
+                 http://localhost:5173, without a path or a default port"
+            )),
             None => Ok(()),
         }
     }

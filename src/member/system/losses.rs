@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
-use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
-use quire_base::{DatabaseName, NodeId};
+use crate::sqlite::Value;
+use quire_base::NodeId;
 use quire_store::log::LogId;
 
-use crate::member::{Failure, Member, Session};
+use super::{read, write};
+use crate::member::{Failure, Member};
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS lost_writes(node INTEGER PRIMARY KEY, \
     term INTEGER, entry INTEGER, noticed INTEGER)";
@@ -22,7 +23,7 @@ pub(crate) async fn record(
 ) -> Result<(), Failure> {
     let row = [holder, last.term, last.index, member.env().clock.unix().as_secs()];
     let row = row.map(|number| Value::Integer(number.cast_signed()));
-    write(member, "REPLACE INTO lost_writes VALUES(?, ?, ?, ?)", row.into()).await
+    write(member, CREATE, "REPLACE INTO lost_writes VALUES(?, ?, ?, ?)", row.into()).await
 }
 
 /// On the leader: removes all rows. Returns the members that they named.
@@ -31,34 +32,17 @@ pub(crate) async fn clear(member: &Arc<Member>) -> Result<Vec<NodeId>, Failure> 
     let holders = holders(member).await?;
     for holder in &holders {
         let node = vec![Value::Integer(holder.cast_signed())];
-        write(member, "DELETE FROM lost_writes WHERE node = ?", node).await?;
+        write(member, CREATE, "DELETE FROM lost_writes WHERE node = ?", node).await?;
     }
     Ok(holders)
 }
 
-async fn write(member: &Arc<Member>, sql: &str, params: Vec<Value>) -> Result<(), Failure> {
-    let statement = |sql: &str, params| BatchStatement {
-        sql: sql.to_owned(),
-        params,
-        changes: None,
-        may_return: true,
-    };
-    let statements = vec![statement(CREATE, Vec::new()), statement(sql, params)];
-    let mut session = Session::new(member.clone(), member.open_system_database().await?);
-    session.batch(statements, &Cancel::default(), AllRows::default()).await.map(drop)
-}
-
 /// Reads the members with lost writes from this member's copy. Needs no leader.
 pub(crate) async fn holders(member: &Member) -> Result<Vec<NodeId>, Failure> {
-    let Some(database) = member.find_database(&DatabaseName::system()) else {
-        return Ok(Vec::new());
-    };
-    let account = member.memory().open_account();
-    let read = move || database.read_all(&account, "SELECT node FROM lost_writes ORDER BY node");
     let node = |row: &Vec<Value>| match row.first() {
         Some(Value::Integer(node)) => Some(node.cast_unsigned()),
         _ => None,
     };
-    let rows = member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??;
+    let rows = read(member, "SELECT node FROM lost_writes ORDER BY node".to_owned()).await?;
     Ok(rows.iter().filter_map(node).collect())
 }

@@ -2,7 +2,7 @@
 
 use crate::access::Need;
 use crate::backup::schedule;
-use crate::member::Failure;
+use crate::member::{Failure, replicas};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use quire_base::{DatabaseName, Permission};
@@ -25,8 +25,13 @@ pub(crate) async fn rename(
     // "Not leader" would make the client repeat the renaming.
     let roles = access.move_grants(old.as_str(), Some(new.as_str())).await;
     let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
-    let failed = [("roles", roles), ("backup schedules", schedules)].into_iter();
-    let failed = failed.filter_map(|(what, it)| Some(format!("{what} ({})", it.err()?)));
+    let readers = async {
+        let admits = replicas::admit_readers(member, &old, false).await?;
+        replicas::admit_readers(member, &new, admits).await.map(|_| ())
+    };
+    let failed = [("roles", roles), ("backup schedules", schedules), ("replicas", readers.await)];
+    let failed =
+        failed.into_iter().filter_map(|(what, it)| Some(format!("{what} ({})", it.err()?)));
     let failed = failed.collect::<Vec<_>>().join(" and ");
     if !failed.is_empty() {
         let why = format!("{old} was renamed, but not its {failed}: add them for {new}");
@@ -46,6 +51,7 @@ pub(crate) async fn drop(
     member.existing(name).await?;
     let (roles, tokens) = access.rules().granted_on(name.as_str());
     access.move_grants(name.as_str(), None).await?;
+    replicas::admit_readers(member, name, false).await?;
     if !roles.is_empty() || !tokens.is_empty() {
         let (roles, tokens) = (roles.join(" "), tokens.join(" "));
         tracing::warn!(database = %name, roles, tokens, "a drop removes roles and tokens");

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
 
 use crate::sqlite::Value;
 use quire_base::sql;
@@ -31,20 +32,19 @@ impl Pipeline {
             .filter(|request| request.kind == RequestKind::StoreSql)
             .filter_map(|request| request.sql_id.zip(request.sql.as_deref()))
             .collect();
-        let texts = self.requests.iter().flat_map(|request| {
-            let steps = request.batch.iter().flat_map(|batch| &batch.steps);
-            let stmts = request.stmt.iter().chain(steps.map(|step| &step.stmt));
-            let is_script = request.kind == RequestKind::Sequence;
-            let script = is_script.then_some((&request.sql, request.sql_id, true));
-            stmts.map(|stmt| (&stmt.sql, stmt.sql_id, false)).chain(script)
-        });
-        texts.flat_map(move |(sql, id, is_script)| {
-            let sql = sql.as_deref().or_else(|| stored.get(&id?).copied());
-            let script = sql.filter(|_| is_script);
-            let pieces = script.into_iter().flat_map(sql::pieces).map(|piece| piece.text);
-            pieces.chain(script.is_none().then(|| sql.unwrap_or_default()))
+        let stored = std::sync::Arc::new(stored);
+        self.requests.iter().flat_map(move |request| {
+            let stored = stored.clone();
+            request.statements(move |id| stored.get(&id).copied())
         })
     }
+}
+
+/// The body of a request of version 1. It has one of the two fields.
+#[derive(Deserialize)]
+pub(super) struct Single {
+    pub stmt: Option<Stmt>,
+    pub batch: Option<Batch>,
 }
 
 #[derive(Deserialize)]
@@ -53,7 +53,7 @@ pub(super) struct Cursor {
     pub batch: Batch,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 pub(super) struct StreamRequest {
     #[serde(rename = "type")]
     pub kind: RequestKind,
@@ -61,9 +61,49 @@ pub(super) struct StreamRequest {
     pub batch: Option<Batch>,
     pub sql: Option<String>,
     pub sql_id: Option<i32>,
+    #[serde(skip_serializing)]
+    pub stream_id: Option<i32>,
+    #[serde(skip_serializing)]
+    pub cursor_id: Option<i32>,
+    #[serde(skip_serializing)]
+    pub max_count: Option<u32>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+impl StreamRequest {
+    pub(super) fn of_kind(kind: RequestKind) -> StreamRequest {
+        let (stmt, batch, sql, sql_id, stream_id, cursor_id, max_count) = Default::default();
+        StreamRequest { kind, stmt, batch, sql, sql_id, stream_id, cursor_id, max_count }
+    }
+
+    /// Returns the SQL of all statements, in order. A text that `stored` lacks is empty.
+    pub(super) fn statements<'a>(
+        &'a self,
+        stored: impl Fn(i32) -> Option<&'a str>,
+    ) -> impl Iterator<Item = &'a str> {
+        let steps = self.batch.iter().flat_map(|batch| &batch.steps);
+        let stmts = self.stmt.iter().chain(steps.map(|step| &step.stmt));
+        let script = (self.kind == RequestKind::Sequence).then_some((&self.sql, self.sql_id, true));
+        let texts = stmts.map(|stmt| (&stmt.sql, stmt.sql_id, false)).chain(script);
+        texts.flat_map(move |(sql, id, is_script)| {
+            let sql = sql.as_deref().or_else(|| stored(id?));
+            let script = sql.filter(|_| is_script);
+            let pieces = script.into_iter().flat_map(sql::pieces).map(|piece| piece.text);
+            pieces.chain(script.is_none().then(|| sql.unwrap_or_default()))
+        })
+    }
+
+    /// Returns each place of an SQL text, with the id that may stand for it.
+    pub(super) fn texts(
+        &mut self,
+    ) -> impl Iterator<Item = (&mut Option<String>, &mut Option<i32>)> {
+        let steps = self.batch.iter_mut().flat_map(|batch| &mut batch.steps);
+        let stmts = self.stmt.iter_mut().chain(steps.map(|step| &mut step.stmt));
+        let texts = stmts.map(|stmt| (&mut stmt.sql, &mut stmt.sql_id));
+        texts.chain([(&mut self.sql, &mut self.sql_id)])
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum RequestKind {
     Execute,
@@ -74,9 +114,15 @@ pub(super) enum RequestKind {
     CloseSql,
     GetAutocommit,
     Close,
+    // Only a WebSocket has these.
+    OpenStream,
+    CloseStream,
+    OpenCursor,
+    FetchCursor,
+    CloseCursor,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 pub(super) struct Stmt {
     pub sql: Option<String>,
     pub sql_id: Option<i32>,
@@ -85,7 +131,7 @@ pub(super) struct Stmt {
     pub want_rows: Option<bool>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 pub(super) struct NamedArgument {
     pub name: String,
     pub value: Argument,
@@ -94,6 +140,19 @@ pub(super) struct NamedArgument {
 #[derive(Deserialize)]
 #[serde(try_from = "TypedValue")]
 pub(super) struct Argument(pub Value);
+
+impl Serialize for Argument {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let typed = match &self.0 {
+            Value::Integer(integer) => json!({ "type": "integer", "value": integer.to_string() }),
+            Value::Float(float) => json!({ "type": "float", "value": float }),
+            Value::Text(text) => json!({ "type": "text", "value": text.to_string() }),
+            Value::Blob(blob) => json!({ "type": "blob", "base64": BASE64.encode(blob) }),
+            _ => json!({ "type": "null" }),
+        };
+        typed.serialize(serializer)
+    }
+}
 
 #[derive(Deserialize)]
 struct TypedValue {
@@ -133,18 +192,18 @@ impl TryFrom<TypedValue> for Argument {
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 pub(super) struct Batch {
     pub steps: Vec<Step>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 pub(super) struct Step {
     pub condition: Option<Condition>,
     pub stmt: Stmt,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum Condition {
     Ok { step: usize },

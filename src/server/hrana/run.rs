@@ -14,7 +14,7 @@ use hyper::http::StatusCode;
 
 use crate::member::Failure;
 use crate::member::session::Answer;
-use crate::server::client::ClientError;
+use crate::server::client::{Client, ClientError};
 use crate::server::http::output::Output;
 use crate::server::http::problem::{Problem, STREAM_EXPIRED};
 use crate::server::http::sink::{JsonSink, RowForm};
@@ -26,8 +26,8 @@ use quire_base::sql::{self, Control, Verb};
 
 use super::carried::{Carried, reads_counters};
 use super::dialect::{AlterColumn, for_sqlite};
-use super::messages::{Batch, Pipeline, RequestKind, Stmt, StreamRequest};
-use super::streams::{Stream, StreamEnd};
+use super::messages::{Batch, Pipeline, RequestKind, Single, Stmt, StreamRequest};
+use super::streams::{Baton, Stream, StreamEnd, Ticket};
 
 /// Longest error message of a step. The errors of a batch are kept until its end.
 const MESSAGE_BYTES_MAX: usize = 2000;
@@ -136,6 +136,62 @@ impl Run {
         Ok(out)
     }
 
+    /// Runs the only request of a stream, for version 1.
+    pub(super) async fn single(
+        mut self,
+        single: &Single,
+        mut out: Output,
+    ) -> Result<Output, Problem> {
+        let steps = single.batch.iter().flat_map(|batch| &batch.steps).map(|step| &step.stmt);
+        let texts = single.stmt.iter().chain(steps).filter_map(|stmt| stmt.sql.as_deref());
+        self.unused = unused(texts).into_iter().map(str::to_owned).collect();
+        let around = (r#"{"result":"#, "}");
+        let ran = match (&single.stmt, &single.batch) {
+            (Some(stmt), None) => {
+                self.execute(stmt, Shown::Between(around.0, around.1), &mut out).await
+            }
+            (None, Some(batch)) => self.batch(batch, around, &mut out).await,
+            _ => Err(wrong("the body needs either stmt or batch")),
+        };
+        let of_statement = |problem| Problem { status: StatusCode::BAD_REQUEST, ..problem };
+        self.broken.map_or_else(|| ran.map(|()| out).map_err(of_statement), Err)
+    }
+
+    /// Runs one request of a WebSocket, and keeps the stream. The outer error ends the stream.
+    pub(super) async fn alone(
+        &mut self,
+        request: &StreamRequest,
+        out: &mut Output,
+    ) -> Result<Result<(), Problem>, Problem> {
+        let ran = self.request(request, out).await;
+        (self.is_new, self.has_committed) = (false, false);
+        self.broken.clone().map_or(Ok(ran), Err)
+    }
+
+    /// Watches the limits of an idle stream. Returns when an operator ends it.
+    pub(super) async fn supervise_idle(&mut self) {
+        self.stream.session.session.supervise_idle().await;
+    }
+
+    pub(super) fn authenticate(&mut self, client: &Client) {
+        self.stream.session.session.authenticate(client);
+    }
+
+    /// Returns a baton for the next leader, if the stream has lost its leader.
+    pub(super) fn baton_after_lost_leader(&self) -> Option<String> {
+        // No member has the id 0.
+        let is_lost = self.stream.session.session.has_lost_leader();
+        is_lost.then(|| Baton::without_stream(0, self.stream.state()))
+    }
+
+    /// Lets the stream wait for a request over HTTP.
+    pub(super) fn into_baton(mut self, ticket: Ticket) -> String {
+        let baton = ticket.baton(self.stream.state());
+        self.stream.ticket = Some(ticket);
+        self.park();
+        baton
+    }
+
     /// True when a new stream would behave like this one.
     fn is_blank(&self) -> bool {
         self.broken.is_none()
@@ -164,7 +220,8 @@ impl Run {
         if self.is_closed {
             self.stream.note_end(StreamEnd::Closed);
         } else if self.broken.is_none() {
-            quire_base::spawn(self.stream.wait());
+            let is_blank = self.is_blank();
+            quire_base::spawn(self.stream.wait(is_blank));
         }
     }
 
@@ -227,7 +284,9 @@ impl Run {
                 self.execute(request.stmt.as_ref().ok_or_else(missing)?, shown, out).await?;
             }
             RequestKind::Batch => {
-                Box::pin(self.batch(request.batch.as_ref().ok_or_else(missing)?, out)).await?;
+                let around = (r#""response":{"type":"batch","result":"#, "},");
+                Box::pin(self.batch(request.batch.as_ref().ok_or_else(missing)?, around, out))
+                    .await?;
             }
             RequestKind::Sequence => {
                 let text = self.text(request.sql.as_deref(), request.sql_id)?;
@@ -257,6 +316,7 @@ impl Run {
                 self.is_closed = true;
                 out.put(r#""response":{"type":"close"},"#);
             }
+            _ => return Err(self.fail(wrong("only a WebSocket has this type of request"))),
         }
         Ok(())
     }
@@ -405,10 +465,18 @@ impl Run {
         }
     }
 
-    async fn batch(&mut self, batch: &Batch, out: &mut Output) -> Result<(), Problem> {
-        out.put(r#""response":{"type":"batch","result":{"step_results":["#);
+    /// Runs a batch, and writes its result between two texts.
+    async fn batch(
+        &mut self,
+        batch: &Batch,
+        (before, after): (&str, &str),
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        out.put(before);
+        out.put(r#"{"step_results":["#);
         let errors = self.steps(batch, false, out).await;
-        out.put_json("],\"step_errors\":", &errors.as_deref().unwrap_or_default(), "}},");
+        out.put_json("],\"step_errors\":", &errors.as_deref().unwrap_or_default(), "}");
+        out.put(after);
         errors.map(drop)
     }
 

@@ -50,11 +50,26 @@ struct Table {
     ended: VecDeque<(u64, u64, StreamEnd)>,
 }
 
+impl Table {
+    /// Ends the user's oldest blank stream. Turso's SDK never closes its streams.
+    fn end_blank_stream(&mut self, user: &str) -> bool {
+        let mut blank = self.open.values_mut().filter(|it| it.is_blank && it.user == user);
+        blank.any(|entry| {
+            (entry.is_blank, entry.is_ending) = (false, true);
+            entry.ask.try_send(oneshot::channel().0).is_ok()
+        })
+    }
+}
+
 struct Entry {
     user: String,
     /// Number in the baton that the next request must show.
     sequence: u64,
     ask: mpsc::Sender<oneshot::Sender<Stream>>,
+    /// Set while the stream waits, and a new one would behave like it.
+    is_blank: bool,
+    /// Set once the stream must make room for another one.
+    is_ending: bool,
 }
 
 pub(super) struct Stream {
@@ -165,15 +180,15 @@ impl Streams {
         let user = client.context.access.rules().user_of(&client.caller).to_owned();
         let (mut table, share) = (self.table.lock(), limits::STREAMS_MAX / 4 * 3);
         let of_user = || table.open.values().filter(|entry| entry.user == user).count();
-        if table.open.len() >= limits::STREAMS_MAX
-            || table.open.len() >= share && of_user() >= share
-        {
+        let is_full = table.open.len() >= limits::STREAMS_MAX
+            || table.open.len() >= share && of_user() >= share;
+        if is_full && !table.end_blank_stream(&user) {
             let why = "too many streams are open: close each stream after its use";
             return Err(Problem::unavailable("TOO_MANY_STREAMS", why));
         }
         let ((ask, asked), id) = (mpsc::channel(1), table.last_id + 1);
         table.last_id = id;
-        table.open.insert(id, Entry { user, sequence: 0, ask });
+        table.open.insert(id, Entry { user, sequence: 0, ask, is_blank: false, is_ending: false });
         self.count.inc();
         Ok(Ticket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
     }
@@ -198,10 +213,13 @@ impl Streams {
             if entry.user != rules.user_of(&client.caller) {
                 return Err(Problem::bad("BATON_INVALID", "the baton belongs to another user"));
             }
+            if is_due && entry.is_ending {
+                return Ok(Err(StreamEnd::Idle));
+            }
             if !is_due || entry.ask.try_send(give).is_err() {
                 return Err(Problem::bad("BATON_INVALID", "the baton was used before"));
             }
-            entry.sequence += 1;
+            (entry.sequence, entry.is_blank) = (entry.sequence + 1, false);
             last_sequence = entry.sequence;
         } else {
             drop(give);
@@ -282,12 +300,18 @@ impl Stream {
     }
 
     /// Waits for the stream's next request, or ends the stream.
-    pub(super) async fn wait(mut self) {
+    pub(super) async fn wait(mut self, is_blank: bool) {
         let Some(ticket) = &mut self.ticket else { return };
+        if let Some(entry) = ticket.streams.table.lock().open.get_mut(&ticket.id) {
+            entry.is_blank = is_blank && ticket.asked.is_empty();
+        }
         let end = tokio::select! {
             biased;
             // If the request has gone meanwhile, the stream ends here.
-            Some(give) = ticket.asked.recv() => return drop(give.send(self)),
+            Some(give) = ticket.asked.recv() => match give.is_closed() && is_blank {
+                true => StreamEnd::Idle,
+                false => return drop(give.send(self)),
+            },
             () = self.session.session.supervise_idle() => StreamEnd::ByOperator,
             () = tokio::time::sleep(limits::STREAM_IDLE_MAX) => StreamEnd::Idle,
         };

@@ -6,6 +6,8 @@
 //! | `router` | finds the handler of a request |
 //! | `request` | one request: its caller, its body, and the way to the leader |
 //! | `options` | options of a URL: flags, and those that must not be ignored |
+//! | `origins` | requests of web pages |
+//! | `generations` | which pages a replica of libSQL lacks |
 //! | `forward` | a follower passes a request on to the leader |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
@@ -20,8 +22,10 @@
 
 mod database;
 pub(super) mod forward;
+mod generations;
 mod once;
 mod options;
+mod origins;
 pub(super) mod output;
 pub(super) mod problem;
 pub(super) mod request;
@@ -41,7 +45,7 @@ use axum_core::response::IntoResponse as _;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 use crate::metrics::{Histogram, series};
 use quire_base::limits;
@@ -49,7 +53,7 @@ use quire_base::limits;
 use super::context::ConnectionContext;
 use super::hrana::Streams;
 use super::net::accepted::{Accepted, Counted, Origin};
-use super::net::sockets::CLOSED_FOR_ANOTHER;
+use super::net::sockets::{CLOSED_FOR_ANOTHER, WatchedStream};
 use request::{HttpConnection, Services, UnreadBody};
 use router::Router;
 
@@ -75,25 +79,37 @@ impl Http {
         let durations =
             ["sql", "other"].map(|kind| series(durations, &[("door", "http"), ("kind", kind)]));
         let router = Router::new(routes::routes(), Streams::new(&context.member));
-        let services = Arc::new(Services { context, stopping, forwarder: Default::default() });
+        let (forwarder, generations) = Default::default();
+        let services = Arc::new(Services { context, stopping, forwarder, generations });
         Arc::new(Http { services, router, durations })
     }
 
     /// Serves one connection until it ends.
     pub(super) async fn serve(self: Arc<Http>, accepted: Accepted) -> Option<()> {
         let Accepted { stream, permit, caller, origin } = accepted;
-        let (context, state) = (&self.services.context, permit.state().clone());
-        let _counted = Counted::connection(&context.member, "http");
-        state.keep(origin == Origin::Member);
-        let connection =
-            Arc::new(HttpConnection { services: self.services.clone(), permit, caller, origin });
+        let _counted = Counted::connection(&self.services.context.member, "http");
+        permit.state().keep(origin == Origin::Member);
+        let (services, (next, mut upgraded)) = (self.services.clone(), mpsc::channel(1));
+        let connection = Arc::new(HttpConnection { services, permit, caller, origin, next });
+        Box::pin(self.serve_requests(stream, connection)).await?;
+        upgraded.try_recv().ok()?.await;
+        Some(())
+    }
+
+    async fn serve_requests(
+        self: Arc<Http>,
+        stream: WatchedStream,
+        connection: Arc<HttpConnection>,
+    ) -> Option<()> {
+        let (context, state) = (&self.services.context, connection.permit.state());
         let has_asked = AtomicBool::new(false);
         let service = service_fn(|request| {
             has_asked.store(true, Ordering::Relaxed);
             self.clone().answer(connection.clone(), request)
         });
-        let builder = builder(origin);
-        let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let builder = builder(connection.origin);
+        let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
+        let mut serving = std::pin::pin!(serving);
         let is_too_slow = async {
             tokio::time::sleep(limits::HTTP_FIRST_REQUEST_MAX).await;
             !has_asked.load(Ordering::Relaxed)

@@ -93,7 +93,7 @@ pub(super) fn check(method: &Method, uri: &Uri) -> Result<(), Problem> {
         (_, ["db", _, "leases", _]) => (&[], &[TRIAL, EVENT_KEY, LEASE]),
         ("PUT", ["users", _]) => (&[], &[TRIAL, USER]),
         ("POST", ["users", _, "tokens"]) => (&[], &[TRIAL, TOKEN]),
-        ("POST", ["v2" | "v3", _]) => (&[], &[TRIAL, KEY, DATABASE]),
+        ("POST", ["v1" | "v2" | "v3", _]) => (&[], &[TRIAL, KEY, DATABASE]),
         ("POST", ["db", ..]) => (&[], &[TRIAL, KEY]),
         _ => (&[], &[TRIAL]),
     };

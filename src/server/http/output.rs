@@ -12,8 +12,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
+use crate::server::client::memory::charge_result;
 use crate::sqlite::json;
 use quire_base::limits;
+use quire_base::memory::Held;
 
 use super::problem::{Answer, Problem, typed};
 
@@ -26,12 +28,30 @@ const BREAK_AFTER: Duration = Duration::from_millis(50);
 pub(crate) struct Output {
     /// Bytes that are not sent yet.
     pub bytes: Vec<u8>,
-    /// An empty piece means that the answer is complete.
-    pieces: mpsc::Sender<Bytes>,
+    to: Destination,
     has_begun: bool,
 }
 
+enum Destination {
+    /// An empty piece means that the answer is complete.
+    Pieces(mpsc::Sender<Bytes>),
+    /// The answer stays in memory, and is charged.
+    Whole(Held),
+}
+
 impl Output {
+    /// Makes an output for one message of a WebSocket.
+    pub(crate) fn whole(held: Held) -> Output {
+        Output { bytes: Vec::with_capacity(512), to: Destination::Whole(held), has_begun: false }
+    }
+
+    /// Returns all bytes, and the memory that is charged for them.
+    pub(crate) fn into_whole(self) -> Result<(Vec<u8>, Option<Held>), Problem> {
+        let Destination::Whole(mut held) = self.to else { return Ok((self.bytes, None)) };
+        charge_result(&mut held, self.bytes.len())?;
+        Ok((self.bytes, Some(held)))
+    }
+
     #[inline]
     pub(crate) fn put(&mut self, text: &str) {
         self.bytes.extend_from_slice(text.as_bytes());
@@ -55,6 +75,9 @@ impl Output {
 
     /// Sends all bytes. Waits while the client does not read.
     pub(crate) async fn flush(&mut self) -> Result<(), Problem> {
+        if let Destination::Whole(held) = &mut self.to {
+            return Ok(charge_result(held, self.bytes.capacity())?);
+        }
         // Each piece is a copy. A waiting piece must not keep a large buffer alive.
         for piece in std::mem::take(&mut self.bytes).chunks(PIECE_BYTES) {
             self.send(Bytes::copy_from_slice(piece)).await?;
@@ -63,14 +86,18 @@ impl Output {
     }
 
     async fn send(&mut self, piece: Bytes) -> Result<(), Problem> {
+        let Destination::Pieces(pieces) = &self.to else { return Ok(()) };
         self.has_begun = true;
-        let sent = self.pieces.send_timeout(piece, limits::WRITE_STALL_MAX).await;
+        let sent = pieces.send_timeout(piece, limits::WRITE_STALL_MAX).await;
         sent.map_err(|_| Problem::not_read())
     }
 
     /// Waits until the client has gone.
     pub(crate) async fn closed(&self) {
-        self.pieces.closed().await;
+        match &self.to {
+            Destination::Pieces(pieces) => pieces.closed().await,
+            Destination::Whole(_) => std::future::pending().await,
+        }
     }
 }
 
@@ -80,7 +107,8 @@ where
     F: Future<Output = Result<Output, Problem>> + Send + 'static,
 {
     let (pieces, received) = mpsc::channel(1);
-    let work = work(Output { bytes: Vec::with_capacity(512), pieces, has_begun: false });
+    let to = Destination::Pieces(pieces);
+    let work = work(Output { bytes: Vec::with_capacity(512), to, has_begun: false });
     send_while_made(content_type, Box::pin(work), received).await
 }
 

@@ -4,8 +4,9 @@
 //! most, and is repeated only if it only reads, has a key, or was certainly not executed. A request
 //! that waits while it counts as a client is in the list of sessions, and an operator can end it.
 
+mod upgraded;
+
 use std::borrow::Cow;
-use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -14,16 +15,16 @@ use axum_core::response::Response;
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Body as _;
-use hyper::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, ORIGIN};
+use hyper::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use hyper::http::request::Parts;
-use hyper::http::uri::Authority;
 use hyper::http::{HeaderValue, Method, Request, StatusCode, Version, header::AsHeaderName};
 use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::access::{Access, Caller, Need};
@@ -35,12 +36,13 @@ use crate::server::context::ConnectionContext;
 use crate::server::net::accepted::Origin;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_base::memory::Held;
-use quire_base::{DatabaseName, Freshness, NodeId, Permission, ReadLevel, address, limits};
+use quire_base::{DatabaseName, Freshness, NodeId, Permission, ReadLevel, limits};
 
 use super::forward::{Forwarder, Recipient, Unanswered};
-use super::options;
+use super::generations::Generations;
 use super::output::{Output, PIECE_BYTES, respond};
 use super::problem::{Answer, CODE_HEADER, JSON, NOT_LEADER, Problem};
+use super::{options, origins};
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 const CALLER_HEADER: &str = "quire-caller";
@@ -68,6 +70,7 @@ pub(crate) struct Services {
     pub context: Arc<ConnectionContext>,
     pub stopping: watch::Receiver<bool>,
     pub forwarder: Forwarder,
+    pub generations: Generations,
 }
 
 pub(crate) struct HttpConnection {
@@ -76,6 +79,8 @@ pub(crate) struct HttpConnection {
     /// The caller, as far as the connection proves it.
     pub caller: Caller,
     pub origin: Origin,
+    /// Gets the work that serves the connection after an upgrade.
+    pub next: mpsc::Sender<BoxFuture<'static, ()>>,
 }
 
 /// The body of a request, until a route takes it.
@@ -159,18 +164,29 @@ impl HttpRequest {
             origin => origin,
         };
         let context = connection.services.context.clone();
-        Ok(HttpRequest(Arc::new(RequestParts {
+        let client = Client { context, caller, origin, protocol: Protocol::Http };
+        Ok(HttpRequest::of(connection, head, client, (name, is_forwarded), unread))
+    }
+
+    fn of(
+        connection: Arc<HttpConnection>,
+        head: Parts,
+        client: Client,
+        (name, is_forwarded): (Option<String>, bool),
+        unread: UnreadBody,
+    ) -> HttpRequest {
+        HttpRequest(Arc::new(RequestParts {
             unread,
             connection,
             head,
-            client: Client { context, caller, origin, protocol: Protocol::Http },
+            client,
             name,
             is_forwarded,
             body: OnceLock::new(),
             held: Mutex::default(),
             permit: OnceLock::new(),
             record: Mutex::default(),
-        })))
+        }))
     }
 }
 
@@ -204,24 +220,14 @@ fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> 
         let why = "this node takes no compressed bodies".to_owned();
         return refuse(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed", why);
     }
-    if head.headers.contains_key(ORIGIN) {
-        let why = "this node takes no requests from web pages: they have an Origin header";
+    if let Some(why) = origins::refusal(context, head) {
         return refuse(StatusCode::FORBIDDEN, "origin", why.to_owned());
     }
     // A hostile page can point its own name at this node. Without tokens, only the name shows that.
     if connection.caller.is_trusted() || !context.access.rules().is_open() {
         return Ok(());
     }
-    let host = head.headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    let Some(host) = host.as_ref().or(head.uri.authority()).map(Authority::host) else {
-        return Ok(());
-    };
-    let is_known = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || context.names.iter().any(|name| name.eq_ignore_ascii_case(host))
-        || address::is_local(&format!("{host}:1"));
-    if is_known {
-        return Ok(());
-    }
+    let Some(host) = origins::foreign_host(context, head) else { return Ok(()) };
     let why = format!("this node does not know its name {host}: add it to extra_names");
     refuse(StatusCode::MISDIRECTED_REQUEST, "host", why)
 }
@@ -290,6 +296,10 @@ impl RequestParts {
 
     pub(crate) fn member(&self) -> &Arc<Member> {
         &self.context().member
+    }
+
+    pub(super) fn generations(&self) -> &Generations {
+        &self.connection.services.generations
     }
 
     /// Waits until the node stops.
@@ -535,7 +545,7 @@ impl HttpRequest {
                 match Box::pin(self.forward(leader)).await {
                     Ok(answer) => break Ok(answer),
                     Err(Unanswered::NotExecuted) => {}
-                    Err(Unanswered::Lost) if self.head.method == Method::GET => {}
+                    Err(Unanswered::Lost) if self.only_reads() => {}
                     Err(Unanswered::Lost) if self.is_executed_once() => is_in_doubt = true,
                     Err(Unanswered::Lost) => break Err(unknown()),
                 }
@@ -555,6 +565,10 @@ impl HttpRequest {
             return Err(unknown());
         }
         answer
+    }
+
+    fn only_reads(&self) -> bool {
+        self.head.method == Method::GET || self.head.uri.path().ends_with("/pull-updates")
     }
 
     /// True when the request has an `Idempotency-Key`, and its route takes keys.

@@ -16,11 +16,12 @@ use percent_encoding::percent_decode_str;
 use crate::server::context::ConnectionContext;
 use crate::server::hrana::Streams;
 
+use super::origins;
 use super::problem::{Answer, Problem};
 use super::request::{HttpConnection, HttpRequest, UnreadBody};
 
 /// A path, such as `/db/{name}`, with its methods.
-pub(super) type Route = (&'static str, Vec<Operation>);
+pub(super) type Route = (String, Vec<Operation>);
 
 pub(super) struct Operation(Method, Handler);
 
@@ -55,10 +56,13 @@ pub(super) fn delete<F: Answering>(serve: fn(HttpRequest) -> F) -> Operation {
     on(Method::DELETE, serve)
 }
 
-/// A POST that needs the streams of Hrana.
-pub(super) fn hrana<F: Answering>(serve: fn(Arc<Streams>, HttpRequest) -> F) -> Operation {
+/// An operation that needs the streams of Hrana.
+pub(super) fn hrana<F: Answering>(
+    method: Method,
+    serve: fn(Arc<Streams>, HttpRequest) -> F,
+) -> Operation {
     let serve: Box<Serve> = Box::new(move |streams, call| Box::pin(serve(streams.clone(), call)));
-    Operation(Method::POST, Handler::Identified(serve))
+    Operation(method, Handler::Identified(serve))
 }
 
 /// A GET for every caller, under any host name.
@@ -88,7 +92,12 @@ impl Router {
         body: UnreadBody,
     ) -> Response {
         let is_head = head.method == Method::HEAD;
-        let mut response = self.serve(connection, head, body).await.into_response();
+        let origin = origins::listed(&connection.services.context, &head);
+        let mut response = match origin.is_some() && head.method == Method::OPTIONS {
+            true => origins::preflight(&head),
+            false => self.serve(connection, head, body).await.into_response(),
+        };
+        origin.into_iter().for_each(|origin| origins::allow(origin, &mut response));
         if is_head {
             let body = std::mem::replace(response.body_mut(), Body::empty());
             if let Some(bytes) = body.size_hint().exact() {
@@ -116,10 +125,10 @@ impl Router {
     }
 }
 
-/// Checks all variable parts of a path, and returns the first one.
+/// Checks all variable parts of a path, and returns the first one that is no number of a replica.
 fn first_variable(variables: matchit::Params<'_, '_>) -> Result<Option<String>, Problem> {
     let mut first = None;
-    for (_, encoded) in variables.iter() {
+    for (_, encoded) in variables.iter().filter(|(key, _)| matches!(*key, "name" | "id")) {
         let text = percent_decode_str(encoded).decode_utf8();
         let text = text.map_err(|_| Problem::bad("BAD_REQUEST", "the path is not UTF-8"))?;
         first.get_or_insert_with(|| text.into_owned());
@@ -141,9 +150,8 @@ fn wrong_method(operations: &[Operation]) -> Response {
 fn no_route(uri: &Uri) -> Problem {
     let why = match uri.path() {
         // A client has resolved `v2/pipeline` against a URL without a slash at its end.
-        "/db/v2/pipeline" | "/db/v3/pipeline" | "/db/v3/cursor" => {
-            "the URL must end with a slash: /db/NAME/"
-        }
+        "/db/v1/execute" | "/db/v1/batch" | "/db/v2/pipeline" | "/db/v3/pipeline"
+        | "/db/v3/cursor" => "the URL must end with a slash: /db/NAME/",
         _ => "this is Quire, and it has no such path: see /openapi.json",
     };
     Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", why)

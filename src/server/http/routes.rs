@@ -3,20 +3,50 @@
 mod admin;
 mod changes;
 mod concurrent;
+mod console;
 mod events;
 mod files;
 mod query;
+mod replicas;
 mod state;
 
-use hyper::http::Uri;
+use hyper::http::{Method, Uri};
 
 use crate::server::hrana;
 
 use super::problem::Problem;
-use super::router::{Route, delete, get, hrana, post, public, put};
+use super::router::{Operation, Route, delete, get, hrana, post, public, put};
 
 pub(super) fn routes() -> Vec<Route> {
+    let mut all: Vec<Route> = own().into_iter().map(|(path, it)| (path.to_owned(), it)).collect();
+    for base in ["", "/db/{name}"] {
+        all.extend(of_libsql().into_iter().map(|(path, it)| (format!("{base}{path}"), it)));
+    }
+    all
+}
+
+/// The routes of libSQL's and Turso's clients. Without `/db/{name}`, they mean the database `main`.
+fn of_libsql() -> Vec<(&'static str, Vec<Operation>)> {
+    use replicas::libsql;
     vec![
+        ("/v1/execute", vec![hrana(Method::POST, hrana::single)]),
+        ("/v1/batch", vec![hrana(Method::POST, hrana::single)]),
+        ("/v2", vec![public(state::live)]),
+        ("/v3", vec![public(state::live)]),
+        ("/v2/pipeline", vec![hrana(Method::POST, hrana::pipeline)]),
+        ("/v3/pipeline", vec![hrana(Method::POST, hrana::pipeline)]),
+        ("/v3/cursor", vec![hrana(Method::POST, hrana::cursor)]),
+        ("/info", vec![get(libsql::info)]),
+        ("/export/{generation}", vec![get(libsql::export)]),
+        ("/sync/{generation}/{from}/{to}", vec![get(libsql::sync), post(libsql::push)]),
+        ("/pull-updates", vec![post(replicas::pull::pull)]),
+    ]
+}
+
+fn own() -> Vec<(&'static str, Vec<Operation>)> {
+    let socket = || hrana(Method::GET, hrana::upgrade);
+    vec![
+        ("/", vec![socket()]),
         ("/livez", vec![public(state::live)]),
         ("/readyz", vec![public(state::ready)]),
         ("/openapi.json", vec![public(state::openapi)]),
@@ -26,7 +56,7 @@ pub(super) fn routes() -> Vec<Route> {
         ("/metrics", vec![get(state::metrics)]),
         ("/slow", vec![get(state::slow)]),
         ("/db", vec![get(admin::list_databases)]),
-        ("/db/{name}", vec![put(admin::create_database), delete(admin::drop_database)]),
+        ("/db/{name}", vec![socket(), put(admin::create_database), delete(admin::drop_database)]),
         ("/db/{name}/query", vec![post(query::query)]),
         (
             "/db/{name}/changes",
@@ -46,16 +76,14 @@ pub(super) fn routes() -> Vec<Route> {
         ),
         ("/db/{name}/file", vec![get(files::get_file), put(files::put_file)]),
         ("/db/{name}/backup", vec![get(files::get_backup), put(files::put_backup)]),
-        ("/db/{name}/v2", vec![public(state::live)]),
-        ("/db/{name}/v3", vec![public(state::live)]),
-        ("/db/{name}/v2/pipeline", vec![hrana(hrana::pipeline)]),
-        ("/db/{name}/v3/pipeline", vec![hrana(hrana::pipeline)]),
-        ("/db/{name}/v3/cursor", vec![hrana(hrana::cursor)]),
-        ("/v2", vec![public(state::live)]),
-        ("/v3", vec![public(state::live)]),
-        ("/v2/pipeline", vec![hrana(hrana::pipeline)]),
-        ("/v3/pipeline", vec![hrana(hrana::pipeline)]),
-        ("/v3/cursor", vec![hrana(hrana::cursor)]),
+        (
+            "/db/{name}/replicas",
+            vec![put(replicas::admit_readers), delete(replicas::refuse_readers)],
+        ),
+        ("/schedules", vec![get(admin::list_schedules)]),
+        ("/caller", vec![get(admin::describe_caller)]),
+        ("/console", vec![public(console::page)]),
+        ("/console/{file}", vec![public(console::file)]),
         ("/users", vec![get(admin::list_users)]),
         ("/users/{name}", vec![put(admin::put_user), delete(admin::remove_user)]),
         ("/users/{name}/tokens", vec![post(admin::add_token)]),
@@ -69,7 +97,7 @@ pub(super) fn routes() -> Vec<Route> {
 
 pub(super) fn runs_sql(path: &str) -> bool {
     let below_database = || path.strip_prefix("/db/")?.split('/').nth(1);
-    ["/pipeline", "/query", "/cursor"].iter().any(|end| path.ends_with(end))
+    ["/pipeline", "/query", "/cursor", "/execute", "/batch"].iter().any(|end| path.ends_with(end))
         || matches!(below_database(), Some("logs" | "checkpoints" | "leases"))
 }
 
@@ -96,7 +124,7 @@ mod tests {
     fn the_document_has_exactly_these_paths() {
         let document: serde_json::Value =
             serde_json::from_str(include_str!("openapi.json")).unwrap();
-        let described = document["paths"].as_object().unwrap().keys().map(String::as_str);
+        let described = document["paths"].as_object().unwrap().keys().cloned();
         let served = super::routes().into_iter().map(|(path, _)| path);
         assert_eq!(described.collect::<BTreeSet<_>>(), served.collect());
     }

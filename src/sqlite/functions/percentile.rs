@@ -12,7 +12,7 @@ use rusqlite::functions::{Aggregate, Context, WindowAggregate};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Error, Result, ffi};
 
-use super::{FLAGS, number};
+use super::scalar::{FLAGS, number};
 
 /// P must be the same in all rows of a group. This is the tolerance, with P scaled to 0..=1.
 const SAME: f64 = 0.001;

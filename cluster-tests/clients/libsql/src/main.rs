@@ -1,6 +1,6 @@
 //! The unmodified crate `libsql` does its ordinary work against a cluster with TLS and a token.
 //!
-//! Usage: `libsql-test URLS`
+//! Usage: `libsql-test URLS crate|replica`
 //!
 //! URLS names an empty database on each node, with commas between them. The first node is a
 //! follower. `QUIRE_TEST_TOKEN` holds the token. After the line `kill the leader`, the program
@@ -14,11 +14,14 @@ const ADD: &str = "INSERT INTO author (name) VALUES (?)";
 /// Number of rows in a result that the node sends in many pieces.
 const MANY: i64 = 10_000;
 
-#[tokio::main(flavor = "current_thread")]
+#[tokio::main]
 async fn main() -> Result<()> {
     let urls = std::env::args().nth(1).expect("the argument URLS");
     let urls: Vec<&str> = urls.split(',').collect();
     let token = std::env::var("QUIRE_TEST_TOKEN").expect("QUIRE_TEST_TOKEN");
+    if std::env::args().nth(2).is_some_and(|scenario| scenario == "replica") {
+        return replica(urls[0], &token).await;
+    }
     let db = connect(urls[0], &token).await?;
     db.execute_batch(
         "CREATE TABLE author (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE);
@@ -35,6 +38,27 @@ async fn main() -> Result<()> {
         assert_eq!(names(&connect(url, &token).await?).await?, "abcdefghi", "{url}");
     }
     println!("ok crate");
+    Ok(())
+}
+
+/// The token is an admin's. After the line `replace the database`, the program waits for `done`.
+async fn replica(url: &str, token: &str) -> Result<()> {
+    let path = std::env::var("QUIRE_TEST_CREDENTIALS").expect("a directory") + "/replica.db";
+    let replica = Builder::new_remote_replica(path, url.into(), token.into()).build().await?;
+    let (local, remote) = (replica.connect()?, connect(url, token).await?);
+    local.execute("CREATE TABLE author (id INTEGER PRIMARY KEY, name TEXT)", ()).await?;
+    local.execute(ADD, ["a"]).await?;
+    assert_eq!(names(&local).await?, "a");
+    kill_leader().await;
+    remote.execute(ADD, ["b"]).await?;
+    assert_eq!(names(&local).await?, "a");
+    replica.sync().await?;
+    assert_eq!(names(&local).await?, "ab");
+    ask("replace the database").await;
+    replica.sync().await?;
+    assert_eq!(rows(&local, "SELECT name FROM other", ()).await?, [[Value::from("c")]]);
+    fails(names(&local).await, &["no such table"]);
+    println!("ok replica");
     Ok(())
 }
 
@@ -164,7 +188,11 @@ fn fails<T>(result: Result<T>, codes: &[&str]) {
 }
 
 async fn kill_leader() {
-    println!("kill the leader");
+    ask("kill the leader").await;
+}
+
+async fn ask(line: &str) {
+    println!("{line}");
     // The runtime goes on meanwhile, so that the client sees which connections have closed.
     let line = tokio::task::spawn_blocking(|| std::io::stdin().lines().next()).await;
     assert_eq!(line.unwrap().expect("a line").unwrap(), "done");

@@ -52,6 +52,12 @@ async fn run(secure: &mut Secure, command: &mut Command, scenario: &str) -> Resu
             let mut http = secure.http(leader, "")?;
             wait_for("the old leader", async || Ok(http.ok("GET /readyz", "").await.ok())).await?;
             stdin.write_all(b"done\n").await?;
+        } else if line == "replace the database" {
+            let mut admin = secure.as_admin().await?;
+            admin.create("other", "CREATE TABLE other AS SELECT 'c' name").await?;
+            let file = admin.send("GET /db/other/file", "").await?.body;
+            ensure!(admin.send_bytes("PUT /db/shop/file?replace", file).await?.status == 200);
+            stdin.write_all(b"done\n").await?;
         } else if line == "let the streams expire" {
             let mut admin = secure.as_admin().await?;
             wait_for("the streams to expire", async || {
@@ -93,6 +99,61 @@ async fn run_javascript(scenario: &str) -> Result<()> {
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn libsqls_javascript_client() -> Result<()> {
     run_javascript("libsql").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn libsqls_javascript_client_by_websocket() -> Result<()> {
+    run_javascript("socket").await
+}
+
+/// Runs a program with an admin's token, which may keep a replica and replace the database.
+async fn run_as_admin(command: &mut Command, scenario: &str) -> Result<()> {
+    let (secure, _) = start().await?;
+    let token = secure.admin.trim().to_owned();
+    run_hrana_on((secure, token), command, scenario).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn libsqls_javascript_client_as_a_replica() -> Result<()> {
+    let dir = Path::new(CLIENTS).join("javascript");
+    run_as_admin(Command::new("node").arg("clients.mjs").current_dir(dir), "replica").await
+}
+
+async fn run_python(scenario: &str) -> Result<()> {
+    run_as_admin(Command::new(python()?).arg(format!("{CLIENTS}/python/replicas.py")), scenario)
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn pythons_libsql_as_a_replica() -> Result<()> {
+    run_python("libsql_replica").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn tursos_sync_sdk() -> Result<()> {
+    run_python("turso_replica").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn pythons_libsql_client() -> Result<()> {
+    run_python("client").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+async fn vectors_equal_those_of_libsql() -> Result<()> {
+    run_python("vectors").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long, needs libSQL's crate"]
+async fn libsqls_rust_crate_as_a_replica() -> Result<()> {
+    run_as_admin(&mut Command::new(libsql()?), "replica").await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,7 +201,7 @@ async fn knex_migrates_and_recovers() -> Result<()> {
 #[ignore = "long"]
 async fn pythons_libsql_recovers() -> Result<()> {
     let mut command = Command::new(python()?);
-    command.arg(format!("{CLIENTS}/python/libsql_client.py"));
+    command.arg(format!("{CLIENTS}/python/recovery.py"));
     run_hrana(command.current_dir(format!("{CLIENTS}/../..")), "python-libsql").await
 }
 

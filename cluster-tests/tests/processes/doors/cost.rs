@@ -14,6 +14,7 @@ use quire_client::{Client, Dial, PlainDial};
 use serde_json::json;
 
 use super::Secure;
+use super::sockets::Socket;
 
 const ROUNDS: usize = 9;
 const REQUESTS: usize = 1000;
@@ -29,30 +30,68 @@ fn processor_time(pid: u32) -> Result<f64> {
     Ok(nanoseconds / 1000.0)
 }
 
+#[derive(Clone, Copy)]
+enum Door {
+    Binary,
+    /// A pipeline that closes its stream.
+    Http,
+    /// A pipeline with a baton.
+    HttpStream,
+    /// Three messages, as `@libsql/client` sends them: open a stream, execute, close.
+    Socket,
+    /// One message on an open stream.
+    SocketStream,
+}
+
 async fn send(
     secure: &Secure,
     leader: usize,
     dial: Arc<dyn Dial>,
-    is_hrana: bool,
+    door: Door,
     sql: &str,
 ) -> Result<()> {
-    if is_hrana {
-        let mut http = secure.http(leader, &secure.admin)?;
-        http.dial = dial;
-        let statement = json!({ "sql": sql, "args": [{ "type": "integer", "value": "1" }] });
-        let body =
-            json!({ "requests": [{ "type": "execute", "stmt": statement }, { "type": "close" }] })
-                .to_string();
-        for _ in 0..REQUESTS {
-            let reply = http.send("POST /db/shop/v2/pipeline", &body).await?;
-            ensure!(reply.status == 200 && !reply.text().contains("error"), "{}", reply.text());
+    let mut http = secure.http(leader, &secure.admin)?;
+    http.dial = dial.clone();
+    let statement = json!({ "sql": sql, "args": [{ "type": "integer", "value": "1" }] });
+    let execute = json!({ "type": "execute", "stream_id": 1, "stmt": statement });
+    match door {
+        Door::Binary => {
+            let token = Some(secure.admin.clone());
+            let options = quire_client::Options { dial, token, ..Default::default() };
+            let shop = Client::new([secure.cluster.address(leader)], options)?.database("shop");
+            for _ in 0..REQUESTS {
+                shop.query(sql, (1,)).await?;
+            }
         }
-    } else {
-        let options =
-            quire_client::Options { dial, token: Some(secure.admin.clone()), ..Default::default() };
-        let shop = Client::new([secure.cluster.address(leader)], options)?.database("shop");
-        for _ in 0..REQUESTS {
-            shop.query(sql, (1,)).await?;
+        Door::Http | Door::HttpStream => {
+            let mut body = json!({ "requests": [execute] });
+            if let Door::Http = door {
+                body = json!({ "requests": [execute, { "type": "close" }] });
+            }
+            for _ in 0..REQUESTS {
+                let mut answer = http.ok("POST /db/shop/v2/pipeline", &body).await?;
+                ensure!(answer["results"][0]["type"] == "ok", "{answer}");
+                body["baton"] = answer["baton"].take();
+            }
+        }
+        Door::Socket | Door::SocketStream => {
+            let mut socket = Socket::open(&http, "shop", Some(&secure.admin)).await?;
+            let [open, close] =
+                ["open_stream", "close_stream"].map(|kind| json!({ "type": kind, "stream_id": 1 }));
+            let mut requests = vec![open, execute, close];
+            if let Door::SocketStream = door {
+                requests = vec![requests.swap_remove(1)];
+                socket.open_stream(1).await?;
+            }
+            for _ in 0..REQUESTS {
+                let mut ids = Vec::new();
+                for request in &requests {
+                    ids.push(socket.send(request.clone()).await?);
+                }
+                for id in ids {
+                    socket.answer(id).await?;
+                }
+            }
         }
     }
     Ok(())
@@ -75,11 +114,13 @@ async fn manual_processor_time_of_a_request() -> Result<()> {
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             let mut times = Vec::new();
-            for (is_hrana, is_tls) in [(false, false), (false, true), (true, false), (true, true)] {
+            let plain = [(Door::Binary, false), (Door::Binary, true), (Door::Http, false)];
+            let others = [Door::Http, Door::Socket, Door::HttpStream, Door::SocketStream];
+            for (door, is_tls) in plain.into_iter().chain(others.map(|door| (door, true))) {
                 let dial = if is_tls { secure.tls()? } else { Arc::new(PlainDial) };
                 let before = processor_time(pid)?;
                 futures::future::try_join_all(
-                    (0..CLIENTS).map(|_| send(&secure, leader, dial.clone(), is_hrana, sql)),
+                    (0..CLIENTS).map(|_| send(&secure, leader, dial.clone(), door, sql)),
                 )
                 .await?;
                 times.push((processor_time(pid)? - before) / (REQUESTS * CLIENTS) as f64);
@@ -95,6 +136,8 @@ async fn manual_processor_time_of_a_request() -> Result<()> {
             ("Hrana: TLS / plain", 3, 2),
             ("plain: Hrana / binary", 2, 0),
             ("TLS: Hrana / binary", 3, 1),
+            ("TLS, a stream for each statement: WebSocket / HTTP", 4, 3),
+            ("TLS, one stream: WebSocket / HTTP", 6, 5),
         ] {
             println!("  {name}: {:.2}", of(&|times| times[a] / times[b]));
         }

@@ -366,7 +366,7 @@ async fn each_role_against_each_route_of_the_openapi_document() -> Result<()> {
                 "none" => Stranger,
                 "any" => Elsewhere,
                 // No test user has a role on the database `main`.
-                "read" if !path.starts_with("/db") => ClusterAdmin,
+                "read" | "admin" if !path.starts_with("/db") => ClusterAdmin,
                 "read" => Read,
                 "write" => Write,
                 "schema" => Schema,

@@ -9,6 +9,7 @@ pub(super) mod events;
 pub(super) mod leases;
 pub(super) mod migrate;
 pub(super) mod projections;
+pub(super) mod replicas;
 pub(super) mod restore;
 pub(super) mod schema;
 pub mod upload;

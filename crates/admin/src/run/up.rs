@@ -129,9 +129,11 @@ fn how_to_connect(addresses: &[String]) -> String {
     format!(
         "\nA shell on the database `shop`:  {} sql {server}--create shop\n\
          A client of the dqlite protocol:  {}\n\
+         The console, for a browser:  http://{}/console\n\
          Ctrl-C stops the cluster; its data stays.",
         program(),
         quoted.join(", "),
+        addresses.first().unwrap_or(&default),
     )
 }
 

@@ -35,6 +35,8 @@ pub mod error;
 pub(crate) mod field;
 pub mod files;
 pub mod frame;
+#[cfg(feature = "replica")]
+pub mod pull;
 pub mod request;
 pub mod response;
 pub mod rows;

@@ -6,6 +6,7 @@
 //! - `position`: the version of a database and its place in the log.
 //! - `base_file`, `base`: the database file with its page hashes, open only while it is used.
 //! - `overlay`, `spill`: page images in memory, and temporary files for images that do not fit.
+//! - `recent`: which pages have changed since a version, for replicas.
 //! - `store`: one database.
 //! - `catalog`, `changes`, `node_wide`: all databases, their renames and drops, shared resources.
 //! - `checkpoint`: copies applied pages into the base files.
@@ -29,6 +30,7 @@ mod node_wide;
 mod overlay;
 mod page;
 mod position;
+mod recent;
 mod spill;
 mod store;
 #[cfg(test)]

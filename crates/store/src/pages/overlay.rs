@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use super::page::{Image, PageNo};
+use super::recent::Stamps;
 
 /// Hasher for page numbers. They are small and dense, so one multiplication spreads them well.
 #[derive(Default)]
@@ -47,6 +48,7 @@ pub(crate) struct Overlay {
     held: Held,
     /// Number of images at or below the base's version, counted at the last fold.
     below_base: Held,
+    stamps: Stamps,
 }
 
 /// Number of images in memory and in files.
@@ -89,7 +91,7 @@ impl Held {
 impl Overlay {
     /// Creates an empty overlay above a base at `base_version`.
     pub(crate) fn new(base_version: u64) -> Overlay {
-        Overlay { base_version, ..Overlay::default() }
+        Overlay { base_version, stamps: Stamps::new(base_version), ..Overlay::default() }
     }
 
     pub(crate) fn held(&self) -> Held {
@@ -192,6 +194,7 @@ impl Overlay {
         self.chains.retain(|page, chain| {
             let mut prefix = chain.partition_point(|(at, _)| *at <= version);
             let folded = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
+            folded.inspect(|last| self.stamps.note(*page, chain[*last].0));
             if folded.is_some() || *page > page_count {
                 // The fold has overwritten or cut off this page, so an old mark is wrong now.
                 // Readers that need the former content have already got an image from `preserve`.
@@ -213,6 +216,15 @@ impl Overlay {
             self.chains.shrink_to_fit();
         }
         (self.held, self.below_base) = (held, below);
+        self.stamps.make_room(version);
+    }
+
+    /// Returns the pages that changed after `version`, in no order and maybe twice. `None` if that
+    /// is not known.
+    pub(crate) fn changed_since(&self, version: u64) -> Option<Vec<PageNo>> {
+        let is_later = |chain: &Chain| chain.last().is_some_and(|(at, _)| *at > version);
+        let above = self.chains.iter().filter(|(_, chain)| is_later(chain));
+        Some(self.stamps.after(version)?.chain(above.map(|(page, _)| *page)).collect())
     }
 }
 

@@ -43,6 +43,7 @@ use super::node_wide::NodeWide;
 use super::overlay::{Held, Overlay};
 use super::page::{Image, PageNo};
 use super::position::{DatabaseDescription, Folded, Place, Point};
+use super::recent::Digests;
 use super::spill::{PendingBytes, SharedSpill, SpillSpace};
 
 use snapshot::Snapshot;
@@ -112,6 +113,7 @@ pub(super) struct State {
     pub(super) applied: Point,
     pub(super) place: Place,
     pub(super) head: Point,
+    digests: Digests,
     /// Counts openings and rewinds. A connection's page cache is valid for one epoch only.
     epoch: u64,
     /// Term in which transactions may publish, or `None` while they must not.
@@ -197,6 +199,7 @@ impl State {
         let Some(pending) = self.pending.pop_front() else { return };
         self.pending_bytes -= pending.encoded.bytes();
         self.unproposed = self.unproposed.min(self.pending.len());
+        self.digests.push(&self.applied);
         self.applied = pending.point;
         self.place = place;
     }
@@ -737,7 +740,9 @@ impl Store {
         let keep = self.with_state(|state| state.keep());
         link(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
-        (state.applied, state.head, state.place) = (point, point, place);
+        let left = std::mem::replace(&mut state.applied, point);
+        state.digests.push(&left);
+        (state.head, state.place) = (point, place);
         let resolved = state.take_resolved();
         drop((state, overlay));
         self.note_changed();

@@ -1,14 +1,19 @@
 //! Requests that manage databases, users and tokens. The leader carries them out and logs them.
 
+use std::collections::BTreeMap;
+
 use hyper::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::access::{Accounts, Need, PEERS_UNCHECKED, TokenScope, UserChange};
+use crate::backup::schedule;
 use crate::member::{Failure, losses};
 use crate::server::admin::{Operation, databases};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
+use quire_base::{DatabaseName, Permission, ReadLevel};
+use quire_client::ScheduleStatus;
 
 /// Has the leader log `line` and run `change`. The answer is the result of `change`.
 async fn act<T: Serialize, F>(call: &HttpRequest, line: String, change: impl Fn() -> F) -> Answer
@@ -38,6 +43,39 @@ pub(super) async fn list_databases(call: HttpRequest) -> Answer {
         names.sort();
         let names: Vec<_> = names.iter().map(|name| name.as_str()).collect();
         Ok(json(&json!({ "databases": names })))
+    })
+    .await
+}
+
+/// Tells the caller who it is, and its role on each database that it may read.
+pub(super) async fn describe_caller(call: HttpRequest) -> Answer {
+    call.client.require(Need::AnyRole).await?;
+    let (rules, caller) = (call.context().access.rules(), &call.client.caller);
+    let role = |name: DatabaseName| {
+        let role = rules.check(caller, Need::On(name.as_str(), Permission::Read)).ok()?;
+        Some((name.to_string(), role.to_string()))
+    };
+    let roles: BTreeMap<_, _> =
+        databases::readable(&call.client).into_iter().filter_map(role).collect();
+    let is_admin = call.client.has(Need::ADMIN);
+    Ok(json(&json!({ "user": rules.name_of(caller), "is_admin": is_admin, "roles": roles })))
+}
+
+pub(super) async fn list_schedules(call: HttpRequest) -> Answer {
+    admit(&call).await?;
+    call.at_leader(|| async {
+        let all = schedule::read(call.member(), ReadLevel::Linearizable).await?;
+        let describe = |ScheduleStatus { schedule, succeeded_ms, error, .. }| {
+            json!({
+                "database": schedule.database.to_string(),
+                "destination": schedule.destination.to_string(),
+                "every_seconds": schedule.every_ms as f64 / 1000.0,
+                "keep": schedule.keep,
+                "succeeded_at": (succeeded_ms > 0).then_some(succeeded_ms / 1000),
+                "error": Some(error.to_string()).filter(|error| !error.is_empty()),
+            })
+        };
+        Ok(json(&json!({ "schedules": all.into_iter().map(describe).collect::<Vec<_>>() })))
     })
     .await
 }

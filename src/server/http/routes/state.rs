@@ -1,6 +1,6 @@
 //! The state of this node: health, members, metrics and slow statements.
 //!
-//! *Invariant*: every answer is this node's own, and comes even without a leader.
+//! *Invariant*: without `?leader`, every answer is this node's own, and comes even without a leader.
 
 use std::sync::atomic::Ordering;
 
@@ -55,18 +55,35 @@ pub(super) fn openapi(_: &ConnectionContext, _: &Uri) -> Answer {
 
 pub(super) async fn version(call: HttpRequest) -> Answer {
     call.client.require(Need::AnyRole).await?;
-    Ok(json(&json!({ "quire": VERSION, "sqlite": rusqlite::version(), "hrana": [2, 3] })))
+    Ok(json(&json!({ "quire": VERSION, "sqlite": rusqlite::version(), "hrana": [1, 2, 3] })))
+}
+
+/// Answers with `here`: on this node, or with `?leader` on the leader.
+async fn here_or_at_leader<F: Future<Output = Answer>>(
+    call: &HttpRequest,
+    here: impl Fn() -> F,
+) -> Answer {
+    call.client.require(Need::AnyRole).await?;
+    if call.flag("leader")? { call.at_leader(here).await } else { here().await }
 }
 
 pub(super) async fn cluster(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
-    let (context, status) = (call.context(), call.member().status());
+    here_or_at_leader(&call, || async { Ok(json(&describe_cluster(call.context()))) }).await
+}
+
+fn describe_cluster(context: &ConnectionContext) -> serde_json::Value {
+    let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
+    let silences = context.member.core().silences();
     let member = |it: &crate::member::diagnosis::MemberStatus| {
         let (address, role) = (address::for_clients(&it.address), it.role.to_string());
-        json!({ "id": it.id, "address": address, "role": role, "lag_entries": it.behind })
+        let silence = silences.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
+        json!({
+            "id": it.id, "address": address, "role": role, "lag_entries": it.behind,
+            "answered_seconds": silence.map(|silence| silence.as_secs_f64()),
+        })
     };
     let secret = context.tls.as_ref().and_then(|tls| tls.secret());
-    Ok(json(&json!({
+    json!({
         "node": context.member.id(),
         "cluster": quire_backup::owner::cluster_name(context.member.network().cluster()),
         "term": status.term,
@@ -76,7 +93,7 @@ pub(super) async fn cluster(call: HttpRequest) -> Answer {
         "warnings": context.member.concerns().warnings(),
         "access": if context.access.rules().is_open() { "open" } else { "users" },
         "authorities": secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
-    })))
+    })
 }
 
 pub(super) async fn slow(call: HttpRequest) -> Answer {
@@ -85,8 +102,10 @@ pub(super) async fn slow(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn metrics(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
-    let context = call.context();
+    here_or_at_leader(&call, || scrape(call.context())).await
+}
+
+async fn scrape(context: &ConnectionContext) -> Answer {
     // Without a leader, a node that has just started cannot read. The other metrics must not wait.
     let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
     let backups = backups.await.unwrap_or_default();

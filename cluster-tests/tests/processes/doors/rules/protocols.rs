@@ -7,6 +7,7 @@ use quire_client::wire::Request;
 use quire_client::{Client, Session};
 use serde_json::{Value, json};
 
+use crate::doors::sockets::Socket;
 use crate::doors::{Http, execute};
 use Feature::{Remote, RequestIds, Transactions};
 
@@ -28,6 +29,18 @@ pub const PROTOCOLS: &[Protocol] = &[
         label: "http",
         features: &[Remote, Transactions],
         connect: |to| Box::new(Hrana { to: to.clone(), baton: Value::Null }),
+    },
+    Protocol {
+        name: "hrana1",
+        label: "http",
+        features: &[Remote],
+        connect: |to| Box::new(Single(to.clone())),
+    },
+    Protocol {
+        name: "websocket",
+        label: "http",
+        features: &[Remote, Transactions],
+        connect: |to| Box::new(OverSocket { to: to.clone(), socket: None }),
     },
     Protocol {
         name: "embedded",
@@ -145,6 +158,45 @@ impl Adapter for Hrana {
                 self.baton = reply.json()["baton"].take();
             }
             Ok((reply.json()["results"][0]["type"] != "ok").then(|| reply.text()))
+        })
+    }
+}
+
+struct Single(Target);
+
+impl Adapter for Single {
+    fn send<'a>(&'a mut self, sql: &'a str, _: Option<u8>) -> Sent<'a> {
+        Box::pin(async move {
+            let line = format!("POST /db/{}/v1/execute", self.0.database);
+            let reply = self.0.http().send(&line, json!({ "stmt": { "sql": sql } })).await?;
+            Ok((reply.status != 200).then(|| reply.text()))
+        })
+    }
+}
+
+struct OverSocket {
+    to: Target,
+    socket: Option<Socket>,
+}
+
+impl Adapter for OverSocket {
+    fn send<'a>(&'a mut self, sql: &'a str, _: Option<u8>) -> Sent<'a> {
+        Box::pin(async move {
+            let run = async {
+                let socket = match &mut self.socket {
+                    Some(socket) => socket,
+                    none => {
+                        let Target { address, database, token, .. } = &self.to;
+                        let http = Http::plain(address);
+                        let socket = Socket::open(&http, database, token.as_deref()).await?;
+                        let socket = none.insert(socket);
+                        socket.open_stream(1).await?;
+                        socket
+                    }
+                };
+                socket.rows(1, sql).await
+            };
+            Ok(run.await.err().map(|error| format!("{error:#}")))
         })
     }
 }

@@ -62,6 +62,12 @@ impl Store {
         Ok(snapshot.point)
     }
 
+    /// True when this member remembers that the database had `digest` at `version`.
+    pub fn had(&self, version: u64, digest: u128) -> bool {
+        let state = self.state.lock();
+        state.digests.had(&state.applied, version, digest)
+    }
+
     /// True when it is certain that no rewind has dropped `version`. `epoch` is the epoch in which
     /// the caller got that version.
     pub fn stands(&self, epoch: u64, version: u64) -> bool {
@@ -237,6 +243,16 @@ impl Snapshot {
             }
         }
         Ok(out)
+    }
+
+    /// Returns at least the pages that differ from those of the earlier applied `version`, in
+    /// ascending order. `None` if this member does not remember that far.
+    pub fn changed_since(&self, version: u64) -> Option<Vec<PageNo>> {
+        let mut pages = self.store.overlay.read().changed_since(version)?;
+        pages.retain(|page| *page <= self.point.page_count);
+        pages.sort_unstable();
+        pages.dedup();
+        Some(pages)
     }
 
     /// True when a new write transaction may begin on this snapshot.

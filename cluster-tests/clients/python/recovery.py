@@ -1,6 +1,6 @@
 """Python's unmodified `libsql` recovers after it has lost a transaction.
 
-Usage: python libsql_client.py URLS python-libsql
+Usage: python recovery.py URLS python-libsql
 
 The arguments and the lines that it prints are those of `javascript/migrations.mjs`.
 """

@@ -1,0 +1,113 @@
+"""The connection and its cursor. Django imports `DatabaseWrapper` from this module."""
+
+import os
+import sqlite3
+import urllib.parse
+from collections.abc import Iterable, Mapping
+from typing import Any, ClassVar
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db.backends.base.client import BaseDatabaseClient
+from django.db.backends.sqlite3 import base, features, introspection
+from django.utils.asyncio import async_unsafe
+
+from ..connection import Connection, Cursor
+from ..credentials import FILE_OPTIONS
+from .creation import DatabaseCreation
+from .settings import addresses_of
+
+
+class _Connection(Connection):
+    def getlimit(self, category: int, /) -> int:
+        """Returns SQLite's defaults, which the node keeps."""
+        limits = {sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER: 32766, sqlite3.SQLITE_LIMIT_COLUMN: 2000}
+        return limits[category]
+
+
+class _Cursor(Cursor):
+    """Takes Django's placeholders, `%s` and `%(name)s`."""
+
+    def execute(self, text: str, parameters: Any = None, /) -> Cursor:
+        if parameters is None:
+            return super().execute(text)
+        return super().execute(_convert(text, parameters), parameters)
+
+    def executemany(self, text: str, parameters: Iterable[Any], /) -> Cursor:
+        rows = list(parameters)
+        return super().executemany(_convert(text, rows[0] if rows else ()), rows)
+
+
+def _convert(text: str, parameters: Any) -> str:
+    names = list(parameters) if isinstance(parameters, Mapping) else None
+    return str(base.SQLiteCursorWrapper.convert_query(None, text, param_names=names))
+
+
+class DatabaseFeatures(features.DatabaseFeatures):  # type: ignore[misc]
+    test_db_allows_multiple_connections = True
+    # Django decides these by the version of Python's own SQLite.
+    can_alter_table_drop_column = True
+    can_return_columns_from_insert = True
+
+
+class DatabaseIntrospection(introspection.DatabaseIntrospection):  # type: ignore[misc]
+    def get_table_list(self, cursor: Any) -> list[Any]:
+        tables = super().get_table_list(cursor)
+        return [table for table in tables if not table.name.startswith("_quire_")]
+
+
+class DatabaseClient(BaseDatabaseClient):  # type: ignore[misc]
+    executable_name = "quire"
+
+    @classmethod
+    def settings_to_cmd_args_env(
+        cls, settings_dict: dict[str, Any], parameters: list[str]
+    ) -> tuple[list[str], None]:
+        command = [cls.executable_name, "sql", "--server", ",".join(addresses_of(settings_dict))]
+        for name in FILE_OPTIONS:
+            if path := settings_dict["OPTIONS"].get(name):
+                command += [f"--{name.replace('_', '-')}", os.fspath(path)]
+        return [*command, settings_dict["NAME"], *parameters], None
+
+
+class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]
+    display_name = "Quire"
+    transaction_modes: ClassVar[frozenset[str]] = base.DatabaseWrapper.transaction_modes | {"CONCURRENT"}
+
+    client_class = DatabaseClient
+    creation_class = DatabaseCreation
+    features_class = DatabaseFeatures
+    introspection_class = DatabaseIntrospection
+
+    def get_connection_params(self) -> dict[str, Any]:
+        params = dict(super().get_connection_params())
+        name = params.pop("database")
+        if not isinstance(name, str) or urllib.parse.quote(name, safe="") != name:
+            raise ImproperlyConfigured(f"NAME must be a database of the cluster, not {name!r}.")
+        del params["uri"]
+        if token := self.settings_dict["PASSWORD"]:
+            params["token"] = token
+        url = f"quire://{','.join(addresses_of(self.settings_dict))}/{name}"
+        # The protocol has no declared types. Django's fields convert their values themselves.
+        return params | {"url": url, "detect_types": sqlite3.PARSE_COLNAMES, "foreign_keys": True}
+
+    @async_unsafe  # type: ignore[untyped-decorator]
+    def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
+        connection = _Connection(**conn_params)
+        for command in self.init_commands:
+            connection.execute(command)
+        return connection
+
+    def create_cursor(self, name: str | None = None) -> Cursor:
+        return _Cursor(self.connection)
+
+    def get_database_version(self) -> tuple[int, ...]:
+        with self.temporary_connection():
+            [version] = self.connection.execute("SELECT sqlite_version()").fetchone()
+        return tuple(map(int, version.split(".")))
+
+    def is_usable(self) -> bool:
+        try:
+            self.connection.execute("SELECT 1")
+        except sqlite3.Error:
+            return False
+        return True

@@ -1,0 +1,309 @@
+//! Hrana over a WebSocket. One task reads messages, runs all streams of the socket, and writes the
+//! answers. `lane` runs one stream, and `transport` has the socket itself.
+//!
+//! *Invariant*: the requests of one stream run in their order, and wait for no other stream. The
+//! node stops reading while too many requests have no answer.
+
+mod lane;
+mod transport;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::channel::mpsc;
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_websockets::Message;
+
+use crate::access::Need;
+use crate::server::client::memory::request_charge;
+use crate::server::http::problem::{Answer, Problem};
+use crate::server::http::request::HttpRequest;
+use quire_base::memory::{Account, Held};
+use quire_base::{Permission, limits};
+
+use super::messages::{RequestKind, StreamRequest};
+use super::streams::Streams;
+use lane::{Job, Lane};
+use transport::{Closing, Reader, Reply};
+
+/// Limit of the unanswered requests of a socket. Each [`PLACE_BYTES`] of a request count as one.
+const PLACES: usize = 1024;
+const PLACE_BYTES: usize = 4 << 10;
+
+#[derive(Deserialize)]
+struct ClientMessage {
+    #[serde(rename = "type")]
+    kind: MessageKind,
+    jwt: Option<String>,
+    request_id: Option<i32>,
+    request: Option<StreamRequest>,
+}
+
+#[derive(Deserialize, PartialEq)]
+#[serde(rename_all = "snake_case")]
+enum MessageKind {
+    Hello,
+    Request,
+}
+
+/// Upgrades the connection. The caller shows its token in its first message.
+pub(in crate::server) async fn upgrade(streams: Arc<Streams>, call: HttpRequest) -> Answer {
+    call.database()?;
+    let (response, upgraded) = transport::accept(&call)?;
+    let serve = {
+        let call = call.clone();
+        async move {
+            let account = call.member().memory().open_account();
+            let frame_bytes = call.context().frame_bytes_max;
+            let hello = async |first: Message| Socket::open(streams, &call, &account, first).await;
+            let serve = |socket: Socket, reader, replies| socket.serve(reader, replies);
+            transport::run(upgraded, &account, frame_bytes, hello, serve).await;
+        }
+    };
+    call.continue_with(Box::pin(serve));
+    Ok(response)
+}
+
+struct Socket {
+    streams: Arc<Streams>,
+    /// The request that has opened the socket, with the token of the last hello.
+    call: HttpRequest,
+    account: Arc<Account>,
+    places: Arc<Semaphore>,
+    /// The queue of each open stream.
+    queues: BTreeMap<i32, mpsc::UnboundedSender<Job>>,
+    /// The stream of each open cursor.
+    cursors: BTreeMap<i32, i32>,
+    texts: BTreeMap<i32, String>,
+    texts_held: Held,
+}
+
+impl Socket {
+    async fn open(
+        streams: Arc<Streams>,
+        call: &HttpRequest,
+        account: &Arc<Account>,
+        first: Message,
+    ) -> Result<Socket, Closing> {
+        let (hello, _) = parse(call, first).await?;
+        if hello.kind != MessageKind::Hello {
+            return Err(Closing::wrong("the first message must be a hello"));
+        }
+        Ok(Socket {
+            streams,
+            call: identify(call, hello.jwt).await?,
+            account: account.clone(),
+            places: Arc::new(Semaphore::new(PLACES)),
+            queues: BTreeMap::new(),
+            cursors: BTreeMap::new(),
+            texts: BTreeMap::new(),
+            texts_held: account.hold_nothing(),
+        })
+    }
+
+    /// Serves until the socket must close. Its streams then end, and roll back.
+    async fn serve(mut self, mut reader: Reader, replies: mpsc::UnboundedSender<Reply>) -> Closing {
+        let (call, places) = (self.call.clone(), self.places.clone());
+        let (add, mut added) = mpsc::unbounded::<BoxFuture<'static, ()>>();
+        let mut run = std::pin::pin!(async {
+            let mut lanes = FuturesUnordered::new();
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(lane) = added.next() => lanes.push(lane),
+                    Some(()) = lanes.next() => {}
+                    else => break,
+                }
+            }
+        });
+        let read = async move {
+            let _ = replies.unbounded_send(Reply::new(HELLO_OK.into(), None));
+            loop {
+                let message = reader.next().await?;
+                let count = (1 + message.as_payload().len() / PLACE_BYTES).min(PLACES) as u32;
+                let place = places.clone().acquire_many_owned(count).await;
+                let place = place.map_err(|_| Closing::Gone)?;
+                let reply = match message.is_text() {
+                    true => self.take(message, place, &replies, &add).await?,
+                    // The writer gives the place back when it has sent the answer to a ping.
+                    false => Some(Reply::new(Vec::new(), Some(place))),
+                };
+                reply.into_iter().for_each(|reply| drop(replies.unbounded_send(reply)));
+            }
+        };
+        let read: BoxFuture<'_, Result<(), Closing>> = Box::pin(read);
+        let closing = tokio::select! {
+            biased;
+            read = read => return read.err().unwrap_or(Closing::Gone),
+            () = &mut run => return Closing::Gone,
+            closing = call.must_close() => Closing::Away(closing),
+        };
+        // The queues were dropped with `read`. The requests that have begun get a moment for their
+        // answers.
+        let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, run).await;
+        closing
+    }
+
+    /// Answers a message, or passes it on to its stream.
+    async fn take(
+        &mut self,
+        message: Message,
+        place: OwnedSemaphorePermit,
+        replies: &mpsc::UnboundedSender<Reply>,
+        lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
+    ) -> Result<Option<Reply>, Closing> {
+        let bytes = message.as_payload().len();
+        let (message, parsed) = parse(&self.call, message).await?;
+        let (id, mut request) = match (message.kind, message.request_id.zip(message.request)) {
+            (MessageKind::Hello, _) => {
+                self.call = identify(&self.call, message.jwt).await?;
+                return Ok(Some(Reply::new(HELLO_OK.into(), Some(place))));
+            }
+            (_, Some(request)) => request,
+            (_, None) => return Err(Closing::wrong("a request lacks its id or its content")),
+        };
+        let (mut place, mut held) = (place, parsed.unwrap_or_else(|| self.account.hold_nothing()));
+        let queued = match request.kind {
+            RequestKind::StoreSql => self.store(&mut request)?.map(|()| None),
+            RequestKind::CloseSql => self.forget(&request)?.map(|()| None),
+            RequestKind::Close => {
+                return Err(Closing::wrong("a socket ends streams by close_stream"));
+            }
+            _ => {
+                if request.kind == RequestKind::OpenStream {
+                    self.open_stream(&request, replies, lanes)?;
+                }
+                let queue = self.queue_of(&request)?;
+                match self.resolve(&mut request, bytes, &mut held) {
+                    Ok(more) => {
+                        let more = (more / PLACE_BYTES).min(PLACES - place.num_permits()) as u32;
+                        let more = self.places.clone().acquire_many_owned(more).await;
+                        more.into_iter().for_each(|more| place.merge(more));
+                        Ok(Some(queue))
+                    }
+                    Err(problem) => Err(problem),
+                }
+            }
+        };
+        let answer = match queued {
+            Ok(Some(queue)) => {
+                let call = self.call.clone();
+                // A stream reads its queue until the queue is closed.
+                let _ = queue.unbounded_send(Job { id, request, call, place, held });
+                return Ok(None);
+            }
+            Ok(None) => lane::done(id, request.kind),
+            Err(problem) => lane::failed(id, &json!(problem)),
+        };
+        Ok(Some(Reply::new(answer, Some(place))))
+    }
+
+    fn open_stream(
+        &mut self,
+        request: &StreamRequest,
+        replies: &mpsc::UnboundedSender<Reply>,
+        lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
+    ) -> Result<(), Closing> {
+        let (id, (queue, jobs)) = (needed(request.stream_id)?, mpsc::unbounded());
+        if self.queues.len() >= limits::STREAMS_MAX {
+            return Err(Closing::wrong("too many streams are open: close each after its use"));
+        }
+        if self.queues.insert(id, queue).is_some() {
+            return Err(Closing::wrong("a stream with this stream_id is open"));
+        }
+        let lane = Lane::new(self.streams.clone(), self.call.clone(), self.account.clone());
+        lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| Closing::Gone)
+    }
+
+    /// Returns the queue of the request's stream. Notes the streams and cursors that begin or end.
+    fn queue_of(&mut self, request: &StreamRequest) -> Result<mpsc::UnboundedSender<Job>, Closing> {
+        let stream = match request.kind {
+            RequestKind::FetchCursor => self.cursors.get(&needed(request.cursor_id)?).copied(),
+            RequestKind::CloseCursor => self.cursors.remove(&needed(request.cursor_id)?),
+            _ => Some(needed(request.stream_id)?),
+        };
+        let stream = stream.ok_or_else(|| Closing::wrong("no cursor has this cursor_id"))?;
+        let queue = match request.kind {
+            RequestKind::CloseStream => {
+                self.cursors.retain(|_, of| *of != stream);
+                self.queues.remove(&stream)
+            }
+            RequestKind::OpenCursor => {
+                let has_cursor = self.cursors.values().any(|of| *of == stream);
+                if has_cursor || self.cursors.insert(needed(request.cursor_id)?, stream).is_some() {
+                    return Err(Closing::wrong("the stream or the cursor_id has a cursor already"));
+                }
+                self.queues.get(&stream).cloned()
+            }
+            _ => self.queues.get(&stream).cloned(),
+        };
+        queue.ok_or_else(|| Closing::wrong("no stream has this stream_id"))
+    }
+
+    fn store(&mut self, request: &mut StreamRequest) -> Result<Result<(), Problem>, Closing> {
+        let (id, sql) = (needed(request.sql_id)?, needed(request.sql.take())?);
+        if self.texts.contains_key(&id) {
+            return Err(Closing::wrong("an SQL text is already stored with this sql_id"));
+        }
+        if self.texts.len() >= limits::PREPARED_STATEMENTS_MAX {
+            return Ok(Err(Problem::bad("SQL_STORE_TOO_MANY", "too many texts are stored")));
+        }
+        let charged = self.texts_held.resize(self.texts_held.bytes() + sql.len() as u64);
+        Ok(charged.map(|()| drop(self.texts.insert(id, sql))).map_err(Problem::from))
+    }
+
+    fn forget(&mut self, request: &StreamRequest) -> Result<Result<(), Problem>, Closing> {
+        let freed = self.texts.remove(&needed(request.sql_id)?).map_or(0, |sql| sql.len() as u64);
+        Ok(self.texts_held.resize(self.texts_held.bytes() - freed).map_err(Problem::from))
+    }
+
+    /// Puts stored texts in place of their ids, which the client may free or reuse at once. Charges
+    /// them with the `bytes` of the request, and returns their size.
+    fn resolve(
+        &self,
+        request: &mut StreamRequest,
+        bytes: usize,
+        held: &mut Held,
+    ) -> Result<usize, Problem> {
+        let (parsed, mut more) = (held.bytes(), 0);
+        let mut charge = |bytes| held.resize(parsed + request_charge(bytes).unwrap_or(0));
+        for (sql, id) in request.texts().filter(|(sql, _)| sql.is_none()) {
+            // The stream reports an unknown id, as the error of that statement.
+            let Some(text) = id.and_then(|id| self.texts.get(&id)) else { continue };
+            more += text.len();
+            charge(bytes + more)?;
+            (*sql, *id) = (Some(text.clone()), None);
+        }
+        Ok(charge(bytes + more).map(|()| more)?)
+    }
+}
+
+const HELLO_OK: &str = r#"{"type":"hello_ok"}"#;
+
+fn needed<T>(field: Option<T>) -> Result<T, Closing> {
+    field.ok_or_else(|| Closing::wrong("a request lacks a field that its type needs"))
+}
+
+async fn parse(
+    call: &HttpRequest,
+    message: Message,
+) -> Result<(ClientMessage, Option<Held>), Closing> {
+    let parsed = call.parse_message(&message.into_payload().into()).await;
+    parsed.map_err(|problem| Closing::Wrong(problem.message))
+}
+
+/// Returns the request with the token of a hello, if that token may read the database.
+async fn identify(call: &HttpRequest, token: Option<String>) -> Result<HttpRequest, Closing> {
+    let call = call.with_token(token.as_deref());
+    match call.client.require(Need::On(call.database_text(), Permission::Read)).await {
+        Ok(_) => Ok(call),
+        Err(denied) => {
+            let error = json!({ "type": "hello_error", "error": Problem::from(denied) });
+            Err(Closing::Refused(error.to_string()))
+        }
+    }
+}

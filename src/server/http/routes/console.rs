@@ -1,0 +1,67 @@
+//! `/console`: a web page for operators. Its files are in `console/`, and are part of the program.
+//!
+//! *Invariant*: the files hold no data. The page gets all data from the routes that any client uses.
+
+use axum_core::response::Response;
+use hyper::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::http::{HeaderValue, StatusCode, Uri};
+
+use crate::server::context::ConnectionContext;
+use crate::server::http::problem::{Answer, Problem, typed};
+
+/// The page may use only its own node, stands in no frame, and cannot turn a text into HTML.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
+    require-trusted-types-for 'script'; trusted-types 'none'";
+
+macro_rules! files {
+    ($($name:literal),*) => { [$(($name, include_str!(concat!("console/", $name)))),*] };
+}
+
+const FILES: [(&str, &str); 11] = files![
+    "api.mjs",
+    "backups.mjs",
+    "changes.mjs",
+    "charts.mjs",
+    "cluster.mjs",
+    "data.mjs",
+    "dom.mjs",
+    "editor.mjs",
+    "main.mjs",
+    "icon.svg",
+    "style.css"
+];
+
+pub(super) fn page(context: &ConnectionContext, _: &Uri) -> Answer {
+    // The page must know whether to ask for a token before its first request.
+    let access = if context.access.rules().is_open() { "open" } else { "users" };
+    let page = include_str!("console/index.html").replace("{access}", access);
+    Ok(guarded(typed("text/html; charset=utf-8", page)))
+}
+
+pub(super) fn file(_: &ConnectionContext, uri: &Uri) -> Answer {
+    let wanted = uri.path().rsplit('/').next();
+    let missing =
+        || Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", "the console has no such file");
+    let (name, text) =
+        FILES.into_iter().find(|(name, _)| Some(*name) == wanted).ok_or_else(missing)?;
+    let content_type = match name.rsplit('.').next() {
+        Some("css") => "text/css; charset=utf-8",
+        Some("svg") => "image/svg+xml",
+        _ => "text/javascript; charset=utf-8",
+    };
+    Ok(guarded(typed(content_type, text)))
+}
+
+fn guarded(mut response: Response) -> Response {
+    let headers = [
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (REFERRER_POLICY, "same-origin"),
+        (CACHE_CONTROL, "no-cache"),
+    ];
+    response.headers_mut().extend(headers.map(|(name, it)| (name, HeaderValue::from_static(it))));
+    response
+}

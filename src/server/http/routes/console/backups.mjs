@@ -1,0 +1,72 @@
+// Downloads a backup, restores one under a new name, and shows the schedules.
+
+import { call, json, pathOf } from "./api.mjs";
+import { action, element, note, span, table } from "./dom.mjs";
+
+/**
+ * @typedef {object} Schedule
+ * @property {string} database
+ * @property {string} destination
+ * @property {number} every_seconds
+ * @property {number} keep
+ * @property {number | null} succeeded_at
+ * @property {string | null} error
+ */
+
+/**
+ * @param {string} path
+ * @param {string} name
+ */
+async function download(path, name) {
+  const response = await call(path);
+  const href = URL.createObjectURL(await response.blob());
+  element("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+  return [note(`${name} has version ${response.headers.get("Quire-Version")}.`, "good")];
+}
+
+/** @param {string} database */
+function downloads(database) {
+  const [output, path] = [element("div"), pathOf(database)];
+  const backup = action("Download a backup", output, () => download(`${path}/backup`, `${database}.db.zst`));
+  const file = action("Download an SQLite file", output, () => download(`${path}/file`, `${database}.db`));
+  return [element("div", { className: "row" }, backup, file), output];
+}
+
+function restoring() {
+  const [output, file, name] = [element("div"), element("input", { type: "file" }), element("input")];
+  const start = action("Restore", output, async () => {
+    const body = file.files?.[0];
+    if (!body || !name.value) throw new Error("Choose a file and a name.");
+    const route = (await body.slice(0, 6).text()) === "SQLite" ? "file" : "backup";
+    const { warning } = await json(`${pathOf(name.value)}/${route}`, { method: "PUT", body });
+    return [note(`The database ${name.value} is restored. ${warning ?? ""}`, warning ? "bad" : "good")];
+  });
+  const fields = [element("label", {}, "File ", file), element("label", {}, "New database ", name)];
+  return [element("h2", {}, "Restore"), element("div", { className: "row" }, ...fields, start), output];
+}
+
+/** @param {Schedule[]} all */
+function schedules(all) {
+  const rows = all.map((it) => [
+    it.database,
+    it.destination,
+    it.every_seconds.toLocaleString(),
+    String(it.keep),
+    it.succeeded_at ? new Date(it.succeeded_at * 1000).toLocaleString() : "never",
+    span(it.error ?? "", "bad"),
+  ]);
+  if (rows.length === 0) return note("No backups are scheduled: see `quire backup schedule --help`.", "bad");
+  return table(["Database", "Destination", "Every, s", "Keeps", "Last success", "Error"], rows);
+}
+
+/** @param {import("./api.mjs").Page} page */
+export async function backups({ main, database, caller, signal }) {
+  if (database) {
+    const parts = caller.roles[database] === "admin" ? downloads(database) : [note("A copy needs the role admin.")];
+    main.append(element("h2", {}, `Copy ${database}`), ...parts);
+  }
+  if (!caller.is_admin) return main.append(note("Restores and schedules need the role admin on all databases."));
+  main.append(...restoring(), element("h2", {}, "Schedules"));
+  main.append(schedules((await json("/schedules", { signal })).schedules));
+}

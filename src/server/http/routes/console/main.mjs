@@ -1,0 +1,86 @@
+// The frame of the console: signing in, the menu, and the page that the URL's fragment names.
+
+import { json, token } from "./api.mjs";
+import { backups } from "./backups.mjs";
+import { changes } from "./changes.mjs";
+import { cluster } from "./cluster.mjs";
+import { data } from "./data.mjs";
+import { element, failure, link, note, span } from "./dom.mjs";
+import { editor } from "./editor.mjs";
+
+/** @type {Map<string, (page: import("./api.mjs").Page) => Promise<void>>} */
+const PAGES = new Map([
+  ["Cluster", cluster],
+  ["Data", data],
+  ["SQL", editor],
+  ["Changes", changes],
+  ["Backups", backups],
+]);
+
+const needsToken = document.documentElement.dataset.access === "users";
+let shown = new AbortController();
+
+/**
+ * @param {HTMLElement} main
+ * @param {Node[]} before
+ */
+function signIn(main, ...before) {
+  const input = element("input", { type: "password", required: true, size: 50, autocomplete: "off" });
+  const label = element("label", {}, "Token ", input);
+  const form = element("form", { className: "row" }, label, element("button", {}, "Sign in"));
+  form.onsubmit = (event) => {
+    event.preventDefault();
+    token.set(input.value);
+    show();
+  };
+  main.replaceChildren(...before, form, note("`quire user token NAME` makes a token."));
+  input.focus();
+}
+
+/**
+ * @param {string} page
+ * @param {string} database
+ * @param {import("./api.mjs").Caller} caller
+ */
+function menu(page, database, caller) {
+  const links = [...PAGES.keys()].map((name) => link(name, { page: name, database }, name === page));
+  const names = Object.keys(caller.roles).map((name) => new Option(name, name, false, name === database));
+  const select = element("select", {}, ...names);
+  select.onchange = () => (location.hash = `${new URLSearchParams({ page, database: select.value })}`);
+  const signOut = element("button", { hidden: !token.get() }, "Sign out");
+  signOut.onclick = () => {
+    token.set("");
+    location.reload();
+  };
+  const choice = element("label", { hidden: page === "Cluster" }, "Database ", select);
+  return [element("nav", {}, ...links), choice, span(caller.user ?? "", "faint"), signOut];
+}
+
+async function show() {
+  shown.abort();
+  const { signal } = (shown = new AbortController());
+  // A page that is left may still write to its own elements.
+  const [header, main] = [element("header", {}, element("strong", {}, "Quire")), element("main")];
+  document.body.replaceChildren(header, main);
+  if (needsToken && !token.get()) return signIn(main);
+  try {
+    /** @type {import("./api.mjs").Caller} */
+    const caller = await json("/caller", { signal });
+    const [place, names] = [new URLSearchParams(location.hash.slice(1)), Object.keys(caller.roles)];
+    const page = [...PAGES.keys()].find((name) => name === place.get("page")) ?? "Cluster";
+    const database = names.find((name) => name === place.get("database")) ?? names[0] ?? "";
+    header.append(...menu(page, database, caller));
+    if (!database && !["Cluster", "Backups"].includes(page)) {
+      return main.append(note("There is no database that you may read. `quire database create NAME` makes one."));
+    }
+    await PAGES.get(page)?.({ main, signal, caller, database, place });
+  } catch (error) {
+    // The menu is missing if the token may do nothing at all.
+    const status = error instanceof Error ? error.cause : 0;
+    if (status === 401 || (status === 403 && header.childElementCount === 1)) signIn(main, failure(error));
+    else main.append(failure(error));
+  }
+}
+
+addEventListener("hashchange", show);
+show();

@@ -1,0 +1,180 @@
+//! The version of a database that a replica gets, and the reading of its pages.
+//!
+//! *Invariant*: pages leave only while the caller has the role that it needed at the start.
+
+use std::sync::Arc;
+
+use hyper::http::StatusCode;
+
+use crate::access::Need;
+use crate::member::{Failure, replicas};
+use crate::server::admin::Operation;
+use crate::server::http::once::Position;
+use crate::server::http::output::Output;
+use crate::server::http::problem::Problem;
+use crate::server::http::request::HttpRequest;
+use crate::server::http::statement::JsonSession;
+use quire_base::{DatabaseName, Permission};
+use quire_client::wire::pull::Revision;
+use quire_store::pages::{PAGE_SIZE, PageNo, PagesError, Snapshot};
+
+/// Bytes of pages that are read at a time.
+const GROUP_BYTES: usize = 256 << 10;
+
+/// Bytes of SQLite's header that are 2 in a file with a write-ahead log. Replicas use one.
+const VERSIONS: std::ops::Range<usize> = 18..20;
+
+/// Waits until this member has all acknowledged writes, and the database. Returns its name.
+pub(super) async fn catch_up(call: &HttpRequest) -> Result<DatabaseName, Problem> {
+    let name = call.database()?;
+    call.client.check_admitted()?;
+    call.catch_up().await?;
+    if call.member().catalog().by_name(&name).is_none() && call.session_options().creates {
+        JsonSession::open(&call.client, &name, call.session_options()).await?;
+    }
+    Ok(name)
+}
+
+/// Returns the role that the caller needs for pages. Fails if it has only a lower one.
+pub(super) async fn role_for_pages(
+    call: &HttpRequest,
+    name: &DatabaseName,
+) -> Result<Permission, Problem> {
+    if call.client.has(Need::On(name.as_str(), Permission::Admin)) {
+        return Ok(Permission::Admin);
+    }
+    if replicas::admits_readers(call.member(), name).await? {
+        return Ok(Permission::Read);
+    }
+    let why = format!("a replica needs the role admin on {name}, or `quire replicas on {name}`");
+    Err(Problem::new(StatusCode::FORBIDDEN, "FORBIDDEN", why))
+}
+
+/// The pages of one answer, in ascending order.
+pub(super) enum Pages {
+    All(u32),
+    Changed(Vec<PageNo>),
+}
+
+impl Pages {
+    pub(super) fn count(&self) -> u32 {
+        match self {
+            Pages::All(count) => *count,
+            Pages::Changed(pages) => pages.len().try_into().unwrap_or(u32::MAX),
+        }
+    }
+
+    pub(super) fn numbers(self) -> Box<dyn Iterator<Item = PageNo> + Send> {
+        match self {
+            Pages::All(count) => Box::new(1..=count),
+            Pages::Changed(pages) => Box::new(pages.into_iter()),
+        }
+    }
+}
+
+pub(super) struct Source {
+    call: HttpRequest,
+    snapshot: Arc<Snapshot>,
+    pub revision: Revision,
+    /// At least 1, because the protocols cannot say that a database has no pages.
+    pub page_count: u32,
+    pub page_size: usize,
+}
+
+impl Source {
+    /// Takes the applied version of this member.
+    pub(super) fn now(call: &HttpRequest, name: &DatabaseName) -> Result<Source, Problem> {
+        let store = call.member().catalog().by_name(name);
+        let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;
+        let snapshot = Arc::new(store.snapshot_applied().map_err(Failure::from)?);
+        let (point, history) = (snapshot.point(), Position::new(call, store.id(), 0, 0).history);
+        let revision = Revision { history, version: point.version, digest: point.digest };
+        let page_size = if point.page_count == 0 { PAGE_SIZE } else { store.page_size() };
+        let (call, page_count) = (call.clone(), point.page_count.max(1));
+        Ok(Source { call, snapshot, revision, page_count, page_size })
+    }
+
+    /// Returns the version of `revision`, if this member knows that the database has had it.
+    pub(super) fn version_of(&self, revision: Option<Revision>) -> Option<u64> {
+        let revision = revision.filter(|it| it.history == self.revision.history)?;
+        let has_had = revision.version <= self.revision.version
+            && self.snapshot.store().had(revision.version, revision.digest);
+        has_had.then_some(revision.version)
+    }
+
+    /// Returns the pages that a replica with `version` lacks. Page 1 is always among them.
+    pub(super) async fn pages_after(&self, version: Option<u64>) -> Result<Pages, Problem> {
+        let changed = self.blocking(move |it| Ok(version.and_then(|at| it.changed_since(at))));
+        Ok(match changed.await? {
+            Some(pages) if pages.first() == Some(&1) => Pages::Changed(pages),
+            Some(pages) => Pages::Changed([1].into_iter().chain(pages).collect()),
+            None => Pages::All(self.page_count),
+        })
+    }
+
+    /// Logs that the caller gets a whole copy.
+    pub(super) fn audit(&self, pages: &Pages) {
+        if let Pages::All(_) = pages {
+            self.call.client.audit(&Operation::copy_database(self.call.database_text()));
+        }
+    }
+
+    /// Gives each page to `put`, which writes it to the output. Leaves the last pages unsent.
+    pub(super) async fn send(
+        &self,
+        role: Permission,
+        mut pages: impl Iterator<Item = PageNo>,
+        out: &mut Output,
+        mut put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
+    ) -> Result<(), Problem> {
+        let (call, page_size) = (&self.call, self.page_size);
+        let mut held = call.member().memory().open_account().hold_nothing();
+        loop {
+            let group: Vec<PageNo> = pages.by_ref().take(GROUP_BYTES / page_size).collect();
+            if group.is_empty() {
+                return Ok(());
+            }
+            call.client.check(Need::On(call.database_text(), role))?;
+            held.resize(held.bytes().max((3 * group.len() * page_size) as u64))?;
+            if out.is_full() {
+                call.unless_ended(out.flush()).await??;
+            }
+            let read = self.blocking(move |snapshot| {
+                let mut bytes = vec![0; group.len() * page_size];
+                for (page, content) in group.iter().zip(bytes.chunks_mut(page_size)) {
+                    if !snapshot.read(*page, 0, content)? {
+                        write_empty_database(content);
+                    }
+                }
+                Ok((group, bytes))
+            });
+            let (group, mut bytes) = read.await?;
+            for (page, content) in group.into_iter().zip(bytes.chunks_mut(page_size)) {
+                if page == 1 {
+                    content[VERSIONS].fill(2);
+                }
+                put(page, content, &mut out.bytes);
+            }
+        }
+    }
+
+    async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Snapshot) -> Result<T, PagesError> + Send + 'static,
+    ) -> Result<T, Problem> {
+        let snapshot = self.snapshot.clone();
+        let done = self.call.member().env().executor.blocking(move || work(&snapshot)).await;
+        Ok(done.ok_or(Failure::NotLeader)?.map_err(Failure::from)?)
+    }
+}
+
+/// Writes the only page of a database without tables, as SQLite's file format defines it.
+fn write_empty_database(page: &mut [u8]) {
+    let size = (PAGE_SIZE as u16).to_be_bytes();
+    page[..16].copy_from_slice(b"SQLite format 3\0");
+    page[16..24].copy_from_slice(&[size[0], size[1], 1, 1, 0, 64, 32, 32]);
+    // The page count, the schema's format, and UTF-8.
+    (page[31], page[47], page[59]) = (1, 4, 1);
+    // A leaf of a table, without cells.
+    page[100..107].copy_from_slice(&[13, 0, 0, 0, 0, size[0], size[1]]);
+}
