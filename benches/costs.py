@@ -19,11 +19,11 @@ import stores
 # The operations to run, and the limit for one: a fifth above its count, which varies with the
 # size of the groups that share a sync.
 WORKLOADS = {
-    "insert:1": (300, 1),
-    "insert:64": (2000, 1),
-    "read:64": (3000, 1),
-    "txn100:8": (24, 1),
-    "transfer:32": (640, 1),
+    "insert:1": (300, 265_000),
+    "insert:64": (2000, 84_000),
+    "read:64": (3000, 26_000),
+    "txn100:8": (24, 5_400_000),
+    "transfer:32": (640, 485_000),
 }
 
 # Under valgrind a node is many times slower.

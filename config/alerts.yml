@@ -99,6 +99,26 @@ groups:
         annotations:
           summary: "A backup schedule fails. Run `quire backup schedule list`."
 
+      - alert: QuireArchiveNeedsAttention
+        expr: max by (job) (quire_concerns{kind="archive"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An archive fails, waits, or has a new gap. Run `quire health`."
+
+      - alert: QuireArchiveBehind
+        expr: quire_archive_lag_seconds > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.database }} is {{ $value }} s behind. Run `quire archive status`."
+
+      - alert: QuireArchiveGap
+        expr: delta(quire_archive_gaps[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.database }} has lost commits. Run `quire history`."
+
       - alert: QuireBackupOld
         expr: time() - max by (job, database) (quire_backup_last_success_timestamp_seconds) > 26 * 3600
         for: 30m

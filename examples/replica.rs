@@ -2,7 +2,6 @@
 //!
 //! `cargo run --example replica -- quire://127.0.0.1:9001/shop shop.db`
 
-
 use quire_client::{Database, Replica};
 
 #[tokio::main]

@@ -72,6 +72,8 @@ metrics! {
     build_info: Series<Gauge> = gauges, "Version of the program";
     ready: Gauge = Gauge::default, "1 if the node can serve clients";
     concerns: Series<Gauge> = gauges, "1 while a lasting failure needs an operator";
+    archive_lag_seconds: Series<Gauge> = gauges, "Age up to which commits may be missing in an archive";
+    archive_gaps: Series<Gauge> = gauges, "Gaps in the time that an archive keeps";
     has_leader: Gauge = Gauge::default, "1 if the node knows a leader";
     is_leader: Gauge = Gauge::default, "1 if the node leads";
     leader_changes_seen: Counter = Counter::default, "New leaders that the node has seen";

@@ -71,8 +71,8 @@ func openSQL(kind, at string) (store, error) {
 
 func (s sqlStore) load() error {
 	for _, statement := range []string{
-		"CREATE TABLE item(id " + s.generatedKey + ", value TEXT)",
-		"CREATE TABLE transfer(id " + s.generatedKey + ", source INTEGER, target INTEGER, amount INTEGER)",
+		"CREATE TABLE IF NOT EXISTS item(id " + s.generatedKey + ", value TEXT)",
+		"CREATE TABLE IF NOT EXISTS transfer(id " + s.generatedKey + ", source INTEGER, target INTEGER, amount INTEGER)",
 		"CREATE TABLE account(id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)",
 		fmt.Sprintf(`WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < %d)
 			INSERT INTO account SELECT id, %d FROM n`, *accounts, openingBalance),

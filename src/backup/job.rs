@@ -12,12 +12,13 @@ use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use serde::{Deserialize, Serialize};
 
-use crate::member::Member;
+use crate::member::{Member, archives};
 use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::Snapshot;
 
 use quire_backup::archive::{self, Found};
+use quire_backup::encryption::Recipients;
 use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
 use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
@@ -84,6 +85,7 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
         schedule: schedule_name(&destination),
         retention: Retention { keep, of_any_cluster: false },
         recent: Duration::from_millis(recent_ms),
+        to: recipients(member).await?,
     };
     let names = match database.as_str() {
         ALL => {
@@ -135,6 +137,7 @@ struct Run {
     schedule: String,
     retention: Retention,
     recent: Duration,
+    to: Recipients,
 }
 
 impl Run {
@@ -163,9 +166,14 @@ impl Run {
             return Ok(None);
         }
         header.schedule = Some(self.schedule.clone());
-        let (file, bytes) =
-            archive::add_after(&self.archive, &earlier, &mut header, pieces(snapshot).boxed())
-                .await?;
+        let (file, bytes) = archive::add_after(
+            &self.archive,
+            &earlier,
+            &mut header,
+            pieces(snapshot).boxed(),
+            &self.to,
+        )
+        .await?;
         tracing::info!(database = %name, version = header.version, %file, bytes, "made a backup");
         Ok(Some((header, earlier)))
     }
@@ -194,6 +202,10 @@ impl Run {
         }
         Ok(())
     }
+}
+
+pub(super) async fn recipients(member: &Member) -> Result<Recipients> {
+    Recipients::parse(&archives::recipients(member).await?)
 }
 
 pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseName) -> Header {

@@ -116,9 +116,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     let refuse = |why: String| Err(Failure::Refused(why));
     let Schedule { database, destination, every_ms, keep } = schedule;
     let to = destination.as_str().unwrap_or_default();
-    if !(to.starts_with('/') || to.starts_with("s3://")) || to.len() > TEXT_MAX {
-        return refuse("the destination must be an absolute path, or s3://bucket/prefix".into());
-    }
+    check_destination(to)?;
     if *every_ms < millis(LOOK) || !(1..=i64::MAX.cast_unsigned()).contains(keep) {
         return refuse("a schedule needs an interval of 1s or more, and keeps 1 or more".into());
     }
@@ -154,8 +152,14 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     write(member, ADD, params).await.map(drop)
 }
 
+pub(super) fn check_destination(to: &str) -> Result<(), Failure> {
+    let is_valid = (to.starts_with('/') || to.starts_with("s3://")) && to.len() <= TEXT_MAX;
+    let why = "the destination must be an absolute path, or s3://bucket/prefix";
+    is_valid.then_some(()).ok_or_else(|| Failure::Refused(why.to_owned()))
+}
+
 /// Fails if a member that answers cannot use the destination `to`.
-async fn test_destination(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
+pub(super) async fn test_destination(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
     let (members, probe) = (member.core().view().members, Job::Probe { destination: to.into() });
     let probes = members.iter().map(|runner| give(member, runner, &probe, PROBE_MAX));
     for (runner, probed) in members.iter().zip(futures::future::join_all(probes).await) {

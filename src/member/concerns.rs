@@ -15,6 +15,8 @@ pub(crate) enum Concern {
     Checkpoints,
     /// A backup schedule fails.
     Backups,
+    /// A continuous archive fails, lags, or has a gap.
+    Archive,
     /// A certificate is not valid, or its new file was refused.
     Certificates,
     /// The SQLite of a member lacks an option.
@@ -22,10 +24,11 @@ pub(crate) enum Concern {
 }
 
 impl Concern {
-    pub(crate) const ALL: [Concern; 5] = [
+    pub(crate) const ALL: [Concern; 6] = [
         Concern::LostWrites,
         Concern::Checkpoints,
         Concern::Backups,
+        Concern::Archive,
         Concern::Certificates,
         Concern::Build,
     ];
@@ -36,6 +39,7 @@ impl Concern {
             Concern::LostWrites => "lost_writes",
             Concern::Checkpoints => "checkpoints",
             Concern::Backups => "backups",
+            Concern::Archive => "archive",
             Concern::Certificates => "certificates",
             Concern::Build => "build",
         }
@@ -76,6 +80,10 @@ impl Concerns {
 
     pub(crate) fn has(&self, concern: Concern) -> bool {
         self.0.lock().contains_key(&concern)
+    }
+
+    pub(crate) fn text(&self, concern: Concern) -> Option<String> {
+        self.0.lock().get(&concern).map(|it| it.text.clone())
     }
 
     /// Returns the gravest concern that makes the node unhealthy.

@@ -18,7 +18,8 @@ use super::health::repair::Repair;
 use super::leader::propose::spawn_proposer;
 use super::membership::{JoinAnswer, Membership, Past};
 use super::{
-    Concerns, DiskSpace, Failure, ImportTarget, Leader, Leadership, MemberOptions, Reads, Shared,
+    Archiving, Concerns, DiskSpace, Failure, ImportTarget, Leader, Leadership, MemberOptions,
+    Reads, Shared,
 };
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
@@ -95,6 +96,7 @@ impl Member {
             metrics,
             memory,
             concerns,
+            archiving: Archiving::default(),
         };
         let shared = Arc::new(shared);
         let executor = Arc::new(SqlExecutor::new(shared.env.executor));
@@ -200,6 +202,10 @@ impl Member {
 
     pub(crate) fn concerns(&self) -> &Concerns {
         &self.shared.concerns
+    }
+
+    pub(crate) fn archiving(&self) -> &Archiving {
+        &self.shared.archiving
     }
 
     pub fn core(&self) -> &Core {

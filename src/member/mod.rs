@@ -5,7 +5,7 @@
 //!
 //! | part | contents |
 //! |---|---|
-//! | `failure`, `options`, `concerns`, `description` | plain values |
+//! | `failure`, `options`, `concerns`, `description`, `archiving` | plain values |
 //! | `shared` | handles to Raft, the log, the network and the catalog |
 //! | `executor` | limits on the threads that statements use |
 //! | `leader` | gain, loss and handover of leadership; the task that appends deltas to the log |
@@ -21,6 +21,7 @@
 //! *Invariant*: no answer, not even an error, depends on a version above applied. Only one task
 //! appends deltas to the log. A connection that has seen a dropped version is never used again.
 
+mod archiving;
 mod concerns;
 mod databases;
 mod description;
@@ -44,10 +45,11 @@ pub use leader::Leadership;
 pub use options::{MemberOptions, RoleOptions};
 pub use session::Session;
 
+pub(crate) use archiving::{ArchiveKey, ArchiveState, Archiving};
 pub(crate) use concerns::{Concern, Concerns};
 pub(crate) use databases::{database, write};
 pub(crate) use health::diagnosis;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
-pub(crate) use system::{builds, losses, replicas};
+pub(crate) use system::{archives, builds, losses, replicas};
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
-use crate::raft::messages::{Inquiry, PeerRefusal, Question, put_entry, read_entry};
+use crate::raft::messages::{Inquiry, PeerRefusal, Question, encode_entries};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
@@ -108,30 +108,6 @@ pub(crate) fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
         ASK_LEADER => Joined::AskLeader(text),
         _ => return Err(MALFORMED),
     })
-}
-
-/// Encodes the body of [`Question::Entries`]: the first wanted index, and the index after the last.
-pub(crate) fn encode_entries_wanted(wanted: &Range<u64>) -> Bytes {
-    let mut out = BytesMut::new();
-    out.put_u64_le(wanted.start);
-    out.put_u64_le(wanted.end);
-    out.freeze()
-}
-
-/// Encodes the answer to [`Question::Entries`]: consecutive entries, at least one if possible.
-fn encode_entries(entries: &[log::Entry]) -> Bytes {
-    let mut out = BytesMut::new();
-    entries.iter().for_each(|entry| put_entry(&mut out, entry));
-    out.freeze()
-}
-
-pub(crate) fn decode_entries(bytes: Bytes) -> Result<Vec<log::Entry>, Malformed> {
-    let mut reader = Reader::shared(bytes);
-    let mut entries = Vec::new();
-    while !reader.is_empty() {
-        entries.push(read_entry(&mut reader)?);
-    }
-    Ok(entries)
 }
 
 /// Answers calls from other nodes, and updates the node's identity file, `node.toml` in the data
@@ -309,6 +285,7 @@ impl Hooks {
         match inquiry {
             Inquiry::Build => Ok(member.builds.answer_build(from, body)),
             Inquiry::Waiver => member.waivers().answer(body),
+            Inquiry::Archive => Ok(crate::backup::history::watch::answer(member)),
             Inquiry::Checkpoint => {
                 let catalog = member.catalog().clone();
                 let last = self.executor.blocking(move || catalog.recorded().last).await;
@@ -546,6 +523,7 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::messages::{decode_entries, encode_entries_wanted};
 
     /// The bytes are those that docs/format.md shows.
     #[test]

@@ -215,12 +215,24 @@ async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
 
 /// Purges the log up to index `folded`, which the last checkpoint covers, but keeps the newest
 /// `keep_bytes`. Also keeps the entries that a follower will need after its snapshot (`holds`), if
-/// they add at most `held_bytes`.
+/// they add at most `held_bytes`, and those that an archive lacks. No `held_bytes` mean a full disk.
 async fn purge(member: &Member, holds: &PurgeHolds, folded: u64, keep_bytes: u64, held_bytes: u64) {
     let log = member.log();
     let held_bytes_max = keep_bytes + held_bytes;
     let bounded = |held: &u64| log.bytes_since(held + 1) <= held_bytes_max;
-    let folded = folded.min(holds.lowest().filter(bounded).unwrap_or(u64::MAX));
+    let mut folded = folded.min(holds.lowest().filter(bounded).unwrap_or(u64::MAX));
+    let archived = member.archiving().needs().saturating_sub(1);
+    if archived < folded && held_bytes > 0 {
+        let times = limits::ARCHIVE_LOG_TIMES;
+        purge_to(member, folded, member.config().limits.log_keep_bytes.saturating_mul(times)).await;
+        folded = archived;
+    }
+    purge_to(member, folded, keep_bytes).await;
+}
+
+/// Purges the log up to index `folded`, but keeps the newest `keep_bytes`.
+async fn purge_to(member: &Member, folded: u64, keep_bytes: u64) {
+    let log = member.log();
     let first = log.state().purged.map_or(0, |purged| purged.index + 1);
     if log.bytes_since(first) <= keep_bytes || first > folded {
         return;

@@ -402,6 +402,7 @@ impl Node {
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
             tasks.push(quire_base::spawn(schedule::keep(member.clone())));
+            tasks.push(quire_base::spawn(crate::backup::history::watch::keep(member.clone())));
             tasks.push(quire_base::spawn(crate::member::builds::keep(member.clone())));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();

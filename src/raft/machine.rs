@@ -31,7 +31,7 @@ use quire_store::pages::{
     ApplyOutcome, Catalog, Change, Changed, DeltaHeader, PagesError, Part, Place, Ready, Store,
 };
 
-use super::codec::command::{Decoded, decode};
+use super::codec::command::{Decoded, STAMP, decode};
 use super::codec::membership::{put_stored_membership, read_stored_membership};
 use super::core::members_of;
 use super::snapshot::holds::PurgeHolds;
@@ -184,7 +184,14 @@ impl Machine {
         if applied.last.is_none_or(|last| last.term < id.term) {
             return None;
         }
-        let Ok(Decoded::Deltas(deltas)) = decode(&command.0) else { return None };
+        let deltas = match decode(&command.0).ok()? {
+            Decoded::Deltas(deltas) => deltas,
+            Decoded::Discard { database: STAMP, .. } => {
+                applied.last = Some(id);
+                return Some(Applied { outcomes: vec![Outcome::Applied] });
+            }
+            _ => return None,
+        };
         let headers = deltas.iter().map(|delta| DeltaHeader::decode(&mut Reader::new(delta)).ok());
         let headers: Vec<DeltaHeader> = headers.collect::<Option<_>>()?;
         let database = headers.first()?.database;

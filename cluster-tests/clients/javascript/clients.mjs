@@ -28,7 +28,9 @@ const MANY = 10_000;
 const NUMBERS = `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${MANY})`;
 
 /** The code for a transaction on a leader that was killed. That leader may have had the socket. */
-const LOST = isSocket ? /^(STREAM_EXPIRED|TRANSACTION_(LOST|CLOSED))$/ : /^(STREAM_EXPIRED|TRANSACTION_LOST)$/;
+const LOST = isSocket
+  ? /^(STREAM_EXPIRED|TRANSACTION_(LOST|CLOSED)|HRANA_WEBSOCKET_ERROR)$/
+  : /^(STREAM_EXPIRED|TRANSACTION_LOST)$/;
 
 async function killLeader() {
   console.log("kill the leader");

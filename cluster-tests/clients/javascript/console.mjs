@@ -106,6 +106,20 @@ async function backups() {
   await page.getByRole("link", { name: "item" }).waitFor();
 }
 
+async function history() {
+  await page.getByLabel("Database").selectOption("shop");
+  await open("History");
+  await sees("has no archive");
+  const [{ destination }] = (await call("GET", "/schedules")).schedules;
+  await call("PUT", "/db/shop/archive", { destination, keep_seconds: 3600 });
+  await call("POST", "/db/shop/archive");
+  await sql("CREATE TABLE later(x)");
+  await call("POST", "/db/shop/archive");
+  await page.reload();
+  for (const name of ["open", "schema"]) await page.getByRole("cell", { name, exact: true }).waitFor();
+  await picture("history");
+}
+
 /** A page of another port tries each kind of request that a browser lets it make. */
 async function anotherOrigin() {
   const server = createServer((_, response) => response.end("<p>other")).listen(0, "127.0.0.1");
@@ -165,7 +179,7 @@ try {
   await sql(`CREATE TABLE ${NAME}(${NAME}, b, c, d); INSERT INTO ${NAME} VALUES(?, ~(1 << 63), x'00ff', NULL)`, HTML);
   await sql("CREATE TABLE item(id INTEGER PRIMARY KEY, name); INSERT INTO item SELECT value, 'a' FROM generate_series(1, 120)");
   await page.goto(`${node}/console`);
-  for (const part of [cluster, data, editor, changes, backups, anotherOrigin]) {
+  for (const part of [cluster, data, editor, changes, backups, history, anotherOrigin]) {
     await part();
     assert.deepEqual([await page.title(), await page.locator("img").count(), faults], ["Quire", 0, []], part.name);
   }

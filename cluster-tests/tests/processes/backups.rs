@@ -4,7 +4,7 @@
 mod accounts;
 mod buckets;
 mod owners;
-mod store;
+pub mod store;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -20,6 +20,7 @@ mod frames;
 mod frozen;
 mod go;
 mod harness;
+mod history;
 mod image;
 mod import;
 mod large;

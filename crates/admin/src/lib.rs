@@ -14,8 +14,8 @@ pub mod run;
 use args::LogArgs;
 use cluster::{digest, health, members, sessions, top, users};
 use data::{
-    backup, concurrent, database, dump, erasures, events, leases, migrate, projections, replicas,
-    restore, schema,
+    backup, concurrent, database, dump, erasures, events, history, leases, migrate, projections,
+    replicas, restore, schema,
 };
 use process::{CommandError, block_on, block_on_detached};
 use run::config;
@@ -62,8 +62,12 @@ pub enum Command {
     Config(config::ConfigCommand),
     /// Make, list, verify and schedule backups
     Backup(backup::BackupArgs),
-    /// Make databases from backups
+    /// Make databases from backups, or from an archive at any time
     Restore(restore::RestoreArgs),
+    /// Keep each commit of a database in a directory or bucket
+    Archive(users::AdminArgs<history::ArchiveCommand>),
+    /// Show what the archive of a database can restore, and its notable commits
+    History(history::HistoryArgs),
     /// Add, list and remove users and their tokens
     User(users::AdminArgs<users::UserCommand>),
     /// Turn access control on or off
@@ -94,6 +98,8 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<(), Comma
         Command::Config(command) => config::run(&command, log)?,
         Command::Backup(args) => block_on(backup::run(&args))??,
         Command::Restore(args) => block_on(restore::run(&args))??,
+        Command::Archive(args) => block_on(args.run(history::archive))??,
+        Command::History(args) => block_on(history::history(&args))??,
         Command::User(args) => {
             block_on(args.run(async |api, it| users::user(api, it, node.check_accounts).await))??
         }

@@ -14,6 +14,7 @@ use futures::{Stream, StreamExt as _};
 
 use quire_base::DatabaseName;
 
+use super::encryption::{self, Recipients};
 use super::format::Header;
 use super::place::{Place, PlaceError, blocking};
 use super::retention::Retention;
@@ -93,11 +94,13 @@ pub async fn add(
         Some(_) => survey(archive, &DatabaseName::new(&header.database)?).await?,
         None => Vec::new(),
     };
-    let added = write_next(archive, &earlier, header, pieces).await?;
+    let file = name_next(archive, &earlier, header, "").await?;
+    let upload = file.create().await?.unless_present();
+    let bytes = super::file::write_with(upload, &file, header, pieces).await?;
     if let Some(keep) = keep {
         Retention { keep, of_any_cluster: false }.apply(header, earlier).await?;
     }
-    Ok(added)
+    Ok((file, bytes))
 }
 
 /// Adds a backup, and removes none. Its header notes which of `earlier` are of other clusters.
@@ -106,16 +109,26 @@ pub fn add_after<'a>(
     earlier: &'a [Found],
     header: &'a mut Header,
     pieces: BoxStream<'a, Result<Bytes>>,
+    to: &'a Recipients,
 ) -> BoxFuture<'a, Result<(Place, u64)>> {
-    Box::pin(write_next(archive, earlier, header, pieces))
+    Box::pin(async move {
+        let file = name_next(archive, earlier, header, to.suffix()).await?;
+        let bytes = if to.is_empty() {
+            let upload = file.create().await?.unless_present();
+            super::file::write_with(upload, &file, header, pieces).await?
+        } else {
+            super::file::write_to(&file, header, pieces, to).await?
+        };
+        Ok((file, bytes))
+    })
 }
 
-async fn write_next(
+async fn name_next(
     archive: &Place,
     earlier: &[Found],
     header: &mut Header,
-    pieces: impl Stream<Item = Result<Bytes>>,
-) -> Result<(Place, u64)> {
+    suffix: &str,
+) -> Result<Place> {
     let headers: Vec<&Header> = earlier.iter().filter_map(|it| it.header.as_ref().ok()).collect();
     header.foreign_until = header.find_foreign(&headers);
     let database = DatabaseName::new(&header.database)?;
@@ -127,11 +140,8 @@ async fn write_next(
         taken += SECOND;
     }
     header.taken = humantime::format_rfc3339_seconds(taken).to_string();
-    let name = format!("{}-v{}{SUFFIX}", header.taken.replace(':', ""), header.version);
-    let file = archive.join(database.as_str()).join(&name);
-    let upload = file.create().await?.unless_present();
-    let bytes = super::file::write_with(upload, &file, header, pieces).await?;
-    Ok((file, bytes))
+    let name = format!("{}-v{}{SUFFIX}{suffix}", header.taken.replace(':', ""), header.version);
+    Ok(archive.join(database.as_str()).join(&name))
 }
 
 /// Writes, reads and removes a small file, to find out if backups would work.
@@ -155,6 +165,7 @@ pub fn probe<'a>(archive: &'a Place, name: &'a str) -> BoxFuture<'a, Result<()>>
 }
 
 fn parse_name(name: &str) -> Option<(SystemTime, u64)> {
+    let name = name.strip_suffix(encryption::SUFFIX).unwrap_or(name);
     let (time, version) = name.strip_suffix(SUFFIX)?.split_once("Z-v")?;
     let (hour, minute, second) = (time.get(..13)?, time.get(13..15)?, time.get(15..)?);
     let taken = humantime::parse_rfc3339(&format!("{hour}:{minute}:{second}Z")).ok()?;

@@ -4,17 +4,19 @@
 //! header's digest. An error about the file says where the file is damaged.
 
 use std::pin::pin;
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
-use futures::Stream;
 use futures::future::BoxFuture;
+use futures::{Stream, StreamExt as _};
 
 use quire_store::pages::page_hash;
 
+use super::encryption::{self, Identities, KeyError, Pieces, Recipients};
 use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
 use super::place::{Place, PlaceError, Upload, blocking};
-use super::stream::BackupEncoder;
+use super::stream::{BackupDecoder, BackupEncoder};
 
 /// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
 /// After an error there is no file, unless the error says so.
@@ -24,6 +26,24 @@ pub async fn write(
     pieces: impl Stream<Item = Result<Bytes>>,
 ) -> Result<u64> {
     write_with(file.create().await?, file, header, pieces).await
+}
+
+/// Like [`write()`], but encrypts the file if `to` has keys. It is then checked by its checksum.
+pub async fn write_to(
+    file: &Place,
+    header: &Header,
+    pages: Pieces<'_>,
+    to: &Recipients,
+) -> Result<u64> {
+    if to.is_empty() {
+        return write(file, header, pages).await;
+    }
+    let mut encoder = BackupEncoder::new(header, pages)?;
+    let first = encoder.next().await?.unwrap_or_default();
+    let rest = futures::stream::try_unfold(encoder, |mut encoder| async move {
+        Ok(encoder.next().await?.map(|frame| (Bytes::from(frame), encoder)))
+    });
+    encryption::write(file, first, rest.boxed(), to).await
 }
 
 /// Like [`write`], with an upload to `file` that has begun.
@@ -58,11 +78,13 @@ pub(super) async fn write_with(
     }
 }
 
-/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its place fails.
+/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its place fails. Of
+/// an encrypted backup, only the header can be checked.
 pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
     Box::pin(async move {
         match async { BackupReader::open(file).await?.verify().await }.await {
             Ok(_) => Ok(true),
+            Err(error) if error.is::<KeyError>() => Ok(true),
             Err(error) if PlaceError::is_missing(&error) => Ok(false),
             Err(error) if error.is::<PlaceError>() => Err(error),
             Err(error) => {
@@ -76,9 +98,12 @@ pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
 
 /// Reads the header of a backup with `size` bytes. Returns the header and its length.
 pub(super) async fn read_header(file: &Place, size: u64) -> Result<(Header, u64)> {
-    ensure!(size > 0, "{file} is cut short: it is empty");
-    let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
-    Header::decode(&start).map_err(|why| anyhow!("{file} {why}"))
+    decode_header(file, &file.read(0..size.min(HEADER_BYTES_MAX)).await?)
+}
+
+fn decode_header(file: &Place, start: &[u8]) -> Result<(Header, u64)> {
+    ensure!(!start.is_empty(), "{file} is cut short: it is empty");
+    Header::decode(&encryption::plain_start(start)).map_err(|why| anyhow!("{file} {why}"))
 }
 
 async fn write_frames(
@@ -104,13 +129,37 @@ pub struct BackupReader {
     /// Number and digest of the pages that were read.
     pages: u32,
     digest: u128,
+    /// An encrypted file is read in order, without `frames`. The mutex keeps the reader `Sync`.
+    decrypted: Option<Mutex<BackupDecoder<Pieces<'static>>>>,
 }
 
 impl BackupReader {
     /// Opens a backup, and checks its header and its closing frame.
     pub async fn open(file: &Place) -> Result<BackupReader> {
+        BackupReader::open_with(file, &Identities::default()).await
+    }
+
+    /// Like [`BackupReader::open`], also for a backup that is encrypted for one of `keys`.
+    pub async fn open_with(file: &Place, keys: &Identities) -> Result<BackupReader> {
         let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;
-        let (header, offset) = read_header(file, size).await?;
+        let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
+        let (header, offset) = decode_header(file, &start)?;
+        let mut reader = BackupReader {
+            file: file.clone(),
+            size,
+            header,
+            frames: Vec::new().into_iter(),
+            offset,
+            pages: 0,
+            digest: 0,
+            decrypted: None,
+        };
+        if start.starts_with(encryption::MAGIC) {
+            let decoder = BackupDecoder::open(encryption::read(file, size, keys).await?).await?;
+            reader.decrypted = Some(Mutex::new(decoder));
+            return Ok(reader);
+        }
+        let header = &reader.header;
         let closing_at = size.saturating_sub(format::closing_bytes(header.frames())).max(offset);
         let closing = file.read(closing_at..size).await?;
         let Some(frames) = format::decode_closing(&closing) else {
@@ -124,15 +173,7 @@ impl BackupReader {
         let is_valid = frames.len() as u64 == header.frames()
             && frames.iter().all(|frame| frame.bytes <= COMPRESSED_BYTES_MAX);
         ensure!(is_valid, "{file} is damaged: its closing frame at byte {closing_at} is wrong");
-        let reader = BackupReader {
-            file: file.clone(),
-            size,
-            header,
-            frames: frames.into_iter(),
-            offset,
-            pages: 0,
-            digest: 0,
-        };
+        reader.frames = frames.into_iter();
         if offset + listed != closing_at {
             // Bytes are missing or added. Reading finds the first frame that they affect.
             reader.verify().await?;
@@ -149,6 +190,16 @@ impl BackupReader {
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let Header { page_size, pages, digest, .. } = self.header;
         let (file, page_size) = (&self.file, usize::try_from(page_size)?);
+        if let Some(decoder) = &mut self.decrypted {
+            let decoder = decoder.get_mut().unwrap_or_else(PoisonError::into_inner);
+            if let Some(pages) = decoder.next().await? {
+                for page in pages.chunks(page_size) {
+                    self.pages += 1;
+                    self.digest ^= page_hash(self.pages, page);
+                }
+                return Ok(Some(pages));
+            }
+        }
         let Some(frame) = self.frames.next() else {
             ensure!(self.digest == digest, "{file} is damaged: its pages do not match its digest");
             return Ok(None);

@@ -58,14 +58,14 @@ pub struct Header {
     pub(super) foreign_until: Option<String>,
 }
 
-mod hexadecimal {
+pub(super) mod hexadecimal {
     use serde::{Deserialize, Deserializer, Serializer, de::Error};
 
-    pub(super) fn serialize<S: Serializer>(digest: &u128, to: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(digest: &u128, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&format!("{digest:032x}"))
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u128, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<u128, D::Error> {
         u128::from_str_radix(&String::deserialize(from)?, 16).map_err(D::Error::custom)
     }
 }
@@ -125,6 +125,9 @@ impl Header {
         if start.starts_with(b"SQLite format 3\0") {
             return Err("is an SQLite file, not a backup: use `quire import`".to_owned());
         }
+        if start.starts_with(crate::encryption::MAGIC) {
+            return Err("is encrypted: use `quire restore` with --identity".to_owned());
+        }
         if !start.starts_with(&MAGIC) {
             return Err("is no backup of quire, or it is damaged at byte 0".to_owned());
         }
@@ -144,7 +147,7 @@ impl Header {
 }
 
 /// Makes a skippable frame. It contains `content`, the checksum of all bytes before, and `end`.
-fn skippable(content: &[u8], end: &[u8]) -> Vec<u8> {
+pub(super) fn skippable(content: &[u8], end: &[u8]) -> Vec<u8> {
     let bytes = u32::try_from(content.len() + 4 + end.len()).unwrap_or(u32::MAX);
     let mut out = [&MAGIC[..], &bytes.to_le_bytes(), content].concat();
     out.extend(crc32c::crc32c(&out).to_le_bytes());
@@ -153,7 +156,7 @@ fn skippable(content: &[u8], end: &[u8]) -> Vec<u8> {
 }
 
 /// Reads the output of [`skippable`]. Returns the content and the frame's length.
-fn read_skippable<'a>(bytes: &'a [u8], end: &[u8]) -> Option<(&'a [u8], usize)> {
+pub(super) fn read_skippable<'a>(bytes: &'a [u8], end: &[u8]) -> Option<(&'a [u8], usize)> {
     let mut reader = Reader::new(bytes.strip_prefix(&MAGIC)?);
     let body = reader.bytes_u32().ok()?;
     let (content, checksum) = body.strip_suffix(end)?.split_last_chunk::<4>()?;

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `format` | the bytes of a backup file |
 //! | `place` | a file or directory on this machine, or in an S3 bucket |
+//! | `encryption` | public and private keys, and files in the format of `age` |
 //! | `file` | writes a backup file, and reads it with all checks |
 //! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
 //! | `archive` | a directory of backups: names and listing |
 //! | `owner` | decides which cluster a backup belongs to |
 //! | `retention` | removes old backups |
 //! | `destination` | the spellings of a schedule's place |
+//! | `history` | the continuous archive: each commit, between backups |
 //!
 //! Programs use this crate through `quire::backup`.
 //! It does not restore. A restore is an import of the pages that `file` reads.
@@ -22,13 +24,15 @@
 
 pub mod archive;
 pub mod destination;
+pub mod encryption;
 mod file;
 mod format;
+pub mod history;
 pub mod owner;
 mod place;
 pub mod retention;
 pub mod stream;
 
-pub use file::{BackupReader, is_sound, write};
+pub use file::{BackupReader, is_sound, write, write_to};
 pub use format::{Header, MAGIC};
 pub use place::{Place, PlaceError, blocking};

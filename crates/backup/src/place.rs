@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
@@ -71,6 +71,8 @@ pub(super) struct Entry {
     pub(super) name: String,
     /// Size of a file. `None` for a directory.
     pub(super) bytes: Option<u64>,
+    /// Time at which a file was written, by the clock of its place.
+    pub(super) modified: Option<SystemTime>,
 }
 
 /// A file that is being written.
@@ -225,10 +227,13 @@ impl Place {
             Place::Local(path) => self.on_disk(path, list_directory).await,
             Place::Bucket { store, key, .. } => {
                 let found = self.within(store.list_with_delimiter(Some(key))).await?;
-                let files = found.objects.into_iter().map(|it| (it.location, Some(it.size)));
+                let files = found.objects.into_iter();
+                let files = files.map(|it| (it.location, Some((it.size, it.last_modified.into()))));
                 let all = files.chain(found.common_prefixes.into_iter().map(|key| (key, None)));
-                let entry =
-                    |(key, bytes): (Key, _)| Some(Entry { name: key.filename()?.into(), bytes });
+                let entry = |(key, about): (Key, Option<_>)| {
+                    let (bytes, modified) = about.unzip();
+                    Some(Entry { name: key.filename()?.into(), bytes, modified })
+                };
                 Ok(all.filter_map(entry).collect())
             }
         }
@@ -241,6 +246,23 @@ impl Place {
             Place::Bucket { store, key, .. } => self.within(store.delete(key)).await,
         };
         removed.or_else(|error| if PlaceError::is_missing(&error) { Ok(()) } else { Err(error) })
+    }
+
+    /// Writes a small file, in one request.
+    pub(super) async fn put(&self, bytes: Vec<u8>) -> Result<()> {
+        match self {
+            Place::Local(path) => {
+                let put = move |path: &Path| {
+                    let mut file = new_partial(directory_of(path))?;
+                    file.write_all(&bytes)?;
+                    finish_partial(file, path, true)
+                };
+                self.on_disk(path, put).await
+            }
+            Place::Bucket { store, key, .. } => {
+                self.within(store.put(key, bytes.into())).await.map(drop)
+            }
+        }
     }
 
     /// Begins to write this file. Creates missing directories, for this user only.
@@ -285,9 +307,7 @@ impl Upload {
                 let may_replace = self.may_replace;
                 let finish = move |path: &Path| {
                     let file = Arc::into_inner(file).ok_or(io::ErrorKind::ResourceBusy)?;
-                    file.as_file().sync_all()?;
-                    give_name(file, path, may_replace)?;
-                    sync_directory(directory_of(path))
+                    finish_partial(file, path, may_replace)
                 };
                 self.place.on_disk(&path, finish).await
             }
@@ -301,6 +321,12 @@ impl Upload {
             let _ = self.place.within(parts.abort()).await;
         }
     }
+}
+
+fn finish_partial(file: NamedTempFile, path: &Path, may_replace: bool) -> io::Result<()> {
+    file.as_file().sync_all()?;
+    give_name(file, path, may_replace)?;
+    sync_directory(directory_of(path))
 }
 
 fn give_name(mut file: NamedTempFile, path: &Path, may_replace: bool) -> io::Result<()> {
@@ -387,7 +413,6 @@ fn create_directory(directory: &Path) -> io::Result<()> {
 /// Creates the unfinished file for `path`. Also removes the unfinished files of killed processes.
 fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
     let (directory, (prefix, suffix)) = (directory_of(path), PARTIAL);
-    create_directory(directory)?;
     for Entry { name, .. } in list_directory(directory)? {
         let path = directory.join(&name);
         let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();
@@ -396,7 +421,12 @@ fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
             let _ = fs::remove_file(&path);
         }
     }
-    tempfile::Builder::new().prefix(prefix).suffix(suffix).tempfile_in(directory)
+    new_partial(directory)
+}
+
+fn new_partial(directory: &Path) -> io::Result<NamedTempFile> {
+    create_directory(directory)?;
+    tempfile::Builder::new().prefix(PARTIAL.0).suffix(PARTIAL.1).tempfile_in(directory)
 }
 
 fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
@@ -409,7 +439,8 @@ fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
         let entry = entry?;
         // Skips names that are not UTF-8, and files that were removed meanwhile.
         if let (Ok(name), Ok(about)) = (entry.file_name().into_string(), entry.path().metadata()) {
-            found.push(Entry { name, bytes: about.is_file().then_some(about.len()) });
+            let bytes = about.is_file().then_some(about.len());
+            found.push(Entry { name, bytes, modified: about.modified().ok() });
         }
     }
     Ok(found)

@@ -40,6 +40,12 @@ pub const IMPORT_IDLE_MAX: Duration = Duration::from_secs(600);
 /// Schedules of backups in a cluster.
 pub const SCHEDULES_MAX: usize = 1000;
 
+/// Continuous archives of a cluster. Each one reads the log.
+pub const ARCHIVES_MAX: usize = 256;
+
+/// For an archive that is behind, the log grows to this many times `limits.log_keep_bytes`.
+pub const ARCHIVE_LOG_TIMES: u64 = 32;
+
 /// A backup fails when one step of writing or reading it takes this long.
 pub const BACKUP_STALL_MAX: Duration = Duration::from_secs(600);
 

@@ -20,7 +20,7 @@ pub enum Command {
     /// Run a whole cluster on this machine, with one process for each node
     Up(up::UpArgs),
     /// Run SQL: a shell, one statement, or a script
-    Sql(shell::SqlArgs),
+    Sql(Box<shell::SqlArgs>),
     /// Make a database from an SQLite file or a dump, or fill a table from CSV or JSON
     Import(Box<import::ImportArgs>),
     /// Write a database as SQL, or a table as CSV or JSON lines
@@ -35,7 +35,7 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<ExitCode,
     match command {
         Command::Up(args) => up::run(&args, log)?,
         // The exit code of `sql` depends on the statements.
-        Command::Sql(args) => return Ok(block_on_detached(shell::run(args))??),
+        Command::Sql(args) => return Ok(block_on_detached(shell::run(*args, node.functions))??),
         Command::Import(args) => block_on_detached(import::run(&args, node.functions))??,
         Command::Export(args) => block_on(export::run(&args))??,
         Command::Bench(args) => bench::run(&args, log)?,

@@ -26,22 +26,39 @@ use std::io::{self, BufWriter, IsTerminal as _};
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
+use quire_admin::api::Api;
+use quire_admin::data::Functions;
+use quire_admin::data::history::past;
 use quire_output::escape;
+use quire_output::table::Output;
 
 pub use args::SqlArgs;
 use runner::{ScriptEnd, Shell, report};
 
-pub(crate) async fn run(mut args: SqlArgs) -> Result<ExitCode> {
+pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitCode> {
     let text = match (args.sql.take(), &args.file) {
         (Some(sql), _) => sql,
         (None, Some(file)) if file != Path::new("-") => script::read(file)?,
-        (None, None) if io::stdin().is_terminal() => return interactive::run(args).await,
+        (None, None) if io::stdin().is_terminal() => {
+            ensure!(
+                args.past.as_of.is_none(),
+                "--as-of has no shell: give SQL, or use `quire restore --as-of` with --into"
+            );
+            return interactive::run(args).await;
+        }
         _ => io::read_to_string(quire_text::Reader::new(io::stdin()))
             .context("cannot read standard input")?,
     };
     let out = escape::protect(Box::new(BufWriter::new(io::stdout())), io::stdout().is_terminal());
+    if args.past.as_of.is_some() {
+        let api = Api { addresses: args.server.addresses(), timeout: args.timeout };
+        let mut output = Output::new(out, args.mode);
+        output.style.guards_formulas = args.guard_formulas;
+        past::query(&api, (&args.database, &args.past), &text, functions, &mut output).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let mut shell = Shell::new(args, out)?;
     let result = shell.whole_script(&text).await;
     match result.and(shell.close()) {

@@ -110,6 +110,9 @@ impl Leader {
 
     /// Appends a command that is not a delta and waits until it is applied.
     pub(crate) async fn propose(&self, command: Command, term: u64) -> Result<Outcome, Failure> {
+        if self.shared.archiving.is_on() {
+            self.shared.stamp(term).await;
+        }
         let written = self.shared.core.write(command, term).await;
         let applied = async { written?.applied().await };
         match tokio::time::timeout(self.shared.options.commit_timeout, applied).await {

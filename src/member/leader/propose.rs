@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -23,11 +24,14 @@ use crate::raft::{Command, WriteFailure, command};
 use quire_base::{DeltaId, limits};
 use quire_store::pages::{Outgoing, Part, Store};
 
+/// While there is an archive, no entry is this much later than the stamp before it.
+const STAMP_EVERY: Duration = Duration::from_millis(10);
+
 struct Proposal {
     store: Arc<Store>,
     ids: Vec<DeltaId>,
     /// Time of the proposal, on the monotonic clock.
-    at: std::time::Duration,
+    at: Duration,
     /// Permit that a part holds until it is applied. Limits the number of parts in flight.
     in_flight: Option<OwnedSemaphorePermit>,
 }
@@ -41,6 +45,8 @@ struct Proposer {
     /// Index of the database that came first in the last round.
     turn: usize,
     discarded: Option<DeltaId>,
+    /// Term of the last stamp, and its time on the monotonic clock.
+    stamped: (u64, Duration),
 }
 
 /// Starts the task that appends deltas, and the task that handles the outcomes.
@@ -48,7 +54,9 @@ pub(crate) fn spawn_proposer(leader: &Arc<Leader>) -> [JoinHandle<()>; 2] {
     let (sender, receiver) = mpsc::channel(limits::PROPOSALS_OPEN_MAX);
     let outcomes = quire_base::spawn(watch_proposals(leader.clone(), receiver));
     let parts = Arc::new(Semaphore::new(limits::PARTS_IN_FLIGHT_MAX));
-    let mut proposer = Proposer { leader: leader.clone(), sender, parts, turn: 0, discarded: None };
+    let stamped = (0, Duration::ZERO);
+    let mut proposer =
+        Proposer { leader: leader.clone(), sender, parts, turn: 0, discarded: None, stamped };
     let appending = quire_base::spawn(async move {
         loop {
             proposer.leader.published.notified().await;
@@ -91,6 +99,12 @@ impl Proposer {
             let term = first.id.term;
             let (command, ids) = self.entry(&store, first).await;
             let at = self.leader.shared.now();
+            if self.leader.shared.archiving.is_on()
+                && (term, at) >= (self.stamped.0, self.stamped.1 + STAMP_EVERY)
+            {
+                self.stamped = (term, at);
+                self.leader.shared.stamp(term).await;
+            }
             let written = match command {
                 Ok(command) => self.leader.shared.core.write(command, term).await,
                 Err(error) => {

@@ -19,7 +19,7 @@ use futures::future::BoxFuture;
 use crate::member::membership::{JoinAnswer, Past};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::Identity;
-use crate::raft::messages::{PeerRequest, Question};
+use crate::raft::messages::{PeerRequest, Question, decode_entries, encode_entries_wanted};
 use crate::server::{Callers, Listener};
 use crate::tls::Tls;
 use quire_base::{Env, NodeId, limits};
@@ -29,7 +29,7 @@ use quire_store::log::{self, Entry, Log, LogError, LogOptions};
 use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
-use crate::node::calls::{self, Joined, decode_entries, encode_entries_wanted};
+use crate::node::calls::{self, Joined};
 use crate::node::recovery::silence;
 use crate::node::{NodeError, REJOIN_ADVICE};
 use quire_client::Dial;

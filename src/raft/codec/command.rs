@@ -22,6 +22,10 @@ const CHANGE_CREATE: u8 = 1;
 const CHANGE_RENAME: u8 = 2;
 const CHANGE_DROP: u8 = 3;
 
+/// A discard for this id, which no database has, is a *stamp*: its sequence is the leader's time.
+/// So every release can apply it.
+pub(crate) const STAMP: DatabaseId = 0;
+
 /// Bytes that a command adds to each delta.
 pub const DELTA_OVERHEAD_BYTES: usize = 4;
 
@@ -79,6 +83,11 @@ pub fn discard(database: DatabaseId, id: DeltaId) -> Command {
     let mut out = vec![DISCARD];
     put_delta(database, id, &mut out);
     Command(out.into())
+}
+
+/// `ms` counts from 1970.
+pub(crate) fn stamp(ms: u64) -> Command {
+    discard(STAMP, DeltaId { term: 0, sequence: ms })
 }
 
 pub fn change(change: &Change) -> Command {

@@ -219,14 +219,40 @@ pub(crate) enum Inquiry {
     Waiver = 57,
     /// Asks for the last log index that the receiver's checkpoint covers.
     Checkpoint = 58,
+    /// Asks for the first log index that an archive may lack, and for the concern about archives.
+    Archive = 59,
 }
 
 impl Inquiry {
     pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
         use Inquiry::*;
-        let all = [Progress, Abstention, Stop, Build, Waiver, Checkpoint];
+        let all = [Progress, Abstention, Stop, Build, Waiver, Checkpoint, Archive];
         all.into_iter().find(|inquiry| *inquiry as u8 == number)
     }
+}
+
+/// Encodes the body of [`Question::Entries`]: the first wanted index, and the index after the last.
+pub(crate) fn encode_entries_wanted(wanted: &std::ops::Range<u64>) -> Bytes {
+    let mut out = Vec::new();
+    out.put_u64_le(wanted.start);
+    out.put_u64_le(wanted.end);
+    out.into()
+}
+
+/// Encodes the answer to [`Question::Entries`]: consecutive entries, at least one if possible.
+pub(crate) fn encode_entries(entries: &[Entry]) -> Bytes {
+    let mut out = Vec::new();
+    entries.iter().for_each(|entry| put_entry(&mut out, entry));
+    out.into()
+}
+
+pub(crate) fn decode_entries(bytes: Bytes) -> Result<Vec<Entry>, Malformed> {
+    let mut reader = Reader::shared(bytes);
+    let mut entries = Vec::new();
+    while !reader.is_empty() {
+        entries.push(read_entry(&mut reader)?);
+    }
+    Ok(entries)
 }
 
 /// Refusal of a request. Nothing was done, unless `fate` says that the outcome is unknown.

@@ -2,7 +2,7 @@
 
 use crate::access::Need;
 use crate::backup::schedule;
-use crate::member::{Failure, replicas};
+use crate::member::{Failure, archives, replicas};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use quire_base::{DatabaseName, Permission};
@@ -29,7 +29,13 @@ pub(crate) async fn rename(
         let admits = replicas::admit_readers(member, &old, false).await?;
         replicas::admit_readers(member, &new, admits).await.map(|_| ())
     };
-    let failed = [("roles", roles), ("backup schedules", schedules), ("replicas", readers.await)];
+    let archive = archives::follow_catalog(member).await.map(|_| ());
+    let failed = [
+        ("roles", roles),
+        ("archive", archive),
+        ("backup schedules", schedules),
+        ("replicas", readers.await),
+    ];
     let failed =
         failed.into_iter().filter_map(|(what, it)| Some(format!("{what} ({})", it.err()?)));
     let failed = failed.collect::<Vec<_>>().join(" and ");

@@ -1,6 +1,7 @@
 //! The table of routes. `openapi.json` describes the same routes, and a test compares the two.
 
 mod admin;
+mod archives;
 mod changes;
 mod concurrent;
 mod console;
@@ -80,6 +81,17 @@ fn own() -> Vec<(&'static str, Vec<Operation>)> {
             "/db/{name}/replicas",
             vec![put(replicas::admit_readers), delete(replicas::refuse_readers)],
         ),
+        (
+            "/db/{name}/archive",
+            vec![
+                get(archives::describe),
+                put(archives::turn_on),
+                post(archives::flush),
+                delete(archives::turn_off),
+            ],
+        ),
+        ("/archives", vec![get(archives::list)]),
+        ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),
         ("/schedules", vec![get(admin::list_schedules)]),
         ("/caller", vec![get(admin::describe_caller)]),
         ("/console", vec![public(console::page)]),

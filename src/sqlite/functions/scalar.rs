@@ -69,4 +69,3 @@ pub(super) fn text(value: ValueRef<'_>) -> Option<Cow<'_, [u8]>> {
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => Some(bytes.into()),
     }
 }
-

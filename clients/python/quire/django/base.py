@@ -6,10 +6,10 @@ import urllib.parse
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 
-from django.core.exceptions import ImproperlyConfigured
-from django.db.backends.base.client import BaseDatabaseClient
-from django.db.backends.sqlite3 import base, features, introspection
-from django.utils.asyncio import async_unsafe
+from django.core.exceptions import ImproperlyConfigured  # type: ignore[import-untyped]
+from django.db.backends.base.client import BaseDatabaseClient  # type: ignore[import-untyped]
+from django.db.backends.sqlite3 import base, features, introspection  # type: ignore[import-untyped]
+from django.utils.asyncio import async_unsafe  # type: ignore[import-untyped]
 
 from ..connection import Connection, Cursor
 from ..credentials import FILE_OPTIONS
@@ -99,6 +99,19 @@ class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]
 
     def create_cursor(self, name: str | None = None) -> Cursor:
         return _Cursor(self.connection)
+
+    def disable_constraint_checking(self) -> bool:
+        return not self._set_foreign_keys("OFF")
+
+    def enable_constraint_checking(self) -> None:
+        self._set_foreign_keys("ON")
+
+    def _set_foreign_keys(self, value: str) -> bool:
+        """Returns whether they are on. In a transaction SQLite ignores the setting, and the node may refuse it."""
+        with self.cursor() as cursor:
+            if not self.connection.in_transaction:
+                cursor.execute(f"PRAGMA foreign_keys = {value}")
+            return bool(cursor.execute("PRAGMA foreign_keys").fetchone()[0])
 
     def get_database_version(self) -> tuple[int, ...]:
         with self.temporary_connection():

@@ -3,7 +3,7 @@
 import contextlib
 import sys
 
-from django.db.backends.base.creation import BaseDatabaseCreation
+from django.db.backends.base.creation import BaseDatabaseCreation  # type: ignore[import-untyped]
 
 from ..members import Members
 from .settings import addresses_of, credentials_of

@@ -14,7 +14,7 @@ async fn each_page_works_and_another_origin_can_do_nothing() -> Result<()> {
     let (leader, asked) = (cluster.wait_for_leader().await?, follower(&cluster).await?);
     let (dir, backups) = (cluster.dir(leader), cluster.scratch("backups"));
     control(dir, "database create shop")?;
-    control(dir, &format!("backup schedule add shop {backups} --every 1h"))?;
+    control(dir, &format!("backup schedule add shop {backups} --every 1h --keep 2"))?;
     let third = cluster.running().into_iter().find(|id| ![leader, asked].contains(id));
     let mut browser = Command::new("node");
     browser.args(["console.mjs", &format!("http://{}", cluster.address(asked))]);

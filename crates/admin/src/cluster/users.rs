@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: a token is the only line on stdout, so that `> FILE` saves it.
 
-mod saved;
+pub(crate) mod saved;
 
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};

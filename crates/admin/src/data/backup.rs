@@ -3,12 +3,14 @@
 //! *Invariant*: a backup counts as made only after it was read back and matched its digest.
 
 use std::num::NonZeroU64;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 
+use quire_backup::encryption::{self, Recipients};
 use quire_backup::retention::{NOT_REMOVED, Retention};
 use quire_backup::{self as backup, BackupReader, Header, Place, archive};
 use quire_base::DatabaseName;
@@ -19,6 +21,7 @@ use quire_store::pages::PAGE_SIZE;
 
 use crate::args::parse_timeout;
 use crate::data::database::{ClusterArgs, explain, look_up};
+use crate::data::keys::{self, IdentityArgs};
 use crate::process::{CommandError, note, progress_bar, say, unless_interrupted};
 
 /// Advice for an operator who names the directory of one database.
@@ -46,6 +49,9 @@ pub struct BackupArgs {
     /// Let --keep also count and remove the backups of other and unknown clusters
     #[arg(long, requires = "keep")]
     any_cluster: bool,
+    /// Encrypt for this public key of `age`; may be repeated
+    #[arg(long, value_name = "KEY")]
+    encrypt_to: Vec<String>,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -65,6 +71,21 @@ enum BackupCommand {
     Verify {
         /// Path of the file, or s3://bucket/key
         file: String,
+        #[command(flatten)]
+        identity: IdentityArgs,
+    },
+    /// Make a private key for encrypted backups, and print its public key
+    Keygen {
+        /// File for the private key; it must not exist
+        file: PathBuf,
+    },
+    /// Have the cluster encrypt its scheduled backups and archives, or show its public keys
+    Encrypt {
+        /// Public keys of `age`; they replace the earlier ones
+        keys: Vec<String>,
+        /// Write plain files again
+        #[arg(long, conflicts_with = "keys")]
+        off: bool,
     },
     /// Have the cluster make backups at regular times
     #[command(subcommand)]
@@ -106,7 +127,16 @@ pub(crate) struct Selection {
     place: Option<String>,
 }
 
+pub(super) fn names_file(place: &str) -> bool {
+    place.strip_suffix(encryption::SUFFIX).unwrap_or(place).ends_with(".zst")
+}
+
 impl Selection {
+    /// Returns the one database that is named, and the place if that is named too.
+    pub(super) fn one(&self) -> Option<(&str, Option<&str>)> {
+        self.database.as_deref().filter(|_| !self.all).map(|name| (name, self.place.as_deref()))
+    }
+
     /// Returns the database, or `None` for all, and the place.
     pub(crate) fn split(&self) -> Result<(Option<&str>, &str), CommandError> {
         match (self.all, self.database.as_deref(), self.place.as_deref()) {
@@ -133,7 +163,11 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
             Some(BackupCommand::List { archive, clusters, mode }) => {
                 list(archive, *clusters, *mode).await
             }
-            Some(BackupCommand::Verify { file }) => verify(file).await,
+            Some(BackupCommand::Verify { file, identity }) => verify(file, identity).await,
+            Some(BackupCommand::Keygen { file }) => keys::generate(file),
+            Some(BackupCommand::Encrypt { keys, off }) => {
+                keys::encrypt(&args.cluster.api(), keys, *off).await
+            }
             Some(BackupCommand::Schedule(command)) => {
                 schedule(&args.cluster.client()?, command, database.unwrap_or("*"), place).await
             }
@@ -147,8 +181,14 @@ async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &st
         !destination.ends_with(".db"),
         "a backup is compressed: name it {destination}.zst, or use `quire dump`"
     );
-    let (place, is_file) = (Place::parse(destination).await?, destination.ends_with(".zst"));
+    let (place, is_file) = (Place::parse(destination).await?, names_file(destination));
+    let to = Recipients::parse(&args.encrypt_to)?;
     if is_file {
+        let is_encrypted = destination.ends_with(encryption::SUFFIX);
+        ensure!(
+            is_encrypted != to.is_empty(),
+            "a file ends in .zst.age with --encrypt-to, and else in .zst"
+        );
         let is_one = database.is_some() && args.keep.is_none();
         ensure!(is_one, "--all and --keep need a directory, not a file");
         ensure!(place.size().await?.is_none(), "{place} exists: name another file");
@@ -164,7 +204,7 @@ async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &st
     if names.is_empty() {
         say("there is no database, so no backup was made");
     }
-    let mut copier = Copier { args, client, place, is_file, cluster: None };
+    let mut copier = Copier { args, client, place, is_file, to, cluster: None };
     let mut failures = Vec::new();
     for name in &names {
         let Err(error) = copier.back_up(name).await else { continue };
@@ -191,13 +231,14 @@ struct Copier<'a> {
     client: Client,
     place: Place,
     is_file: bool,
+    to: Recipients,
     /// The cluster's name, once it is known.
     cluster: Option<String>,
 }
 
 impl Copier<'_> {
     async fn back_up(&mut self, name: &str) -> Result<()> {
-        let Copier { args, client, place, is_file, cluster } = self;
+        let Copier { args, client, place, is_file, to, cluster } = self;
         // The node ends a copy that is not read. So the place is read before the copy begins.
         let earlier = match args.keep {
             Some(_) => archive::survey(place, &DatabaseName::new(name)?).await?,
@@ -235,8 +276,8 @@ impl Copier<'_> {
                 Ok(piece.map(|piece| (piece, (dump, progress))))
             });
         let (file, bytes) = match is_file {
-            true => (place.clone(), backup::write(place, &header, pieces).await?),
-            false => archive::add_after(place, &earlier, &mut header, Box::pin(pieces)).await?,
+            true => (place.clone(), backup::write_to(place, &header, Box::pin(pieces), to).await?),
+            false => archive::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?,
         };
         drop(progress);
         say(format_args!("{file}: {}", describe(&header, bytes)));
@@ -261,8 +302,8 @@ fn describe(header: &Header, file_bytes: u64) -> String {
     )
 }
 
-async fn verify(file: &str) -> Result<()> {
-    let reader = BackupReader::open(&Place::parse(file).await?).await?;
+async fn verify(file: &str, identity: &IdentityArgs) -> Result<()> {
+    let reader = BackupReader::open_with(&Place::parse(file).await?, &identity.read()?).await?;
     let header = reader.header().clone();
     say(format_args!("{file}: ok, {}", describe(&header, reader.verify().await?)));
     Ok(())

@@ -6,6 +6,8 @@ pub mod database;
 pub(super) mod dump;
 pub mod erasures;
 pub(super) mod events;
+pub mod history;
+pub mod keys;
 pub(super) mod leases;
 pub(super) mod migrate;
 pub(super) mod projections;

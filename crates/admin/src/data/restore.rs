@@ -6,23 +6,29 @@
 //! *Invariant*: a damaged backup changes nothing. An older backup is never used in its place.
 
 mod choice;
+mod past;
+
+use std::path::PathBuf;
 
 use anyhow::{Result, anyhow, ensure};
+use bytes::Bytes;
 use clap::Args;
 
 use quire_backup::{BackupReader, Header, Place, archive};
 use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
 
-use super::backup::{LAYOUT, Selection, cluster_name};
+use super::backup::{LAYOUT, Selection, cluster_name, names_file};
 use super::upload::{UNCHANGED, upload};
 use crate::data::database::{ClusterArgs, granted_on, look_up};
 use crate::data::erasures::{Erasures, RepeatArgs};
+use crate::data::history::past::PastArgs;
 use crate::process::{CommandError, say, unless_interrupted};
 use choice::Candidates;
 
 #[derive(Clone, Debug, Args)]
-#[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>")]
+#[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
+                            quire restore [OPTIONS] <DATABASE> [PLACE] --as-of <TIME|VERSION>")]
 pub struct RestoreArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -38,17 +44,42 @@ pub struct RestoreArgs {
     #[command(flatten)]
     repeat: RepeatArgs,
     #[command(flatten)]
+    past: PastArgs,
+    /// Restore under this name
+    #[arg(long, value_name = "NAME", value_parser = DatabaseName::new, conflicts_with = "all")]
+    into: Option<DatabaseName>,
+    /// With --as-of: write a plain SQLite file instead; with a PLACE, no cluster is needed
+    #[arg(long, requires = "as_of", conflicts_with_all = ["all", "into", "replace"])]
+    file: Option<PathBuf>,
+    /// With --all and --as-of: leave archives and schedules off, as for a trial
+    #[arg(long, requires_all = ["all", "as_of"])]
+    no_archives: bool,
+    #[command(flatten)]
     which: Selection,
 }
 
+impl RestoreArgs {
+    /// Returns the line or the cluster that the operator has chosen in an archive.
+    fn only(&self) -> Option<&str> {
+        self.past.line.as_deref().or(self.from_cluster.as_deref())
+    }
+}
+
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
+    if let Some((as_of, (name, place))) = args.past.as_of.zip(args.which.one()) {
+        return Ok(past::restore_one(args, name, place, as_of).await?);
+    }
     let (database, source) = args.which.split()?;
     if database.is_none() && args.repeat.erasures.is_some() {
         let why = "a list of erasures is for one database: name it, or use `quire erasures repeat` \
                    after the restore";
         return Err(CommandError::Usage(why.to_owned()));
     }
-    Ok(restore_all(args, database, source).await?)
+    match args.past.as_of {
+        Some(as_of) => past::restore_cluster(args, source, as_of).await?,
+        None => restore_all(args, database, source).await?,
+    }
+    Ok(())
 }
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
@@ -106,18 +137,31 @@ async fn restore(
     name: &DatabaseName,
     file: &Place,
 ) -> Result<Erasures> {
-    let mut reader = unless_interrupted(BackupReader::open(file)).await?;
+    let (name, keys) = (args.into.as_ref().unwrap_or(name), args.past.identity.read()?);
+    let mut reader = unless_interrupted(BackupReader::open_with(file, &keys)).await?;
     if let Some(asked) = &args.from_cluster {
         let of = reader.header().cluster.as_ref().unwrap_or(asked);
         ensure!(of == asked, "{file} is a backup of the cluster {of}, not of {asked}");
     }
     let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
+    let erasures =
+        import(args, client, name, (page_size, pages, digest), async || reader.next().await)
+            .await?;
+    say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
+    Ok(erasures)
+}
+
+async fn import(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    (page_size, pages, digest): (u32, u32, u128),
+    next: impl AsyncFnMut() -> Result<Option<Bytes>>,
+) -> Result<Erasures> {
     let (replace, check) = (args.replace, !args.no_check);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
     let erasures = Erasures::save(&args.cluster, name.as_str(), &args.repeat, replace).await?;
-    let uploaded = upload(client, target, Some(digest), async || reader.next().await).await;
-    uploaded.map_err(|error| erasures.abandon(error))?;
-    say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
+    upload(client, target, Some(digest), next).await.map_err(|error| erasures.abandon(error))?;
     Ok(erasures)
 }
 
@@ -131,7 +175,7 @@ async fn choose_one(
     let (name, place) = (DatabaseName::new(name)?, Place::parse(source).await?);
     // The key of a bucket may be valid only below the prefix. So the listing comes first there.
     let is_local = matches!(place, Place::Local(_));
-    if source.ends_with(".zst") || is_local && place.size().await?.is_some() {
+    if names_file(source) || is_local && place.size().await?.is_some() {
         return Ok(vec![(name, place)]);
     }
     match Candidates::find(&place, name.clone()).await {
@@ -163,7 +207,7 @@ async fn choose_all(
             args.replace || !existing.iter().any(|other| other == name.as_str()),
             "the database {name} exists: use --replace to replace it{UNCHANGED}"
         );
-        BackupReader::open(file).await?.verify().await?;
+        BackupReader::open_with(file, &args.past.identity.read()?).await?.verify().await?;
     }
     Ok(files)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use quire_admin::args::{ServerArgs, parse_wait};
+use quire_admin::data::history::past::PastArgs;
 use quire_client::{Client, Options, ReadLevel, Session};
 use quire_output::table::Mode;
 
@@ -41,6 +42,9 @@ pub struct SqlArgs {
     /// Never create the database
     #[arg(long, conflicts_with = "create")]
     pub no_create: bool,
+
+    #[command(flatten)]
+    pub past: PastArgs,
 
     /// Name of the database
     pub database: String,

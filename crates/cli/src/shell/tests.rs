@@ -159,6 +159,7 @@ impl Server {
     /// Runs a script. Returns its output, and the line and message of its error.
     async fn run(&self, mode: Mode, text: &str) -> (String, Option<(usize, String)>) {
         let args = SqlArgs {
+            past: Default::default(),
             server: ServerArgs { server: vec![self.address.clone()] },
             mode,
             guard_formulas: false,

@@ -16,7 +16,11 @@ use quire_base::{DatabaseName, Permission, ReadLevel};
 use quire_client::ScheduleStatus;
 
 /// Has the leader log `line` and run `change`. The answer is the result of `change`.
-async fn act<T: Serialize, F>(call: &HttpRequest, line: String, change: impl Fn() -> F) -> Answer
+pub(super) async fn act<T: Serialize, F>(
+    call: &HttpRequest,
+    line: String,
+    change: impl Fn() -> F,
+) -> Answer
 where
     F: Future<Output = Result<T, Failure>>,
 {

@@ -20,7 +20,7 @@ macro_rules! files {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("console/", $name)))),*] };
 }
 
-const FILES: [(&str, &str); 11] = files![
+const FILES: [(&str, &str); 12] = files![
     "api.mjs",
     "backups.mjs",
     "changes.mjs",
@@ -29,6 +29,7 @@ const FILES: [(&str, &str); 11] = files![
     "data.mjs",
     "dom.mjs",
     "editor.mjs",
+    "history.mjs",
     "main.mjs",
     "icon.svg",
     "style.css"

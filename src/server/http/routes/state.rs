@@ -8,7 +8,7 @@ use hyper::http::{StatusCode, Uri};
 use serde_json::json;
 
 use crate::access::Need;
-use crate::backup::schedule;
+use crate::backup::{history, schedule};
 use crate::member::Concern;
 use crate::metrics::{Gauge, Series, series};
 use crate::server::context::ConnectionContext;
@@ -158,6 +158,18 @@ fn set_node(context: &ConnectionContext) {
     metrics.ready.set(f64::from(why_not_ready(context).is_none()));
     let concerns = Concern::ALL.map(|it| (it.name(), f64::from(member.concerns().has(it))));
     set_all(&metrics.concerns, "kind", concerns);
+    let mut archives = history::status::all(member);
+    archives.retain(|it| !it.is_dropped);
+    set_all(
+        &metrics.archive_lag_seconds,
+        "database",
+        archives.iter().map(|it| (&it.database, it.lag_seconds)),
+    );
+    set_all(
+        &metrics.archive_gaps,
+        "database",
+        archives.iter().map(|it| (&it.database, it.gaps.len() as f64)),
+    );
     let (in_memory, in_files) = member.catalog().overlay_held();
     metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
     metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);

@@ -4,7 +4,7 @@
 //! *Invariant*: the file appears whole or not at all, and only its owner can read it. An import
 //! can be repeated.
 
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -14,12 +14,12 @@ use serde_json::Value as Json;
 
 use quire_base::limits;
 use quire_client::{Client, Options, Schedule};
-use quire_disk::directory_of;
 
 use super::warn;
 use crate::api::Api;
 use crate::credentials;
 use crate::data::database::explain;
+use crate::data::keys::write_new;
 use crate::process::say;
 
 const FORMAT: u32 = 1;
@@ -29,7 +29,7 @@ pub type CheckAccounts = fn(&[u8]) -> Result<()>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Saved {
+pub(crate) struct Saved {
     format: u32,
     accounts: Json,
     schedules: Vec<SavedSchedule>,
@@ -65,19 +65,10 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
         saved.schedules.push(SavedSchedule { database, destination, every_ms, keep });
     }
     let text = serde_json::to_string_pretty(&saved)? + "\n";
-    write_new(path, &text).with_context(|| format!("cannot write {name}"))?;
+    write_new(path, &text)?;
     let (users, schedules) = (count_users(&saved.accounts), saved.schedules.len());
     say(format_args!("{name}: saved users: {users}, schedules: {schedules}"));
     Ok(())
-}
-
-fn write_new(path: &Path, text: &str) -> std::io::Result<()> {
-    // A temporary file has the mode 0600.
-    let mut file = tempfile::NamedTempFile::new_in(directory_of(path))?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().sync_all()?;
-    file.persist_noclobber(path)?;
-    std::fs::File::open(directory_of(path))?.sync_all()
 }
 
 fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
@@ -102,8 +93,12 @@ pub(super) async fn import(
     with_schedules: bool,
     check: CheckAccounts,
 ) -> Result<()> {
-    let Saved { accounts, schedules, .. } =
-        read(path, check).with_context(|| path.display().to_string())?;
+    let saved = read(path, check).with_context(|| path.display().to_string())?;
+    apply(api, saved, with_schedules).await
+}
+
+pub(crate) async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
+    let Saved { accounts, schedules, .. } = saved;
     // Fails early for a caller that is no admin.
     let was_open = api.get("/users").await?["access"] == "open";
     // The schedules come first, because the users may end the caller's access.

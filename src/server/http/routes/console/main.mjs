@@ -7,6 +7,7 @@ import { cluster } from "./cluster.mjs";
 import { data } from "./data.mjs";
 import { element, failure, link, note, span } from "./dom.mjs";
 import { editor } from "./editor.mjs";
+import { history } from "./history.mjs";
 
 /** @type {Map<string, (page: import("./api.mjs").Page) => Promise<void>>} */
 const PAGES = new Map([
@@ -15,6 +16,7 @@ const PAGES = new Map([
   ["SQL", editor],
   ["Changes", changes],
   ["Backups", backups],
+  ["History", history],
 ]);
 
 const needsToken = document.documentElement.dataset.access === "users";

@@ -1,0 +1,112 @@
+#!/usr/bin/env python3
+"""Measures a continuous archive in a directory: what it costs writers, its lag, its calls while idle, the
+leader's memory, and a restore of 1 GB after a million commits. Needs strace, and the packages of peers.py."""
+
+import argparse
+import json
+import statistics
+import subprocess
+import time
+import urllib.request
+from pathlib import Path
+
+import stores
+
+MIB = 2**20
+
+
+def prepare(load: str, cluster: stores.Quire, workload: str, seconds: float) -> list[str]:
+    """Returns the command for a workload. Its program fills the table of accounts each time."""
+    timed(cluster, "sql", "--create", "peers", "DROP TABLE IF EXISTS account")
+    return [load, *cluster.flags, "-accounts=1", f"-seconds={seconds}", workload]
+
+
+def rate(load: str, cluster: stores.Quire, workload: str, seconds: float = 0) -> float:
+    command = prepare(load, cluster, workload, seconds)
+    return float(json.loads(subprocess.run(command, check=True, capture_output=True, timeout=1800).stdout)["rate"])
+
+
+def timed(cluster: stores.Quire, *words: object) -> float:
+    began = time.monotonic()
+    command = [*cluster.command, *words, "--server", cluster.members, "--timeout=10m"]
+    subprocess.run([str(word) for word in command], check=True, capture_output=True)
+    return time.monotonic() - began
+
+
+def compare_rates(load: str, plain: stores.Quire, archived: stores.Quire, rounds: int) -> None:
+    for clients in (1, 64):
+        ratios = []
+        for turn in range(rounds):
+            rates = {it: rate(load, it, f"insert:{clients}", 1.5) for it in (plain, archived)[:: (-1) ** turn]}
+            ratios.append(rates[archived] / rates[plain])
+        print(f"| inserts, {clients} at a time, against no archive | {statistics.median(ratios):.2f}x |", flush=True)
+
+
+def measure_lag(load: str, cluster: stores.Quire, archive: Path) -> None:
+    """Notes the newest row of the database and the newest version of the files, 20 times a second."""
+    samples, url = [], f"http://{cluster.addresses[cluster.leader()]}/db/peers/query"
+    with subprocess.Popen(prepare(load, cluster, "insert:64", 25), stdout=subprocess.DEVNULL):
+        end = time.monotonic() + 28
+        while time.monotonic() < end:
+            with urllib.request.urlopen(url, b"SELECT max(id) FROM item", timeout=30) as answer:
+                [[row]] = json.load(answer)["rows"]
+            archived = max(int(file.name.split("_")[3]) for file in archive.glob("*/*/*_peers.log.zst"))
+            samples.append((time.monotonic(), row, archived))
+            time.sleep(0.05)
+    # Each row is one version, and at the end the archive has all.
+    _, last_row, last_version = samples[-1]
+    busy = [(at, last_version - (last_row - row)) for at, row, _ in samples if samples[0][1] < row < last_row]
+    lags = [next(then for then, _, archived in samples if archived >= version) - at for at, version in busy]
+    print(f"| lag under 64 clients, 99th percentile | {statistics.quantiles(lags, n=100)[98]:.2f} s |", flush=True)
+
+
+def count_idle_calls(cluster: stores.Quire, archive: Path) -> None:
+    nodes = [f"--attach={node.pid}" for node in cluster.nodes]
+    traced = subprocess.run(["timeout", "15", "strace", "-f", "-s500", "-e%file", *nodes], capture_output=True, check=False)
+    if b"attached" not in traced.stderr:
+        raise SystemExit(traced.stderr.decode())
+    print(f"| calls for the archive in 15 idle seconds | {traced.stderr.count(bytes(archive))} |", flush=True)
+
+
+def compare_restores(load: str, cluster: stores.Quire, archive: Path) -> None:
+    rate(load, cluster, "large:4:4000")
+    timed(cluster, "archive", "on", "peers", archive)
+    sizes = []
+    for _ in range(4):
+        rate(load, cluster, "insert:64:250000")
+        time.sleep(5)
+        sizes.append(f"{stores.memory_bytes(cluster.nodes[cluster.leader()]) / MIB:.0f}")
+    print(f"| the leader's MiB after each 250,000 commits | {', '.join(sizes)} |", flush=True)
+    if len(list(archive.glob("*/*/*_peers.db.zst"))) != 1:
+        raise SystemExit("the archive has made a second backup, so the restore would replay less")
+    timed(cluster, "backup", "peers", archive)
+    seconds = []
+    for source in ([archive], ["--as-of", "latest"]):
+        seconds.append(timed(cluster, "restore", "peers", *source, "--into", "copy"))
+        timed(cluster, "database", "drop", "copy")
+        time.sleep(5)
+    print(f"| restore after a million commits | {seconds[1]:.0f} s, {seconds[1] / seconds[0]:.2f}x of a backup's |")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("quire", type=Path, help="the program to measure")
+    parser.add_argument("--rounds", type=int, default=15)
+    parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
+    args = parser.parse_args()
+    print("| What | Result |\n|---|---:|")
+    with stores.load_program() as load:
+        with stores.scratch(args.disk) as first, stores.scratch(args.disk) as second:
+            plain, archived = (stores.Quire(*place, args.quire.resolve()) for place in (first, second))
+            archive = archived.directory / "archive"
+            archived.run("database create peers")
+            timed(archived, "archive", "on", "peers", archive)
+            compare_rates(load, plain, archived, args.rounds)
+            measure_lag(load, archived, archive)
+            count_idle_calls(archived, archive)
+        with stores.scratch(args.disk) as place:
+            compare_restores(load, stores.Quire(*place, args.quire.resolve()), place[0] / "archive")
+
+
+if __name__ == "__main__":
+    main()

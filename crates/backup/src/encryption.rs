@@ -1,0 +1,270 @@
+//! Files in the format of `age`. An encrypted file holds the whole plain file. One stanza of its
+//! header repeats the plain file's first frame, so a node can read that without a private key.
+//!
+//! *Invariant*: [`write`] succeeds only after the stored bytes have matched its checksum.
+
+use std::borrow::Cow;
+use std::collections::HashSet;
+use std::io::{self, Write as _};
+use std::str::FromStr;
+use std::sync::{Arc, mpsc};
+
+use age::secrecy::ExposeSecret as _;
+use age::{DecryptError, Decryptor, EncryptError, Encryptor, pq, x25519};
+use age_core::format::{FileKey, Stanza};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use base64::Engine as _;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
+
+use super::place::{Place, PlaceError, blocking};
+
+pub const SUFFIX: &str = ".age";
+
+pub(super) const MAGIC: &[u8] = b"age-encryption.org/v1\n";
+
+/// Tag of the stanza with the first frame. `age` ignores stanzas that it does not know.
+const TAG: &str = "quire";
+
+/// Bytes that are read at a time. A file up to this size is uploaded in one request.
+const PIECE_BYTES: usize = 4 << 20;
+
+const RECIPIENTS_MAX: usize = 16;
+
+pub(super) type Pieces<'a> = BoxStream<'a, Result<Bytes>>;
+
+/// A file is encrypted, and the caller lacks its key. That says nothing about its content.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct KeyError(String);
+
+/// Public keys. Without any, files are not encrypted.
+#[derive(Clone, Default)]
+pub struct Recipients(Vec<Arc<dyn age::Recipient + Send + Sync>>);
+
+impl Recipients {
+    /// An error does not repeat the text, which may be a private key.
+    pub fn parse(keys: &[String]) -> Result<Recipients> {
+        ensure!(keys.len() <= RECIPIENTS_MAX, "a file has at most {RECIPIENTS_MAX} public keys");
+        fn all<R>(keys: &[String]) -> Option<Recipients>
+        where
+            R: FromStr + age::Recipient + Send + Sync + 'static,
+        {
+            let parse = |key: &String| Some(Arc::new(key.parse::<R>().ok()?) as _);
+            keys.iter().map(parse).collect::<Option<_>>().map(Recipients)
+        }
+        // `age` before 1.3 has only this kind.
+        #[allow(deprecated)]
+        let classic = all::<x25519::Recipient>(keys);
+        classic.or_else(|| all::<pq::Recipient>(keys)).context(
+            "a public key begins with age1: copy it whole, and mix no post-quantum key with others",
+        )
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the end of the name of a file for these keys.
+    pub fn suffix(&self) -> &'static str {
+        if self.is_empty() { "" } else { SUFFIX }
+    }
+}
+
+/// Private keys.
+#[derive(Clone, Default)]
+pub struct Identities(Arc<[Box<dyn age::Identity + Send + Sync>]>);
+
+impl Identities {
+    /// Reads a file of `age-keygen`.
+    pub fn parse(text: &str) -> Result<Identities> {
+        let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
+        let parse = |line: &str| match line.parse::<pq::Identity>() {
+            Ok(key) => Some(Box::new(key) as _),
+            Err(_) => Some(Box::new(line.parse::<x25519::Identity>().ok()?) as _),
+        };
+        let keys = lines.map(parse).collect::<Option<Arc<[_]>>>().unwrap_or_default();
+        ensure!(!keys.is_empty(), "each line must be a private key: AGE-SECRET-KEY-...");
+        Ok(Identities(keys))
+    }
+
+    /// Makes a key that each version of `age` can use. Returns its file's text, and its public key.
+    #[allow(deprecated)]
+    pub fn generate() -> (String, String) {
+        let key = x25519::Identity::generate();
+        let public = key.to_public().to_string();
+        (format!("# public key: {public}\n{}\n", key.to_string().expose_secret()), public)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A recipient that puts the first frame before its own stanza.
+struct FirstFrame<'a>(&'a [u8], &'a dyn age::Recipient);
+
+impl age::Recipient for FirstFrame<'_> {
+    fn wrap_file_key(&self, key: &FileKey) -> Result<(Vec<Stanza>, HashSet<String>), EncryptError> {
+        let stanza = Stanza { tag: TAG.to_owned(), args: Vec::new(), body: self.0.to_vec() };
+        let (own, labels) = self.1.wrap_file_key(key)?;
+        Ok((std::iter::once(stanza).chain(own).collect(), labels))
+    }
+}
+
+/// Returns the start of the plain file, from the start of a file that may be encrypted.
+pub(super) fn plain_start(start: &[u8]) -> Cow<'_, [u8]> {
+    let Some(stanzas) = start.strip_prefix(MAGIC) else { return Cow::Borrowed(start) };
+    let lines = stanzas.split(|byte| *byte == b'\n').skip(1);
+    let body: Vec<&[u8]> = lines.take_while(|line| !line.starts_with(b"-")).collect();
+    base64::prelude::BASE64_STANDARD_NO_PAD.decode(body.concat()).unwrap_or_default().into()
+}
+
+struct Sender(mpsc::Sender<Vec<u8>>);
+
+impl io::Write for Sender {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.send(bytes.to_vec()).map(|()| bytes.len()).map_err(io::Error::other)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn encrypt<'a>(first: Vec<u8>, rest: Pieces<'a>, to: &Recipients) -> Result<Pieces<'a>> {
+    let (sender, written) = mpsc::channel();
+    let writer = {
+        let mut keys = to.0.iter().map(|it| &**it as &dyn age::Recipient);
+        let frame = FirstFrame(&first, keys.next().context("there is no public key")?);
+        let all = std::iter::once(&frame as &dyn age::Recipient).chain(keys);
+        Encryptor::with_recipients(all)?.wrap_output(Sender(sender))?
+    };
+    let plain = stream::iter([Ok(first.into())]).chain(rest);
+    let steps = stream::try_unfold(Some((plain, writer, written)), |state| async move {
+        let Some((mut plain, mut writer, written)) = state else { return Ok(None) };
+        let piece: Option<Bytes> = plain.try_next().await?;
+        let step = blocking(move || match piece {
+            Some(piece) => writer.write_all(&piece).map(|()| Some(writer)),
+            None => writer.finish().map(|_| None),
+        });
+        let writer = step.await?;
+        let bytes = Bytes::from(written.try_iter().collect::<Vec<_>>().concat());
+        anyhow::Ok(Some((bytes, writer.map(|writer| (plain, writer, written)))))
+    });
+    Ok(steps.boxed())
+}
+
+/// Writes the frame `first` and then `rest`, and reads the file back. Returns its size.
+pub(super) async fn write(
+    file: &Place,
+    first: Vec<u8>,
+    rest: Pieces<'_>,
+    to: &Recipients,
+) -> Result<u64> {
+    let mut pieces = match to.is_empty() {
+        true => stream::iter([Ok(first.into())]).chain(rest).boxed(),
+        false => encrypt(first, rest, to)?,
+    };
+    let (mut upload, mut waiting, mut size, mut checksum) = (None, Vec::new(), 0, 0);
+    let sent = async {
+        while let Some(piece) = pieces.try_next().await? {
+            (size, checksum) = (size + piece.len() as u64, crc32c::crc32c_append(checksum, &piece));
+            waiting.extend_from_slice(&piece);
+            if waiting.len() > PIECE_BYTES && upload.is_none() {
+                upload = Some(file.create().await?);
+            }
+            if let Some(upload) = &mut upload {
+                upload.write(std::mem::take(&mut waiting)).await?;
+            }
+        }
+        anyhow::Ok(())
+    };
+    match (sent.await, upload) {
+        (Ok(()), Some(upload)) => upload.finish().await?,
+        (Ok(()), None) => file.put(waiting).await?,
+        (Err(error), upload) => {
+            futures::future::OptionFuture::from(upload.map(|it| it.abort())).await;
+            return Err(error);
+        }
+    }
+    let add = |sum, piece: Bytes| std::future::ready(Ok(crc32c::crc32c_append(sum, &piece)));
+    if stored(file, size).try_fold(0, add).await? != checksum {
+        file.remove().await?;
+        return Err(anyhow!("{file} was damaged on its way, and is removed"));
+    }
+    Ok(size)
+}
+
+fn stored(file: &Place, size: u64) -> Pieces<'static> {
+    let file = file.clone();
+    let read = move |from: u64| {
+        let file = file.clone();
+        async move { file.read(from..size.min(from + PIECE_BYTES as u64)).await }
+    };
+    stream::iter((0..size).step_by(PIECE_BYTES)).then(read).boxed()
+}
+
+/// Reads the plain bytes of a file with `size` bytes.
+pub(super) async fn read(file: &Place, size: u64, keys: &Identities) -> Result<Pieces<'static>> {
+    let mut rest = stored(file, size);
+    let first = rest.try_next().await?.unwrap_or_default();
+    let is_encrypted = first.starts_with(MAGIC);
+    let all = stream::iter([Ok(first)]).chain(rest);
+    if !is_encrypted {
+        return Ok(all.boxed());
+    }
+    let name = file.to_string();
+    // The error of a place passes through the library.
+    let explain = move |error: io::Error| match error.downcast::<PlaceError>() {
+        Ok(error) => error.into(),
+        Err(error) => anyhow!("{name} is damaged or cut short ({error})"),
+    };
+    let pass = |error: anyhow::Error| match error.downcast::<PlaceError>() {
+        Ok(error) => io::Error::other(error),
+        Err(error) => io::Error::other(error),
+    };
+    let opened = Decryptor::new_async_buffered(all.map_err(pass).into_async_read()).await;
+    let identities = || keys.0.iter().map(|it| &**it as &dyn age::Identity);
+    let reader = match opened.and_then(|it| it.decrypt_async(identities())) {
+        Ok(reader) => reader,
+        Err(DecryptError::NoMatchingKeys) => {
+            let which = if keys.is_empty() { "" } else { " for another key" };
+            let why = format!("{file} is encrypted{which}: give its private key with --identity");
+            return Err(KeyError(why).into());
+        }
+        Err(DecryptError::Io(error)) => return Err(explain(error)),
+        Err(_) => return Err(anyhow!("{file} is damaged in its header")),
+    };
+    let pieces = stream::try_unfold(reader, |mut reader| async move {
+        let mut piece = vec![0; 64 << 10];
+        let count = reader.read(&mut piece).await?;
+        piece.truncate(count);
+        Ok((count > 0).then(|| (Bytes::from(piece), reader)))
+    });
+    Ok(pieces.map_err(explain).boxed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn each_kind_of_key_opens_its_file_and_none_is_needed_for_the_first_frame() -> Result<()>
+    {
+        let (dir, key) = (tempfile::tempdir()?, pq::Identity::generate());
+        let hybrid = (key.to_string().expose_secret().to_owned(), key.to_public().to_string());
+        for (private, public) in [Identities::generate(), hybrid] {
+            let (file, rest) =
+                (Place::Local(dir.path().join("file")), stream::iter([Ok("rest".into())]));
+            let size =
+                write(&file, vec![7; 48], rest.boxed(), &Recipients::parse(&[public])?).await?;
+            assert_eq!(*plain_start(&file.read(0..size).await?), [7; 48]);
+            let pieces: Vec<_> =
+                read(&file, size, &Identities::parse(&private)?).await?.try_collect().await?;
+            assert_eq!(pieces.concat(), [&[7; 48][..], b"rest"].concat());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,36 @@
+//! The continuous archive of a database: backups, and *segments* with the commits between them.
+//! docs/format.md has the files, and docs/decisions/0065 the reasons.
+//!
+//! A *run* is what one leader has written without a break. A *line* is a run with the runs that it
+//! continues. A *span* is a range of versions of a line that can be restored.
+//!
+//! | file | content |
+//! |---|---|
+//! | `name` | what the name of a file says |
+//! | `segment` | the bytes of a segment |
+//! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
+//! | `writer` | adds files, and merges small ones |
+//! | `summary` | spans and notable commits, for an operator |
+//! | `choice` | finds the version that an operator means |
+//! | `rebuild` | makes an SQLite file of one version, and checks a line |
+//!
+//! *Invariant*: a file never changes. It is removed only after another one has its commits, or
+//! after they have left the time that is kept.
+
+mod choice;
+mod directory;
+mod name;
+mod rebuild;
+mod segment;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use choice::{AsOf, Choice, choose};
+pub use directory::{Directory, End, Line, directory_of, lines_of};
+pub use name::{Link, began_ms};
+pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
+pub use segment::{Batch, Commit, Position, Time};
+pub use summary::{Span, SpanEnd, Summary, show_time, spans, summarize};
+pub use writer::{Run, Writer};

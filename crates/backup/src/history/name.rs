@@ -1,0 +1,91 @@
+//! The name of a file of an archive. It says all that a plan needs, so planning reads no file.
+
+use std::fmt;
+
+use crate::encryption::SUFFIX;
+
+/// Random bits of a run's id. The bits above them are the time at which it began.
+pub(super) const RANDOM_BITS: u32 = 20;
+
+pub fn began_ms(run: u64) -> u64 {
+    run >> RANDOM_BITS
+}
+
+/// How a run begins, with the id of the run before it, or 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    /// With the commits after a version of that run.
+    Continues(u64),
+    /// With a backup, because the archive was off.
+    Follows(u64),
+    /// With a backup, because commits are missing. 0 also if the archive has another history.
+    Gap(u64),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    Backup,
+    Segment,
+    /// The segment that ends with the drop or the replacement of its database.
+    Last,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Name {
+    pub run: u64,
+    pub link: Link,
+    /// The version before the file's commits, and the one after them. Equal for a backup.
+    pub from: u64,
+    pub to: u64,
+    /// The lowest and the highest time in the file.
+    pub earliest_ms: u64,
+    pub latest_ms: u64,
+    pub database: String,
+    pub kind: Kind,
+    pub is_encrypted: bool,
+}
+
+const KINDS: [(Kind, &str); 3] =
+    [(Kind::Backup, "db"), (Kind::Segment, "log"), (Kind::Last, "last")];
+
+impl Name {
+    pub(super) fn parse(text: &str) -> Option<Name> {
+        let plain = text.strip_suffix(SUFFIX);
+        let (fields, kind) = plain.unwrap_or(text).strip_suffix(".zst")?.rsplit_once('.')?;
+        let fields: Vec<&str> = fields.splitn(7, '_').collect();
+        let [run, link, from, to, earliest, latest, database] = fields[..] else { return None };
+        let before = u64::from_str_radix(link.get(1..)?, 16).ok()?;
+        let link = match link.get(..1)? {
+            "c" => Link::Continues(before),
+            "f" => Link::Follows(before),
+            "g" => Link::Gap(before),
+            _ => return None,
+        };
+        Some(Name {
+            run: u64::from_str_radix(run, 16).ok()?,
+            link,
+            from: from.parse().ok()?,
+            to: to.parse().ok()?,
+            earliest_ms: earliest.parse().ok()?,
+            latest_ms: latest.parse().ok()?,
+            database: database.to_owned(),
+            kind: KINDS.iter().find(|(_, word)| *word == kind)?.0,
+            is_encrypted: plain.is_some(),
+        })
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Name { run, from, to, earliest_ms, latest_ms, database, .. } = self;
+        let (link, before) = match self.link {
+            Link::Continues(before) => ('c', before),
+            Link::Follows(before) => ('f', before),
+            Link::Gap(before) => ('g', before),
+        };
+        let (kind, suffix) =
+            (KINDS[self.kind as usize].1, if self.is_encrypted { SUFFIX } else { "" });
+        write!(f, "{run:x}_{link}{before:x}_{from}_{to}_{earliest_ms}_{latest_ms}_")?;
+        write!(f, "{database}.{kind}.zst{suffix}")
+    }
+}

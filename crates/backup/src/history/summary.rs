@@ -1,0 +1,137 @@
+//! What can be restored, and the commits that an operator may look for. It needs no private key.
+
+use std::cmp::Reverse;
+use std::fmt;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::Result;
+use futures::future::BoxFuture;
+use futures::{StreamExt as _, stream};
+use serde::{Deserialize, Serialize};
+
+use super::directory::{Line, Piece, REQUESTS_MAX};
+use super::name::Link;
+use super::segment::{Commit, Head, read_head};
+use crate::place::PlaceError;
+
+/// A summary has the newest changes of the schema, the largest other commits, and the first faults.
+const SCHEMA_CHANGES_MAX: usize = 100;
+const LARGEST_MAX: usize = 10;
+const FAULTS_MAX: usize = 10;
+
+/// The first second that has no year of four digits.
+const YEAR_10000_MS: u64 = 253_402_300_800_000;
+
+pub fn show_time(ms: u64) -> impl fmt::Display {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(YEAR_10000_MS - 1)))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SpanEnd {
+    /// The archive may go on.
+    Open,
+    /// The archive was turned off.
+    Off,
+    /// The database was dropped or replaced.
+    Dropped,
+    /// The next commits never reached the archive.
+    Gap,
+    MissingFile,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Span {
+    pub line: String,
+    pub database: String,
+    pub first_version: u64,
+    pub first_ms: u64,
+    pub last_version: u64,
+    pub last_ms: u64,
+    pub end: SpanEnd,
+}
+
+impl fmt::Display for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Span { line, database, first_version, last_version, .. } = self;
+        let (first, last) = (show_time(self.first_ms), show_time(self.last_ms));
+        write!(f, "{database} from version {first_version} at {first} ")?;
+        write!(f, "to version {last_version} at {last} (line {line})")
+    }
+}
+
+pub fn spans(line: &Line) -> Vec<Span> {
+    let mut spans: Vec<Span> = Vec::new();
+    for backup in line.backups() {
+        if spans.last().is_some_and(|span| backup.to <= span.last_version) {
+            continue;
+        }
+        let last_version = line.chain(backup.to, u64::MAX).1;
+        let inside = line.pieces.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
+        spans.push(Span {
+            line: line.name.clone(),
+            database: line.database().to_owned(),
+            first_version: backup.to,
+            first_ms: backup.file.name.latest_ms,
+            last_version,
+            last_ms: inside.map(|it| it.file.name.latest_ms).max().unwrap_or(0),
+            end: match line.replaced_by {
+                _ if line.segments().any(|it| it.to > last_version) => SpanEnd::MissingFile,
+                _ if line.is_dropped() => SpanEnd::Dropped,
+                Some(Link::Gap(_)) => SpanEnd::Gap,
+                Some(_) => SpanEnd::Off,
+                None => SpanEnd::Open,
+            },
+        });
+    }
+    spans
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Summary {
+    pub spans: Vec<Span>,
+    /// Ordered by time.
+    pub commits: Vec<Commit>,
+    /// Files that cannot be read.
+    pub faults: Vec<String>,
+}
+
+async fn head_of(piece: Piece) -> Result<(Head, u64)> {
+    Ok((read_head(&piece.file.place, piece.file.bytes).await?, piece.to))
+}
+
+pub fn summarize(lines: &[Line]) -> BoxFuture<'_, Result<Summary>> {
+    Box::pin(async move {
+        let mut summary =
+            Summary { spans: lines.iter().flat_map(spans).collect(), ..Summary::default() };
+        let pieces: Vec<Piece> = lines.iter().flat_map(Line::segments).cloned().collect();
+        let mut heads = stream::iter(pieces).map(head_of).buffered(REQUESTS_MAX);
+        let (mut changes, mut largest) = (Vec::<Commit>::new(), Vec::<Commit>::new());
+        while let Some(read) = heads.next().await {
+            let (head, to) = match read {
+                Ok(read) => read,
+                // It was merged or has expired meanwhile.
+                Err(error) if PlaceError::is_missing(&error) => continue,
+                Err(error) if error.is::<PlaceError>() => return Err(error),
+                Err(error) => {
+                    summary.faults.push(error.to_string());
+                    summary.faults.truncate(FAULTS_MAX);
+                    continue;
+                }
+            };
+            for commit in head.notable.into_iter().filter(|it| it.version <= to) {
+                let list = if commit.changes_schema { &mut changes } else { &mut largest };
+                if !list.contains(&commit) {
+                    list.push(commit);
+                }
+            }
+            changes.sort_by_key(|it| Reverse((it.time_ms, it.version)));
+            changes.truncate(SCHEMA_CHANGES_MAX);
+            largest.sort_by_key(|it| Reverse((it.pages, it.time_ms)));
+            largest.truncate(LARGEST_MAX);
+        }
+        summary.commits = [changes, largest].concat();
+        summary.commits.sort_by_key(|it| (it.time_ms, it.version));
+        Ok(summary)
+    })
+}

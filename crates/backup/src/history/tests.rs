@@ -1,0 +1,350 @@
+use std::path::Path;
+use std::task::Poll;
+use std::time::Duration;
+
+use anyhow::Result;
+use futures::{StreamExt as _, stream};
+
+use quire_base::DeltaId;
+use quire_store::pages::{DeltaHeader, encode_changed, encode_whole, page_hash};
+
+use super::*;
+use crate::encryption::{Identities, Recipients};
+use crate::{Header, Place};
+
+const PAGE: usize = 512;
+
+/// The pages of a version. It grows, shrinks and changes its schema. Forks differ from version 5 on.
+fn pages(version: u64, fork: u8) -> Vec<u8> {
+    let mut all = vec![0; PAGE * (2 + version as usize % 3)];
+    all[43] = (version / 4) as u8;
+    all[PAGE + version as usize] = version as u8 + if version >= 5 { fork } else { 0 };
+    all
+}
+
+fn digest(pages: &[u8]) -> u128 {
+    pages.chunks(PAGE).zip(1..).fold(0, |sum, (page, number)| sum ^ page_hash(number, page))
+}
+
+/// Adds the next version. Each has the time of its number, in seconds.
+fn commit(batch: &mut Batch, fork: u8, is_stamped: bool) {
+    let base_version = batch.end.version;
+    let (old, new) = (pages(base_version, fork), pages(base_version + 1, fork));
+    let (mut changes, mut changed_count) = (Vec::new(), 0);
+    for (at, page) in new.chunks(PAGE).enumerate() {
+        changed_count += u32::from(match old.chunks(PAGE).nth(at) {
+            Some(old) => encode_changed(at as u32 + 1, old, page, &mut changes),
+            None => {
+                encode_whole(at as u32 + 1, page, &mut changes);
+                true
+            }
+        });
+    }
+    let header = DeltaHeader {
+        database: 1,
+        id: DeltaId { term: 1, sequence: base_version + 1 },
+        parent: DeltaId { term: 1, sequence: base_version },
+        base_version,
+        page_count: (new.len() / PAGE) as u32,
+        digest_before: digest(&old),
+        digest_after: digest(&new),
+        changed_count,
+    };
+    let mut delta = Vec::new();
+    header.encode(&mut delta);
+    assert!(batch.is_followed_by(&header));
+    batch.push(
+        &header,
+        &[delta, changes].concat(),
+        is_stamped.then_some(1000 * (base_version + 1)),
+    );
+}
+
+async fn back_up(run: &Run, version: u64, to: &Recipients) -> Result<String> {
+    let all = pages(version, 0);
+    let size = (PAGE as u32, (all.len() / PAGE) as u32);
+    let header = Header::new("shop", Duration::ZERO, version, size, digest(&all));
+    run.back_up(&header, 1000 * version, stream::iter([Ok(all.into())]).boxed(), to).await
+}
+
+struct Archive {
+    dir: tempfile::TempDir,
+    to: Recipients,
+    keys: Identities,
+}
+
+impl Archive {
+    fn new(is_encrypted: bool) -> Result<Archive> {
+        let (dir, (private, public)) = (tempfile::tempdir()?, Identities::generate());
+        let to = Recipients::parse(&Vec::from_iter(is_encrypted.then_some(public)))?;
+        Ok(Archive { dir, to, keys: Identities::parse(&private)? })
+    }
+
+    fn place(&self) -> Place {
+        directory_of(&Place::Local(self.dir.path().into()), "c", 1)
+    }
+
+    fn files(&self) -> Result<Vec<std::path::PathBuf>> {
+        let entries = std::fs::read_dir(self.place().to_string())?;
+        Ok(entries.map(|entry| entry.map(|it| it.path())).collect::<Result<_, _>>()?)
+    }
+
+    /// Does what a new leader does.
+    async fn resume(&self) -> Result<(Run, Writer, Position)> {
+        let listed = Directory::list(self.place()).await?;
+        if let Some(end) = listed.end().await? {
+            let run = Run::begin(&listed, Link::Continues(end.run), end.position.time.ms, 0);
+            return Ok((run.clone(), Writer::new(run, end.database, end.file), end.position));
+        }
+        let run = Run::begin(&listed, Link::Follows(listed.last_run()), 0, 0);
+        let writer = Writer::new(run.clone(), "shop".into(), back_up(&run, 0, &self.to).await?);
+        let (digest, time) = (digest(&pages(0, 0)), Time { ms: 0, is_known: true });
+        let (version, delta, cookie) = (0, (1, 0), [0; 4]);
+        Ok((
+            run,
+            writer,
+            Position { version, digest, delta, page_size: PAGE, cookie, time, index: 0, replay: 0 },
+        ))
+    }
+
+    /// Writes two commits in each segment, and a backup of version 8.
+    async fn write_to(&self, last: u64) -> Result<()> {
+        let (run, mut writer, mut at) = self.resume().await?;
+        while at.version < last {
+            let mut batch = Batch::after(at);
+            (0..2).for_each(|_| commit(&mut batch, 0, true));
+            at = batch.end;
+            writer.append(batch, &self.to).await?;
+            writer.merge(&self.to).await?;
+            if at.version == 8 {
+                back_up(&run, 8, &self.to).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn lines(&self) -> Result<Vec<Line>> {
+        lines_of(&Place::Local(self.dir.path().into()), Some("shop")).await
+    }
+
+    async fn restore(&self, as_of: AsOf) -> Result<Vec<u8>> {
+        let lines = self.lines().await?;
+        let choice = choose(&lines, "shop", as_of, &self.keys).await?;
+        let rebuilt = rebuild(choice.line, choice.version, &self.keys, self.dir.path()).await?;
+        Ok(std::fs::read(rebuilt.file.path())?)
+    }
+
+    async fn refusal(&self, as_of: AsOf) -> String {
+        format!("{:#}", self.restore(as_of).await.map(drop).unwrap_err())
+    }
+
+    async fn faults(&self) -> Result<Vec<String>> {
+        Ok(verify(&mut self.lines().await?[0], &self.keys, self.dir.path()).await?.0)
+    }
+}
+
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+/// A file appears whole or not at all. So a power cut is an end of the writer between two steps.
+#[test]
+fn a_power_cut_at_each_step_loses_nothing() -> Result<()> {
+    for steps in 0.. {
+        let (archive, mut left) = (Archive::new(false)?, steps);
+        let mut work = Box::pin(async {
+            archive.write_to(12).await?;
+            Directory::expire(archive.place(), 12_000, 3000).await.map(drop)
+        });
+        // The end of a runtime waits for the step that has begun.
+        let is_done = runtime().block_on(std::future::poll_fn(|context| {
+            match work.as_mut().poll(context) {
+                Poll::Ready(done) => Poll::Ready(done.map(|()| true)),
+                Poll::Pending if left == 0 => Poll::Ready(Ok(false)),
+                Poll::Pending => {
+                    left -= 1;
+                    Poll::Pending
+                }
+            }
+        }))?;
+        drop(work);
+        runtime().block_on(async {
+            let has_begun_expiry = archive.lines().await?.iter().any(|it| it.last_version() == 12);
+            archive.write_to(14).await?;
+            for version in if has_begun_expiry { 8 } else { 0 }..=14 {
+                assert_eq!(archive.restore(AsOf::Version(version)).await?, pages(version, 0));
+            }
+            assert_eq!(archive.faults().await?, [""; 0], "after {steps} steps");
+            anyhow::Ok(())
+        })?;
+        if is_done {
+            assert!(steps > 20);
+            break;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn merged_files_keep_each_commit_and_its_time() -> Result<()> {
+    runtime().block_on(async {
+        for is_encrypted in [false, true] {
+            let archive = Archive::new(is_encrypted)?;
+            archive.write_to(24).await?;
+            assert!(archive.files()?.len() <= 4, "{:?}", archive.files()?);
+            for version in 0..24 {
+                for ms in [0, 999] {
+                    assert_eq!(
+                        archive.restore(AsOf::Time(1000 * version + ms)).await?,
+                        pages(version, 0)
+                    );
+                }
+            }
+            assert!(archive.refusal(AsOf::Time(25_000)).await.contains("to version 24 at"));
+            let commits = summarize(&archive.lines().await?).await?.commits.into_iter();
+            let changes: Vec<_> =
+                commits.filter(|it| it.changes_schema).map(|it| it.version).collect();
+            assert_eq!(changes, [4, 8, 12, 16, 20, 24]);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_damaged_cut_or_missing_file_is_named() -> Result<()> {
+    runtime().block_on(async {
+        for is_encrypted in [false, true] {
+            let mut archive = Archive::new(is_encrypted)?;
+            for last in [2, 4, 6] {
+                archive.write_to(last).await?;
+            }
+            let file =
+                archive.files()?.into_iter().find(|it| it.to_string_lossy().contains("_2_4_"));
+            let (file, whole) = file.map(|it| (it.clone(), std::fs::read(it).unwrap())).unwrap();
+            let name = file.file_name().unwrap().to_str().unwrap();
+            let flipped = |at: usize| [&whole[..at], &[!whole[at]], &whole[at + 1..]].concat();
+            let end = whole.len();
+            for bytes in [
+                Some(flipped(60)),
+                Some(flipped(end - 9)),
+                Some(whole[..end - 1].into()),
+                Some(vec![]),
+                None,
+            ] {
+                bytes
+                    .map_or_else(|| std::fs::remove_file(&file), |it| std::fs::write(&file, it))?;
+                let said = archive.refusal(AsOf::Latest).await;
+                assert!(said.contains(name) && said.ends_with("can be reached is 2"), "{said}");
+                assert!(archive.faults().await?[0].contains(name));
+                assert_eq!(archive.restore(AsOf::Version(2)).await?, pages(2, 0));
+            }
+            archive.keys = Identities::default();
+            let opened = archive.restore(AsOf::Version(2)).await;
+            assert_eq!(opened.is_err_and(|it| it.to_string().contains("--identity")), is_encrypted);
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_damaged_backup_gives_way_to_the_one_before() -> Result<()> {
+    runtime().block_on(async {
+        let archive = Archive::new(false)?;
+        archive.write_to(10).await?;
+        let backup = archive.files()?.into_iter().find(|it| it.to_string_lossy().contains("_8_8_"));
+        std::fs::write(backup.unwrap(), "nothing")?;
+        assert_eq!(archive.restore(AsOf::Latest).await?, pages(10, 0));
+        assert_eq!(archive.faults().await?.len(), 1);
+        Ok(())
+    })
+}
+
+/// A deposed leader repeats commits. A copy of the cluster makes other ones.
+#[test]
+fn an_overlap_is_one_line_and_a_fork_is_two() -> Result<()> {
+    runtime().block_on(async {
+        for (fork, count, lines) in [(0, 2, 1), (1, 10, 2)] {
+            let archive = Archive::new(false)?;
+            archive.write_to(2).await?;
+            archive.write_to(4).await?;
+            let (_, mut old, at) = archive.resume().await?;
+            let mut batch = Batch::after(at);
+            batch.pass_time(4000);
+            old.append(batch, &archive.to).await?;
+            archive.write_to(14).await?;
+            let mut batch = Batch::after(at);
+            (0..count).for_each(|_| commit(&mut batch, fork, true));
+            old.append(batch, &archive.to).await?;
+
+            assert_eq!(archive.lines().await?.len(), lines);
+            assert_eq!(archive.restore(AsOf::Version(3)).await?, pages(3, 0));
+            if fork == 0 {
+                assert_eq!(archive.restore(AsOf::Time(5500)).await?, pages(5, 0));
+                continue;
+            }
+            assert!(archive.refusal(AsOf::Time(5500)).await.contains("fits several histories"));
+            Directory::expire(archive.place(), 1_000_000, 1000).await?;
+            for (line, fork) in archive.lines().await?.iter().zip([1, 0]) {
+                let rebuilt = rebuild(line, 14, &archive.keys, archive.dir.path()).await?;
+                assert_eq!(std::fs::read(rebuilt.file.path())?, pages(14, fork));
+            }
+        }
+        Ok(())
+    })
+}
+
+#[test]
+fn expiry_keeps_a_backup_before_the_kept_time_and_distrusts_a_clock() -> Result<()> {
+    runtime().block_on(async {
+        let archive = Archive::new(false)?;
+        for last in [4, 8, 12] {
+            archive.write_to(last).await?;
+        }
+        // This machine is 1,000 years ahead, and keeps 500.
+        let year = 365 * 86_400_000;
+        Directory::expire(archive.place(), 1000 * year, 500 * year).await?;
+        Directory::expire(archive.place(), 12_000, 5000).await?;
+        assert_eq!(archive.restore(AsOf::Version(0)).await?, pages(0, 0));
+        Directory::expire(archive.place(), 1_000_000, 1000).await?;
+        assert!(archive.refusal(AsOf::Version(7)).await.contains("from version 8 at"));
+        assert_eq!(archive.restore(AsOf::Latest).await?, pages(12, 0));
+
+        let (_, writer, at) = archive.resume().await?;
+        writer.append_last(&Batch::after(at), &archive.to).await?;
+        Directory::expire(archive.place(), 1_000_000, 1000).await?;
+        assert!(archive.files()?.is_empty(), "a dropped database expires");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_time_among_commits_without_stamps_is_refused() -> Result<()> {
+    runtime().block_on(async {
+        let archive = Archive::new(false)?;
+        let (_, mut writer, at) = archive.resume().await?;
+        let mut batch = Batch::after(at);
+        [true, true, false, true, true].into_iter().for_each(|it| commit(&mut batch, 0, it));
+        writer.append(batch, &archive.to).await?;
+        assert!(archive.refusal(AsOf::Time(2500)).await.contains("version 3 have no time"));
+        assert_eq!(archive.restore(AsOf::Time(1500)).await?, pages(1, 0));
+        assert_eq!(archive.restore(AsOf::Time(4500)).await?, pages(4, 0));
+        Ok(())
+    })
+}
+
+/// The sample has format 1, plain and encrypted. Later releases must read it.
+#[test]
+fn the_stored_sample_opens() -> Result<()> {
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/history");
+    let keys = Identities::parse(&std::fs::read_to_string(samples.join("sample.key"))?)?;
+    runtime().block_on(async {
+        let (lines, scratch) =
+            (lines_of(&Place::Local(samples), Some("shop")).await?, tempfile::tempdir()?);
+        let choice = choose(&lines, "shop", AsOf::Latest, &keys).await?;
+        let rebuilt = rebuild(choice.line, choice.version, &keys, scratch.path()).await?;
+        assert_eq!((rebuilt.version, rebuilt.digest), (3, SAMPLE_DIGEST));
+        Ok(())
+    })
+}
+
+const SAMPLE_DIGEST: u128 = 0x997ab19255d3d0e8b9ec2f2c93f13371;
