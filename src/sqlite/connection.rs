@@ -37,6 +37,7 @@ pub(crate) mod keys;
 mod migration;
 mod numbering;
 mod once;
+mod order;
 mod ran;
 mod replay;
 mod rows;

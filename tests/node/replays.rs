@@ -142,6 +142,60 @@ async fn a_rowid_that_another_writer_took_overwrites_no_row() {
     }
 }
 
+/// In SQLite, a transaction's new row is the last one of its table.
+#[tokio::test(start_paused = true)]
+async fn a_write_never_takes_another_writers_row_for_the_newest() {
+    let schema =
+        "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, v); CREATE TABLE u(v UNIQUE)";
+    let view = "CREATE VIEW newest AS SELECT max(id) FROM t";
+    let trigger =
+        |on, query| format!("CREATE TRIGGER g AFTER {on} BEGIN UPDATE u SET v = ({query}); END");
+    for (more, write, conflicts) in [
+        ("", "INSERT INTO u VALUES((SELECT max(id) FROM t))", true),
+        ("", "INSERT INTO u VALUES((SELECT max(seq) FROM sqlite_sequence))", true),
+        ("", "UPDATE \"T\" SET v = 0 WHERE id = (SELECT max(id) FROM t)", true),
+        ("", "DELETE FROM t WHERE id < last_insert_rowid()", true),
+        (view, "INSERT INTO u VALUES((SELECT * FROM newest))", true),
+        (&trigger("INSERT ON u", "SELECT max(id) FROM t"), "INSERT INTO u VALUES(0)", true),
+        (
+            &format!("{}; {view}", trigger("INSERT ON t", "SELECT * FROM newest")),
+            "UPDATE u SET v = 0",
+            true,
+        ),
+        ("", "UPDATE t SET v = 0 WHERE id = last_insert_rowid()", false),
+        ("", "INSERT INTO t(v) VALUES((SELECT count(*) FROM u))", false),
+        (view, "UPDATE u SET v = v - 1 WHERE v > 0", false),
+        (&trigger("INSERT ON t", "SELECT new.id"), "UPDATE u SET v = 0", false),
+    ] {
+        let (_node, [mut ada, mut bob]) = users(&format!("{schema}; {more}")).await;
+        let begin = "BEGIN CONCURRENT; INSERT INTO t(v) VALUES(1)";
+        ada.run(&format!("{begin}; {write}")).await;
+        bob.run(&format!("{begin}; COMMIT")).await;
+        assert_eq!(ada.try_run("COMMIT").await.is_err(), conflicts, "{more}; {write}");
+        ada.run(&format!("DELETE FROM u; {begin}; {write}; COMMIT")).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overtaken_transaction_does_not_go_on_with_the_slot() {
+    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; CREATE TABLE u(v)")).await;
+    let begin = "BEGIN CONCURRENT; INSERT INTO t(v) VALUES(1)";
+    ada.run(begin).await;
+    bob.run(&format!("{begin}; COMMIT")).await;
+    ada.conflicts("INSERT INTO u SELECT max(id) FROM t").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_balance_loses_no_amount() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    let add = "BEGIN CONCURRENT; INSERT INTO t(v) VALUES((SELECT v FROM t ORDER BY id DESC) + 1)";
+    ada.run(add).await;
+    bob.run(&format!("{add}; COMMIT")).await;
+    ada.conflicts("COMMIT").await;
+    ada.run(&format!("{add}; COMMIT")).await;
+    assert_eq!(bob.read("SELECT v FROM t").await, "10 20 21 22");
+}
+
 #[tokio::test(start_paused = true)]
 async fn autoincrement_gives_no_number_of_a_deleted_row() {
     let (_node, [mut ada, mut bob]) =

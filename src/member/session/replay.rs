@@ -103,7 +103,8 @@ impl Session {
         if stays && !(writes && self.chooses_rowids(work).await?) {
             return Ok(true);
         }
-        self.leave_transcript(writes, &work.cancel, pending).await.map(|()| false)
+        let commits = sql::control(&work.sql) == Some(Control::Commit);
+        self.leave_transcript((writes, commits), &work.cancel, pending).await.map(|()| false)
     }
 
     /// Must come before `sql` is prepared, because that changes the setting of a PRAGMA already.
@@ -114,7 +115,7 @@ impl Session {
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         match self.transcribing().is_some_and(|it| it.would_change_replay(sql)) {
-            true => Box::pin(self.leave_transcript(false, cancel, pending)).await,
+            true => Box::pin(self.leave_transcript((false, false), cancel, pending)).await,
             false => Ok(()),
         }
     }
@@ -135,11 +136,12 @@ impl Session {
     /// the slot.
     async fn leave_transcript(
         &mut self,
-        writes: bool,
+        (writes, commits): (bool, bool),
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         if self.concurrent().is_some_and(|it| it.is_writing() || writes && it.is_replay_short()) {
+            self.concurrent().filter(|_| !commits).inspect(|it| it.expect_more());
             self.validate(cancel, pending).await?;
         }
         self.transcribing().inspect(|it| it.end_transcript());

@@ -64,7 +64,11 @@ impl Connection {
         }
         Ok(rowids.reserve(&table.name, largest, rows).map(|reserved| {
             let first_rowid = *reserved.numbers.start();
-            Numbered { sql, first_rowid, claim: Some(Claim { table, reserved }) }
+            Numbered {
+                sql,
+                first_rowid,
+                claim: Some(Claim { table, reserved, must_be_largest: false }),
+            }
         }))
     }
 
@@ -76,7 +80,7 @@ impl Connection {
         claim: &mut Claim,
         schema_version: &mut Option<i64>,
     ) -> Result<bool, SqlError> {
-        let Claim { table, reserved } = claim;
+        let Claim { table, reserved, must_be_largest } = claim;
         self.before_statement(sql)?;
         if planted(Bug::RowidTaken) {
             return Ok(true);
@@ -87,11 +91,12 @@ impl Connection {
         if *schema_version != Some(table.schema_version) {
             return Ok(false);
         }
-        let numbers = [*reserved.numbers.start(), *reserved.numbers.end()];
+        let (first, last) = reserved.numbers.clone().into_inner();
+        let numbers = [first, if *must_be_largest { i64::MAX } else { last }];
         let read = |it: &mut rusqlite::Statement<'_>| it.query_row(numbers, |row| row.try_into());
         let (is_taken, sequence): (bool, i64) =
             self.ask(|| self.run_own_statement(&table.within, read))?;
-        Ok(!is_taken && reserved.claim(sequence))
+        Ok(!(is_taken || *must_be_largest && sequence >= first) && reserved.claim(sequence))
     }
 
     fn plan(&self, sql: &str, params: &[Value]) -> Result<Plan, SqlError> {

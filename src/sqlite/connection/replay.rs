@@ -82,6 +82,14 @@ impl Connection {
         self.transcript.borrow().as_ref().is_some_and(|it| self.stop.checks() <= it.checks_max)
     }
 
+    /// Notes that more statements will follow the replay. They may rely on the order of rowids.
+    pub(crate) fn expect_more(&self) {
+        let mut transcript = self.transcript.borrow_mut();
+        for step in transcript.iter_mut().flat_map(|it| &mut it.steps) {
+            step.claim.iter_mut().for_each(|claim| claim.must_be_largest = true);
+        }
+    }
+
     /// True for a setting with which a replay would run the earlier statements.
     pub(crate) fn would_change_replay(&self, sql: &str) -> bool {
         let has_steps = self.transcript.borrow().as_ref().is_some_and(|it| !it.steps.is_empty());
@@ -225,6 +233,7 @@ impl Connection {
     }
 
     fn run_again(&self, steps: &mut [Step]) -> Result<bool, SqlError> {
+        super::order::mark_claims(steps);
         let mut schema_version = None;
         for (number, step) in steps.iter_mut().enumerate() {
             let Step { sql, params, surplus, inputs, claim, told } = step;

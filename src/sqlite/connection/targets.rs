@@ -10,6 +10,7 @@ use super::super::insert::Layout;
 use super::super::rowids::{Reporter, Reserved};
 use super::super::tokens::{is_any, quoted, tokens};
 use super::super::{MARK, Value, ValueRef};
+use super::order::Onlookers;
 
 /// Finds the definitions of triggers that mention a name, and that of its table.
 const DEFINITIONS: &str = "SELECT type = 'trigger', tbl_name = ?1 COLLATE NOCASE, sql \
@@ -54,6 +55,7 @@ pub(super) struct Table {
     pub has_replace_rule: bool,
     /// True when a trigger may write to the table, and so take a number within a statement.
     pub is_in_trigger: bool,
+    pub onlookers: Onlookers,
 }
 
 #[derive(Clone)]
@@ -80,6 +82,8 @@ pub(super) struct Numbered {
 pub(super) struct Claim {
     pub table: Arc<Table>,
     pub reserved: Reserved,
+    /// Set if no larger number may be in the table: see [`super::order`].
+    pub must_be_largest: bool,
 }
 
 impl Numbering {
@@ -198,6 +202,7 @@ pub(super) fn read_target(
         within: with_sequence(format!(
             "EXISTS(SELECT 1 FROM {table} WHERE {rowid} BETWEEN ?1 AND ?2)"
         )),
+        onlookers: Onlookers::read(raw, &name)?,
         name,
         layout,
         schema_version,
