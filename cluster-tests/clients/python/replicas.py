@@ -126,6 +126,19 @@ def turso_replica(directory):
     connect = lambda path: turso.sync.connect(str(path), URL, auth_token=TOKEN)
     follow(directory, connect, lambda db: db.pull(), lambda db: db.push())
 
+    remote("CREATE TABLE payment(id INTEGER PRIMARY KEY, reference UNIQUE)")
+    db = connect(directory / "c.db")
+    remote("INSERT INTO payment VALUES(1, 'taken'); ALTER TABLE payment ADD COLUMN note")
+    db.execute("ALTER TABLE payment ADD COLUMN note")
+    db.execute("INSERT INTO payment(id, reference) VALUES(2, 'free'), (3, 'taken'), (4, 'last')")
+    db.commit()
+    for _ in range(2):
+        check.assertRaisesRegex(Exception, "UNIQUE", db.push)
+        check.assertEqual(remote("SELECT id FROM payment"), [(1,)])
+    remote("DELETE FROM payment")
+    db.push()
+    check.assertEqual(remote("SELECT id FROM payment ORDER BY id"), [(2,), (3,), (4,)])
+
 
 async def use_client(url, name):
     import libsql_client

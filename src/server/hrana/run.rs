@@ -25,7 +25,7 @@ use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};
 
 use super::carried::{Carried, reads_counters};
-use super::dialect::{AlterColumn, for_sqlite};
+use super::dialect::{AlterColumn, for_sqlite, spoils_push};
 use super::messages::{Batch, Pipeline, RequestKind, Single, Stmt, StreamRequest};
 use super::streams::{Baton, Stream, StreamEnd, Ticket};
 
@@ -505,6 +505,14 @@ impl Run {
             };
             self.broken.clone().map_or(Ok(()), Err)?;
             succeeded.push(done.as_ref().map(Result::is_ok));
+            if succeeded[at] == Some(false)
+                && self.stream.session.session.client_has_transaction()
+                && spoils_push(batch, step.stmt.sql.as_deref().unwrap_or_default())
+            {
+                let rolled_back =
+                    Box::pin(self.start("ROLLBACK", Vec::new(), RowForm::None, out)).await;
+                rolled_back.map_err(|problem| self.fail(problem))?;
+            }
             let mut error = done.and_then(Result::err);
             if let Some(Problem { message, .. }) = &mut error {
                 *message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
