@@ -147,7 +147,8 @@ impl HostDir {
                 let dir = self.0.display();
                 return Err(NodeError::Configuration(format!(
                     "{dir} has dqlite's file {name}, and this libdqlite is Quire's: stop all \
-                     members, and run `quire import-dqlite {dir} --to NEW`"
+                     members, run `quire import-dqlite DIRECTORIES --to NEW` once with the directories \
+                     of all, and give each a copy of NEW"
                 )));
             }
         }

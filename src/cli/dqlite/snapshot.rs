@@ -2,11 +2,11 @@
 //! be one frame of LZ4. The same name with `.meta` has the members.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write as _};
+use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
-use lz4_flex::frame::FrameDecoder;
+use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 use crate::node::salvage::Salvaged;
 use quire_base::MemberInfo;
@@ -71,10 +71,16 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Salvaged]) 
     let name = format!("snapshot-{term}-{index}-1");
     let databases: Vec<_> =
         databases.iter().filter(|it| it.pages > 0 || it.lost.is_some()).collect();
-    let mut out = BufWriter::new(File::create_new(dir.join(&name))?);
-    out.write_all(&numbers(&[format, databases.len() as u64]))?;
+    let head = numbers(&[format, databases.len() as u64]);
+    let size = |it: &&Salvaged| head_of(it).len() as u64 + bytes_of(it);
+    let bytes = head.len() as u64 + databases.iter().map(size).sum::<u64>();
+    // By default, dqlite 1.18 reads only a compressed snapshot, and only one that tells its size.
+    let frame = FrameInfo::new().content_size(Some(bytes)).content_checksum(true);
+    let file = File::create_new(dir.join(&name))?;
+    let mut out = FrameEncoder::with_frame_info(frame.block_size(BlockSize::Max64KB), file);
+    out.write_all(&head)?;
     databases.into_iter().try_for_each(|database| write_database(&mut out, database))?;
-    out.into_inner()?.sync_all()?;
+    out.finish()?.sync_all()?;
 
     let list = encode_members(members);
     let body = [numbers(&[index, list.len() as u64]), list].concat();
@@ -89,14 +95,22 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Salvaged]) 
     Ok(())
 }
 
-fn write_database(out: &mut BufWriter<File>, database: &Salvaged) -> Result<()> {
+fn bytes_of(database: &Salvaged) -> u64 {
+    u64::from(database.pages) * PAGE_BYTES as u64
+}
+
+/// Returns the name, the size, and the size of an empty write-ahead log.
+fn head_of(database: &Salvaged) -> Vec<u8> {
+    [padded([database.name.as_bytes(), &[0]].concat()), numbers(&[bytes_of(database), 0])].concat()
+}
+
+fn write_database(out: &mut impl Write, database: &Salvaged) -> Result<()> {
     let Salvaged { name, pages, page_size, lost, .. } = database;
     if let Some(why) = lost {
         bail!("the database {name} is damaged ({why}): name another member's directory");
     }
     ensure!(*page_size == PAGE_BYTES, "{name} has pages of {page_size} bytes, dqlite {PAGE_BYTES}");
-    out.write_all(&padded([name.as_bytes(), &[0]].concat()))?;
-    out.write_all(&numbers(&[u64::from(*pages) * PAGE_BYTES as u64, 0]))?;
+    out.write_all(&head_of(database))?;
     let mut page = [0; PAGE_BYTES];
     for number in 1..=*pages {
         ensure!(

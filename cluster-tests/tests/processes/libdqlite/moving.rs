@@ -83,6 +83,9 @@ async fn a_cluster_moves_in_and_out_with_equal_rows() -> Result<()> {
     kill(&mut hosts).await?;
 
     move_all("export-dqlite", &hosts, &dir.path().join("out"))?;
+    // dqlite 1.18 needs a frame of LZ4, with the flag for its size.
+    let snapshot = fs::read(dir.path().join("out/snapshot-1-1-1"))?;
+    ensure!(snapshot.starts_with(b"\x04\x22\x4d\x18") && snapshot[4] & 8 != 0);
     start(&mut hosts, Library::Debian).await?;
     hosts[1].wait_for_roles("000").await?;
     ensure!(hosts[2].insist(ALL_ROWS).await? == rows);
