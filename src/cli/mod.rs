@@ -169,6 +169,18 @@ mod tests {
     }
 
     #[test]
+    fn no_variable_of_a_command_keeps_a_node_from_starting() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            for name in command.get_arguments().filter_map(|it| it.get_env()?.to_str()) {
+                let loaded = quire_config::Config::load(None, [(name.into(), "x".into())], &[]);
+                assert!(!loaded.is_err_and(|it| it.to_string().contains("unknown key")), "{name}");
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
+
+    #[test]
     fn wrong_arguments_are_one_line() {
         assert_eq!(
             line(&["quire", "serve", "--adress", "a:1"]),

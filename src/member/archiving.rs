@@ -58,6 +58,8 @@ pub(crate) struct ArchiveState {
     pub complete_at: Duration,
     /// Changed pages since the last backup.
     pub replay: u64,
+    /// A file was found missing, so a backup may be due.
+    pub has_hole: bool,
     pub is_dropped: bool,
     /// Times at which the archive began again after a gap, in milliseconds since 1970.
     pub gaps: Vec<u64>,

@@ -259,6 +259,49 @@ async fn a_running_cluster_names_a_missing_newest_file() -> Result<()> {
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(!output.status.success() && removed.iter().any(|it| said.contains(it)), "{output:?}");
     ensure!(out.contains("to version 1 at"), "{out}");
+    // The leader has noticed it too, and makes a backup.
+    let latest = wait_for("a backup", async || Ok(restore(&cluster, "latest", &[]).ok())).await?;
+    assert_eq!(latest.1, 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_short_lived_database_reaches_its_archive() -> Result<()> {
+    let (cluster, archive) = start(Options::new(1)).await?;
+    let mut http = Http::plain(cluster.address(1));
+    let latest = ["restore", "shop", "--as-of", "latest", "--replace"];
+    let mut write_and_drop = async |id: usize| {
+        run(&cluster, &latest)?;
+        http.rows("shop", &format!("INSERT INTO t VALUES({id}, 'a')")).await?;
+        http.send("DELETE /db/shop", "").await
+    };
+    for rows in 1..=3 {
+        assert_eq!(write_and_drop(rows).await?.status, 200);
+        assert_eq!(restore(&cluster, "latest", &[])?.1, rows);
+    }
+
+    take_away(&cluster, &archive).await?;
+    run(&cluster, &["sql", "--create", "shop", TABLE])?;
+    refused(&cluster.quire(&["database", "drop", "shop"])?, "may have no backup of shop")?;
+    put_back(&archive)?;
+    run(&cluster, &["database", "drop", "shop"])?;
+    assert_eq!(restore(&cluster, "latest", &[])?.1, 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn off_and_on_makes_a_backup_and_only_a_flag_changes_the_kept_time() -> Result<()> {
+    let (cluster, archive) = start(Options::new(1)).await?;
+    let on = ["archive", "on", "shop", &archive, "--keep", "400d"];
+    run(&cluster, &["sql", "other", TABLE])?;
+    run(&cluster, &["archive", "on", "other", &archive])?;
+    for lines in 2..=5 {
+        run(&cluster, &["archive", "off", "shop"])?;
+        run(&cluster, &on)?;
+        assert_eq!(ends(&cluster).await?.len(), lines);
+    }
+    ensure!(run(&cluster, &on[..4])?.contains("for 400d"));
+    ensure!(!cluster.quire(&[&on[..5], &["7"]].concat())?.status.success());
     Ok(())
 }
 
@@ -381,13 +424,16 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     let public = run(&old, &["backup", "keygen", &key])?;
     run(&old, &["backup", "keygen", &other_key])?;
     refused(&old.quire(&["backup", "encrypt", "age1wrong"])?, "begins with age1")?;
-    run(&old, &["backup", "encrypt", public.trim()])?;
+    run(&old, &["backup", "encrypt", &format!("{}\r", public.trim())])?;
     for name in ["shop", "books", "gone"] {
         run(&old, &["sql", name, TABLE])?;
         run(&old, &["archive", "on", name, &place, "--keep", "7d"])?;
         run(&old, &["sql", name, "INSERT INTO t VALUES(1, randomblob(200000))"])?;
     }
     run(&old, &["database", "drop", "gone"])?;
+    run(&old, &["archive", "off", "books"])?;
+    run(&old, &["sql", "far", TABLE])?;
+    run(&old, &["archive", "on", "far", &old.scratch("elsewhere")])?;
     run(&old, &["backup", "schedule", "add", "shop", &place, "--every", "1h", "--keep", "1"])?;
     run(&old, &["user", "add", "ann", "--role", "shop=read"])?;
     let token = run(&old, &["user", "token", "ann"])?;
@@ -414,15 +460,23 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     for file in &files {
         ensure!(fs::read(file)?.starts_with(b"age-encryption.org/v1\n"), "{file:?}");
     }
-    let new = Cluster::start(1).await?;
-    warned(&new.quire(&["archive", "verify", "shop", &place])?, "give --identity")?;
+    let environment = vec![("QUIRE_IDENTITY".to_owned(), key.clone())];
+    let new = Cluster::start_with(Options { environment, ..Options::new(1) }).await?;
+    refused(&new.quire(&["archive", "verify", "shop", &place])?, "give --identity")?;
+    let mistaken = [("QUIRE_IDENTITY".to_owned(), fs::read_to_string(&key)?)];
+    for last in [place.as_str(), "--help"] {
+        let output = quire(&["archive", "verify", "shop", last], &mistaken)?;
+        ensure!(!format!("{output:?}").contains("AGE-SECRET"), "{output:?}");
+    }
     run(&new, &["archive", "verify", "shop", &place, "--identity", &key])?;
     run(&new, &["restore", "shop", &place, "--into", "nightly", "--identity", &key])?;
     assert_eq!(state(&new, "nightly").await?.2, digest);
     let all = ["restore", "--all", &place, "--as-of", "latest", "--identity"];
     refused(&new.quire(&all[..5])?, "give its private key")?;
     refused(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
-    run(&new, &[&all[..], &[&key]].concat())?;
+    let restored = new.quire(&[&all[..], &[&key]].concat())?;
+    warned(&restored, "the archive of books was off")?;
+    warned(&restored, "far is not restored")?;
 
     let as_user = |token: &str| {
         Http::plain(new.address(1)).with("authorization", &format!("Bearer {}", token.trim()))
@@ -432,7 +486,7 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     let mut http = as_user(&admin);
     assert_eq!(http.ok("GET /db", "").await?["databases"], json!(["books", "nightly", "shop"]));
     assert_eq!(http.ok("GET /encryption", "").await?["recipients"], json!([public.trim()]));
-    assert_eq!(http.ok("GET /archives", "").await?["archives"][2]["keep_seconds"], 7 * 86_400);
+    assert_eq!(http.ok("GET /archives", "").await?["archives"][1]["keep_seconds"], 7 * 86_400);
     let has_run = |all: Value| all["schedules"][0]["succeeded_at"].as_u64();
     wait_for("the schedule", async || Ok(has_run(http.ok("GET /schedules", "").await?))).await?;
     http.ok("POST /db/shop/archive", "").await?;

@@ -51,7 +51,7 @@ impl Recipients {
         where
             R: FromStr + age::Recipient + Send + Sync + 'static,
         {
-            let parse = |key: &String| Some(Arc::new(key.parse::<R>().ok()?) as _);
+            let parse = |key: &String| Some(Arc::new(key.trim().parse::<R>().ok()?) as _);
             keys.iter().map(parse).collect::<Option<_>>().map(Recipients)
         }
         // `age` before 1.3 has only this kind.

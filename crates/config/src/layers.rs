@@ -17,12 +17,13 @@ const PREFIX: &str = "QUIRE_";
 
 /// `QUIRE_` environment variables that are not configuration keys. Only the command line and the
 /// tests read them.
-const RESERVED: [&str; 7] = [
+const RESERVED: [&str; 8] = [
     "QUIRE_CONFIG",
     "QUIRE_SERVER",
     "QUIRE_TOKEN_FILE",
     "QUIRE_CA_FILE",
     "QUIRE_CONTROL",
+    "QUIRE_IDENTITY",
     "QUIRE_BIN",
     "QUIRE_HISTORY",
 ];

@@ -92,7 +92,7 @@ impl Archiver {
                 (None, Some(end)) if end.is_dropped && member.catalog().by_id(id).is_none() => {
                     break;
                 }
-                (None, Some(end)) if end.position.index >= self.archive.since => {
+                (None, Some(end)) if end.position.index > self.archive.since => {
                     Link::Continues(end.run)
                 }
                 // The last segment is damaged.
@@ -199,8 +199,13 @@ impl Archiver {
 
     async fn append_before(&self, open: &mut Open, index: u64, mut batch: Batch) -> Result<()> {
         let (end, to) = (self.close(index, &mut batch), recipients(&self.member).await?);
+        let missing = open.writer.missing_file().await?;
         open.writer.append(batch, &to).await?;
         self.note_written(open, end);
+        if let Some(file) = missing {
+            tracing::warn!(database = self.archive.database, file, "an archive has lost a file");
+            self.state.send_modify(|state| state.has_hole = true);
+        }
         if let Err(error) = open.writer.merge(&to).await {
             tracing::warn!(database = self.archive.database, %error, "cannot merge an archive's files");
         }
@@ -314,7 +319,8 @@ impl Archiver {
         let (clock, mut seen, mut last) = (&self.member.env().clock, None, None);
         loop {
             tokio::time::sleep(EVERY).await;
-            let ArchiveState { version, replay, upkeep_error, .. } = self.state.borrow().clone();
+            let ArchiveState { version, replay, has_hole, upkeep_error, .. } =
+                self.state.borrow().clone();
             let pages = self
                 .member
                 .catalog()
@@ -324,10 +330,11 @@ impl Archiver {
             let paused = last.map_or(Duration::MAX, |at| clock.monotonic().saturating_sub(at));
             let is_due = match upkeep_error {
                 Some(_) => paused >= UPKEEP_RETRY,
-                None => version != seen && (paused >= every || is_long),
+                None => has_hole || version != seen && (paused >= every || is_long),
             };
             seen = version;
             if version.is_some() && is_due {
+                self.state.send_modify(|state| state.has_hole = false);
                 let error = self.tidy(run, is_long).await.err().map(|error| format!("{error:#}"));
                 self.state.send_modify(|state| state.upkeep_error = error);
                 last = Some(clock.monotonic());

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use super::status::{self, Status};
 use super::watch::ANSWER_MAX;
 use crate::backup::schedule::{check_destination, test_destination};
 use crate::member::archives::{self, Archive};
-use crate::member::{Failure, Member};
+use crate::member::{ArchiveState, Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_backup::encryption::Recipients;
@@ -21,6 +23,10 @@ const WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// The time that an archive keeps, in seconds: from one to that of a hundred years.
 const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
+const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
+
+/// Pause between two looks at the archivers.
+const LOOK: Duration = Duration::from_millis(20);
 
 fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
     Err(Failure::Refused(why.into()))
@@ -36,7 +42,9 @@ async fn named(member: &Arc<Member>, name: &DatabaseName) -> Result<Vec<Archive>
     let mut all = listed(member).await?;
     all.retain(|it| it.database == name.as_str());
     if all.is_empty() {
-        refuse(format!("{name} has no archive: see `quire archive on`"))
+        refuse(format!(
+            "{name} has no archive now: see `quire archive on`, or name the place of an earlier one"
+        ))
     } else {
         Ok(all)
     }
@@ -53,15 +61,16 @@ async fn doubtful_members(member: &Member) -> Vec<(NodeId, CallError)> {
     found
 }
 
-/// Returns a warning if a member runs an earlier version.
+/// Without `keep_seconds`, an archive that is on keeps its time. Returns a warning if a member runs
+/// an earlier version.
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     name: &DatabaseName,
     to: &str,
-    keep_seconds: u64,
+    keep_seconds: Option<u64>,
 ) -> Result<Option<String>, Failure> {
     check_destination(to)?;
-    if !KEEP.contains(&keep_seconds) {
+    if keep_seconds.is_some_and(|seconds| !KEEP.contains(&seconds)) {
         return refuse("an archive keeps from one second to 100 years");
     }
     let (id, mut to) = (member.existing(name).await?.id(), destination::plain(to));
@@ -80,7 +89,11 @@ pub(crate) async fn turn_on(
             ));
         }
         None if all.len() >= limits::ARCHIVES_MAX => return refuse("there are too many archives"),
-        _ => archives::add(member, (id, name.as_str()), &to, keep_seconds * 1000).await?,
+        own => {
+            let keep_ms = keep_seconds.map(|seconds| seconds * 1000).or(own.map(|it| it.keep_ms));
+            archives::add(member, (id, name.as_str()), &to, keep_ms.unwrap_or(KEEP_DEFAULT_MS))
+                .await?;
+        }
     }
     let earlier = doubtful_members(member)
         .await
@@ -102,6 +115,15 @@ pub(crate) async fn turn_off(
         archives::remove(member, archive).await?;
     }
     archives::follow_catalog(member).await?;
+    // An archiver that still runs would pass for that of the next `turn_on`.
+    let stopped = async {
+        while all.iter().any(|archive| running(member, archive).is_some()) {
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(())
+    };
+    // The end of the term stops them too.
+    let _ = while_leading(member, stopped).await;
     Ok(flushed.err().map(|why| format!("the archive may lack the last commits: {why}")))
 }
 
@@ -118,19 +140,42 @@ pub(crate) async fn flush(
     Ok(destinations)
 }
 
+/// Before a drop or a replacement: waits until the database's archive has a backup. Without one,
+/// its commits in the log could never be restored.
+pub(crate) async fn wait_for_backup(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+) -> Result<(), Failure> {
+    let Some(id) = member.catalog().by_name(name).map(|store| store.id()) else { return Ok(()) };
+    let all = archives::follow_catalog(member).await?;
+    let Some(archive) = all.iter().find(|it| it.id == id) else { return Ok(()) };
+    let begun = async {
+        while state_of(member, archive).await?.borrow().version.is_none() {
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(())
+    };
+    match while_leading(member, begun).await? {
+        Some(()) => Ok(()),
+        None => refuse(format!(
+            "the archive may have no backup of {name} yet: see `quire archive status`, and try again \
+             or turn it off"
+        )),
+    }
+}
+
+fn running(member: &Member, archive: &Archive) -> Option<Arc<watch::Sender<ArchiveState>>> {
+    member.archiving().states.lock().get(&(archive.id, archive.destination.clone())).cloned()
+}
+
 /// Waits until this leader runs the archiver of `archive`. Returns its state.
 async fn state_of(
     member: &Member,
     archive: &Archive,
-) -> Result<Arc<tokio::sync::watch::Sender<crate::member::ArchiveState>>, Failure> {
+) -> Result<Arc<watch::Sender<ArchiveState>>, Failure> {
     loop {
         member.leading_term()?;
-        let state = member
-            .archiving()
-            .states
-            .lock()
-            .get(&(archive.id, archive.destination.clone()))
-            .cloned();
+        let state = running(member, archive);
         let is_current = |keep: Duration, name: &str| {
             quire_base::millis(keep) == archive.keep_ms && name == archive.database
         };
@@ -138,7 +183,7 @@ async fn state_of(
         {
             return Ok(state);
         }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(LOOK).await;
     }
 }
 

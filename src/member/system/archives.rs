@@ -27,7 +27,7 @@ pub(crate) struct Archive {
     /// The last name of the database.
     pub database: String,
     pub keep_ms: u64,
-    /// Index of the log at which the archive was turned on.
+    /// Index of the log after the last entry that was applied when the archive was turned on.
     pub since: u64,
 }
 
@@ -63,7 +63,7 @@ pub(crate) async fn add(
 ) -> Result<(), Failure> {
     member.open_system_database().await?;
     let system = member.existing(&DatabaseName::system()).await?.id();
-    let since = integer(member.core().applied_index().unwrap_or(0));
+    let since = integer(member.core().applied_index().unwrap_or(0) + 1);
     let row = vec![
         integer(id),
         destination.into(),

@@ -1,6 +1,7 @@
 //! Lists, renames and drops databases, with their roles and their schedules of backups.
 
 use crate::access::Need;
+use crate::backup::history::requests::wait_for_backup;
 use crate::backup::schedule;
 use crate::member::{Failure, archives, replicas};
 use crate::server::client::Client;
@@ -21,6 +22,8 @@ pub(crate) async fn rename(
 ) -> Result<(), Failure> {
     let ConnectionContext { member, access, .. } = context;
     check_not_gated(context, &old)?;
+    // A new database inherits its archive by the old name.
+    archives::follow_catalog(member).await?;
     member.rename_database(&old, &new).await?;
     // "Not leader" would make the client repeat the renaming.
     let roles = access.move_grants(old.as_str(), Some(new.as_str())).await;
@@ -55,6 +58,7 @@ pub(crate) async fn drop(
     let ConnectionContext { member, access, .. } = context;
     check_not_gated(context, name)?;
     member.existing(name).await?;
+    wait_for_backup(member, name).await?;
     let (roles, tokens) = access.rules().granted_on(name.as_str());
     access.move_grants(name.as_str(), None).await?;
     replicas::admit_readers(member, name, false).await?;

@@ -19,7 +19,6 @@ use quire_client::Value;
 use quire_output::table::{Mode, Output};
 
 use crate::api::Api;
-use crate::args::parse_timeout;
 use crate::data::database::ClusterArgs;
 use crate::data::keys::IdentityArgs;
 use crate::process::{note, say, unless_interrupted};
@@ -33,9 +32,9 @@ pub enum ArchiveCommand {
         database: DatabaseName,
         /// Directory that all members share, or s3://bucket/prefix
         place: String,
-        /// Time for which each commit can be restored
-        #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "30d")]
-        keep: Duration,
+        /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
+        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        keep: Option<Duration>,
     },
     /// End the archive of a database; its files stay
     Off {
@@ -73,6 +72,15 @@ struct Status {
     error: Option<String>,
 }
 
+impl Status {
+    fn keep(&self) -> String {
+        match self.keep_seconds {
+            seconds if seconds % 86_400 == 0 => format!("{}d", seconds / 86_400),
+            seconds => humantime::format_duration(Duration::from_secs(seconds)).to_string(),
+        }
+    }
+}
+
 async fn statuses(api: &Api) -> Result<Vec<Status>> {
     Ok(serde_json::from_value(api.get("/archives").await?["archives"].take())?)
 }
@@ -92,11 +100,13 @@ fn time(ms: u64) -> Value {
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
         ArchiveCommand::On { database, place, keep } => {
-            let body = json!({ "destination": place, "keep_seconds": keep.as_secs() });
+            let body = json!({ "destination": place, "keep_seconds": keep.map(|it| it.as_secs()) });
             warn(&api.call(Method::PUT, &format!("/db/{database}/archive"), body).await?);
-            let version = unless_interrupted(wait_for_backup(api, database)).await;
-            let version = version.context("the archive is on, but has no backup yet")?;
-            say(format_args!("{database}: archived up to version {version}, and from now on"));
+            let backup = unless_interrupted(wait_for_backup(api, database)).await;
+            let (version, keep) = backup.context("the archive is on, but has no backup yet")?;
+            say(format_args!(
+                "{database}: archived up to version {version}, and from now on, for {keep}"
+            ));
         }
         ArchiveCommand::Off { database } => {
             warn(&api.call(Method::DELETE, &format!("/db/{database}/archive"), Json::Null).await?);
@@ -110,8 +120,9 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     Ok(())
 }
 
-/// Waits for the database's first backup, and for that of the users and settings.
-async fn wait_for_backup(api: &Api, database: &DatabaseName) -> Result<u64> {
+/// Waits for the database's first backup, and for that of the users and settings. Returns its
+/// version, and the kept time.
+async fn wait_for_backup(api: &Api, database: &DatabaseName) -> Result<(u64, String)> {
     loop {
         let all = statuses(api).await?;
         let own =
@@ -124,7 +135,7 @@ async fn wait_for_backup(api: &Api, database: &DatabaseName) -> Result<u64> {
             bail!("{error}");
         }
         if let Some(version) = own.version.filter(|_| both.iter().all(|it| it.version.is_some())) {
-            return Ok(version);
+            return Ok((version, own.keep()));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -132,7 +143,6 @@ async fn wait_for_backup(api: &Api, database: &DatabaseName) -> Result<u64> {
 
 fn show_statuses(all: &[Status], mode: Mode) -> Result<()> {
     let row = |it: &Status| -> [Value; 7] {
-        let keep = humantime::format_duration(Duration::from_secs(it.keep_seconds)).to_string();
         let lag =
             if it.is_dropped { "dropped".to_owned() } else { format!("{:.1}s", it.lag_seconds) };
         let (version, gaps) =
@@ -141,7 +151,7 @@ fn show_statuses(all: &[Status], mode: Mode) -> Result<()> {
         [
             it.database.clone().into(),
             it.destination.clone().into(),
-            keep.into(),
+            it.keep().into(),
             version,
             lag.into(),
             gaps,
@@ -164,18 +174,18 @@ async fn verify(
 ) -> Result<()> {
     let (keys, source) = (identity.read()?, past::Source::find(api, database, place).await?);
     let (mut lines, mut faults) = (source.lines(database, None).await?, Vec::new());
+    let mut is_all_read = true;
     for line in &mut lines {
         let (found, is_read) = history::verify(line, &keys, &std::env::temp_dir()).await?;
         let how = if is_read { "can restore" } else { "has the files of" };
         history::spans(line).iter().for_each(|span| say(format_args!("{how} {span}")));
-        if !is_read {
-            note("warning: the archive is encrypted: give --identity to check its content");
-        }
+        is_all_read &= is_read;
         faults.extend(found);
     }
     source.note_end(&lines);
     faults.iter().for_each(|fault| note(format_args!("error: {fault}")));
     ensure!(faults.is_empty(), "the archive of {database} has faults: {}", faults.len());
+    ensure!(is_all_read, "the archive is encrypted: give --identity to check its content");
     Ok(())
 }
 

@@ -2,10 +2,11 @@
 //!
 //! *Invariant*: a private key never leaves this process, and is never printed.
 
+use std::ffi::OsString;
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use hyper::Method;
 use serde_json::json;
@@ -19,13 +20,20 @@ use crate::process::say;
 #[derive(Clone, Debug, Default, Args)]
 pub struct IdentityArgs {
     /// File with the private key of encrypted backups and archives
-    #[arg(long, value_name = "FILE", env = "QUIRE_IDENTITY")]
-    identity: Option<PathBuf>,
+    #[arg(long, value_name = "FILE", env = "QUIRE_IDENTITY", hide_env_values = true)]
+    identity: Option<OsString>,
 }
 
 impl IdentityArgs {
     pub(crate) fn read(&self) -> Result<Identities> {
-        let Some(path) = &self.identity else { return Ok(Identities::default()) };
+        let Some(path) = self.identity.as_ref().filter(|it| !it.is_empty()).map(Path::new) else {
+            return Ok(Identities::default());
+        };
+        let is_key = path.to_string_lossy().contains("AGE-SECRET-KEY-");
+        ensure!(
+            !is_key,
+            "an identity is the name of a file with the private key, not the key itself"
+        );
         let read = || Identities::parse(&quire_text::read_lines(path)?);
         read().with_context(|| path.display().to_string())
     }

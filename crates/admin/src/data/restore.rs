@@ -183,7 +183,7 @@ async fn choose_one(
         _ if place.size().await.is_ok_and(|size| size.is_some()) => Ok(vec![(name, place)]),
         Ok(None) => Err(anyhow!(
             "there is no backup of {name} in {place}: {LAYOUT}, or a backup's file to restore it \
-             under another name"
+             under another name; a continuous archive needs --as-of"
         )),
         Err(error) => Err(error),
     }

@@ -103,6 +103,12 @@ impl Writer {
         self.kept.clear();
     }
 
+    /// Returns the name of the last file if that is gone, as after a change of the mounted storage.
+    pub async fn missing_file(&self) -> Result<Option<String>> {
+        let size = self.run.directory.join(&self.previous).size().await?;
+        Ok(size.is_none().then(|| self.previous.clone()))
+    }
+
     async fn write(
         &self,
         (kind, previous): (Kind, &str),

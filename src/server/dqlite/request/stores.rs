@@ -80,6 +80,9 @@ impl DqliteConnection {
             }
             ImportAction::Finish { id, target, digest } => {
                 let target = checked(target)?;
+                if target.replace {
+                    crate::backup::history::requests::wait_for_backup(member, &target.name).await?;
+                }
                 member.finish_import_recorded(id, &target, digest, account, cancel).await?;
             }
             ImportAction::Cancel(id) => member.cancel_import(id).await?,

@@ -25,7 +25,7 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     #[serde(deny_unknown_fields)]
     struct Setting {
         destination: String,
-        keep_seconds: u64,
+        keep_seconds: Option<u64>,
     }
     call.client.require(Need::ADMIN).await?;
     let (name, Setting { destination, keep_seconds }) = (call.database()?, call.read_json().await?);
@@ -34,7 +34,8 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
             json!({ "warning": requests::turn_on(call.member(), &name, &destination, keep_seconds).await? }),
         )
     };
-    act(&call, format!("archive {name} to {destination} for {keep_seconds} s"), add).await
+    let keep = keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
+    act(&call, format!("archive {name} to {destination}{keep}"), add).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {

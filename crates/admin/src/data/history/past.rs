@@ -45,7 +45,9 @@ fn parse_as_of(text: &str) -> Result<AsOf> {
 }
 
 fn parse_at(text: &str, now: Timestamp, zone: &TimeZone) -> Result<AsOf> {
-    let time = if text == "latest" {
+    // As `date` and `git log` write them, offsets have a blank before them.
+    let text = &text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
+    let time = if text == "latest" || text == "now" {
         return Ok(AsOf::Latest);
     } else if let Ok(version) = text.parse() {
         return Ok(AsOf::Version(version));
@@ -93,8 +95,10 @@ impl Source {
         let (texts, cluster) = match place {
             Some(place) => (vec![place.to_owned()], flushed.ok().map(|it| it.cluster)),
             None => {
-                let flushed = flushed
-                    .map_err(|error| anyhow!("{error:#}; or name the place of the archive"))?;
+                let flushed = flushed.map_err(|error| match format!("{error:#}") {
+                    error if error.contains("name the place") => anyhow!(error),
+                    error => anyhow!("{error}; or name the place of the archive"),
+                })?;
                 (flushed.destinations, Some(flushed.cluster))
             }
         };
@@ -243,6 +247,8 @@ mod tests {
             "2026-12-27 14:50",
             "2026-12-27T13:50:00.000Z",
             "2026-12-27 08:50-05:00",
+            "2026-12-27 08:50:00 -0500",
+            "2026-12-27 13:50:00 UTC",
         ] {
             assert_eq!(parse(text), ten_minutes_ago, "{text}");
         }

@@ -13,7 +13,7 @@ use quire_base::DatabaseName;
 
 use crate::api::{Api, text};
 use crate::cluster::users::saved;
-use crate::process::say;
+use crate::process::{note, say};
 
 /// A cluster has only the tables that it has used.
 const TABLES: &str = "
@@ -50,6 +50,23 @@ const READ: &str = "SELECT json_object(
                         FROM tokens WHERE user = name))))
                 FROM users)))))";
 
+/// Names the databases of which the restored state may not be the old cluster's.
+fn note_differences(archives: &Json, restored: &[DatabaseName]) {
+    for name in restored.iter().filter(|name| archives[name.as_str()].is_null()) {
+        note(format_args!(
+            "warning: the archive of {name} was off, so that database may have been changed or dropped since"
+        ));
+    }
+    let is_missing = |name: &str| name != "_quire" && restored.iter().all(|it| it.as_str() != name);
+    for (name, archive) in archives.as_object().into_iter().flatten().filter(|it| is_missing(it.0))
+    {
+        let place = text(&archive["destination"]);
+        note(format_args!(
+            "note: {name} is not restored. `quire history {name} {place}` shows its archive"
+        ));
+    }
+}
+
 /// `restored` has the names of the databases that are back. Without `writes`, the new cluster gets
 /// no archive and no schedule.
 pub(in crate::data) async fn restore(
@@ -62,6 +79,7 @@ pub(in crate::data) async fn restore(
     connection.execute_batch(TABLES)?;
     let mut old: Json =
         serde_json::from_str(&connection.query_row(READ, [], |row| row.get::<_, String>(0))?)?;
+    note_differences(&old["archives"], restored);
     let keys: Vec<&str> = text(&old["recipients"]).split_whitespace().collect();
     if !keys.is_empty() {
         let set = api.call(Method::PUT, "/encryption", json!({ "recipients": keys })).await;

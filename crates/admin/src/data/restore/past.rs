@@ -145,9 +145,9 @@ pub(super) async fn restore_cluster(args: &RestoreArgs, place: &str, as_of: AsOf
     for line in lines.iter().filter(|it| targets.keys().all(|name| name.as_str() != it.database()))
     {
         note(format_args!(
-            "note: {} is left out, because it did not exist then (line {})",
-            line.database(),
-            line.name
+            "note: line {} of {} is left out: that database was dropped, replaced or not made yet",
+            line.name,
+            line.database()
         ));
     }
     let (source, temporary) = (Source::at(place), std::env::temp_dir());
