@@ -156,6 +156,19 @@ async fn a_write_never_takes_another_writers_row_for_the_newest() {
         ("", "UPDATE \"T\" SET v = 0 WHERE id = (SELECT max(id) FROM t)", true),
         ("", "DELETE FROM t WHERE id < last_insert_rowid()", true),
         (view, "INSERT INTO u VALUES((SELECT * FROM newest))", true),
+        (view, "UPDATE t SET v = 0 WHERE id IN newest", true),
+        (
+            &format!("CREATE VIEW a AS SELECT * FROM newest; {view}"),
+            "DELETE FROM u WHERE v IN a",
+            true,
+        ),
+        ("", "UPDATE u SET v = seq FROM sqlite_sequence", true),
+        (
+            "CREATE VIRTUAL TABLE f USING fts5(v, content='t', content_rowid=id)",
+            "INSERT INTO u VALUES((SELECT max(rowid) FROM f))",
+            true,
+        ),
+        ("", "UPDATE t SET v = '[1]' ->> 0 << 1 WHERE id = last_insert_rowid() AND v <> 0", false),
         (&trigger("INSERT ON u", "SELECT max(id) FROM t"), "INSERT INTO u VALUES(0)", true),
         (
             &format!("{}; {view}", trigger("INSERT ON t", "SELECT * FROM newest")),
@@ -163,7 +176,7 @@ async fn a_write_never_takes_another_writers_row_for_the_newest() {
             true,
         ),
         ("", "UPDATE t SET v = 0 WHERE id = last_insert_rowid()", false),
-        ("", "INSERT INTO t(v) VALUES((SELECT count(*) FROM u))", false),
+        (view, "INSERT INTO t(v) VALUES((SELECT count(*) FROM u))", false),
         (view, "UPDATE u SET v = v - 1 WHERE v > 0", false),
         (&trigger("INSERT ON t", "SELECT new.id"), "UPDATE u SET v = 0", false),
     ] {

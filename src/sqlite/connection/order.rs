@@ -12,52 +12,71 @@ use std::sync::Arc;
 
 use quire_base::sql;
 
-use super::super::tokens::{is_any, tokens, unquote};
+use super::super::tokens::{is_any, offset, tokens, unquote};
 use super::targets::{Claim, Table};
 use super::transcript::Step;
 
-const DEFINITIONS: &str = "SELECT type = 'view', sql \
+const DEFINITIONS: &str = "SELECT type, name, tbl_name, sql \
     FROM (SELECT * FROM main.sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema) \
-    WHERE type IN ('view', 'trigger') ORDER BY 1 DESC";
+    WHERE rootpage = 0";
 
-/// The ways in which a statement can read a table without its name.
-#[derive(Clone, Copy, Default)]
+/// The ways in which a statement can read one table.
 pub(super) struct Onlookers {
-    has_view: bool,
+    /// Those of the table, of its sequence, and of the views and virtual tables on it.
+    names: Vec<String>,
+    /// The views among them. Each may have an order of its own.
+    views: Vec<String>,
     /// A trigger may compare its rowids.
     has_trigger: bool,
 }
 
 impl Onlookers {
     pub(super) fn read(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Onlookers> {
-        let (mut found, mut definitions) = (Onlookers::default(), raw.prepare(DEFINITIONS)?);
-        for definition in definitions.query_map([], |row| row.try_into())? {
-            let (is_view, sql): (bool, String) = definition?;
-            if is_view {
-                found.has_view |= mentions(&sql, table) > 0;
-            } else {
-                let on = tokens(&sql).skip_while(|it| !is_any(it, &["ON"])).nth(1);
-                let is_on_table = on.is_some_and(|it| is_any(&unquote(it), &[table]));
-                found.has_trigger |=
-                    may_compare(&sql) && found.are_reached(&sql, table, is_on_table);
-            }
+        let mut query = raw.prepare(DEFINITIONS)?;
+        let all = query.query_map([], |row| row.try_into())?;
+        let all = all.collect::<Result<Vec<(String, String, String, String)>, _>>()?;
+        let (triggers, mut others): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|it| it.0 == "trigger");
+        let names = vec![table.to_owned(), "sqlite_sequence".to_owned()];
+        let mut found = Onlookers { names, views: Vec::new(), has_trigger: false };
+        while let Some(at) = others.iter().position(|it| mentions(&it.3, &found.names) > 0) {
+            let (kind, name, ..) = others.swap_remove(at);
+            found.views.extend((kind == "view").then(|| name.clone()));
+            found.names.push(name);
         }
+        // A trigger on one of the views runs only for a write that names the view.
+        let compares = |(_, _, on, sql): &(_, _, String, String)| {
+            !found.views.contains(on) && found.are_compared(sql, is_any(on, &[table]))
+        };
+        found.has_trigger = triggers.iter().any(compares);
         Ok(found)
     }
 
-    /// True when `sql` may read `table`. `is_target`: its first mention is no read.
-    fn are_reached(self, sql: &str, table: &str, is_target: bool) -> bool {
-        mentions(sql, table) > usize::from(is_target)
-            || self.has_view && tokens(sql).any(|it| is_any(it, &["SELECT"]))
+    /// `is_target`: the first mention of the table is no read.
+    fn are_compared(&self, sql: &str, is_target: bool) -> bool {
+        (may_compare(sql) || mentions(sql, &self.views) > 0)
+            && mentions(sql, &self.names) > usize::from(is_target)
     }
 }
 
+/// True if `sql` has a query, a join or a comparison of order.
 fn may_compare(sql: &str) -> bool {
-    tokens(sql).any(|it| is_any(it, &["SELECT", "<", ">", "BETWEEN"]))
+    let mut before = "";
+    tokens(sql).any(|token| {
+        let before = std::mem::replace(&mut before, token);
+        let after = &sql[offset(sql, token) + token.len()..];
+        match token {
+            // These signs are also part of `<>`, `<<`, `>>` and `->`.
+            "<" | ">" => !matches!(before, "<" | ">" | "-") && !after.starts_with(['<', '>']),
+            _ if is_any(token, &["FROM"]) => !is_any(before, &["DELETE", "DISTINCT"]),
+            _ => is_any(token, &["SELECT", "BETWEEN"]),
+        }
+    })
 }
 
-fn mentions(sql: &str, table: &str) -> usize {
-    tokens(sql).filter(|it| is_any(&unquote(it), &[table, "sqlite_sequence"])).count()
+fn mentions(sql: &str, names: &[String]) -> usize {
+    let is_named = |word: String| names.iter().any(|it| it.eq_ignore_ascii_case(&word));
+    if names.is_empty() { 0 } else { tokens(sql).filter(|it| is_named(unquote(it))).count() }
 }
 
 /// Sets [`Claim::must_be_largest`] for each step.
@@ -68,13 +87,12 @@ pub(super) fn mark_claims(steps: &mut [Step]) {
         return;
     }
     let distinct = steps.chunk_by(|a, b| a.sql == b.sql).map(|equal| &equal[0]);
-    let writes: Vec<&Step> =
-        distinct.filter(|step| !sql::is_read_only(&step.sql) && may_compare(&step.sql)).collect();
+    let writes: Vec<&Step> = distinct.filter(|step| !sql::is_read_only(&step.sql)).collect();
     let is_compared = |table: &&Arc<Table>| {
         table.onlookers.has_trigger
             || writes.iter().any(|step| {
                 let is_target = step.claim.as_ref().is_some_and(|it| it.table.name == table.name);
-                table.onlookers.are_reached(&step.sql, &table.name, is_target)
+                table.onlookers.are_compared(&step.sql, is_target)
             })
     };
     let compared: Vec<Arc<Table>> = tables.into_values().filter(is_compared).cloned().collect();
