@@ -50,6 +50,7 @@ impl Archiving {
 pub(crate) struct ArchiveState {
     pub database: String,
     pub keep: Duration,
+    pub since: u64,
     /// First index of the log that this archive may lack.
     pub needs: u64,
     /// The archive's last version, once it is known to be one of the database.

@@ -245,7 +245,7 @@ async fn a_running_cluster_names_a_missing_newest_file() -> Result<()> {
     run(&cluster, &["archive", "verify", "shop"])?;
     let root = Path::new(&archive).join("_archive");
     let mut removed = Vec::new();
-    for dir in file_names(&root)? {
+    for dir in file_names(&root)?.into_iter().filter(|it| it != "mark") {
         for file in file_names(&root.join(&dir))?
             .into_iter()
             .filter(|it| it.contains("_shop.") && !it.contains("_1_1_"))
@@ -286,6 +286,37 @@ async fn a_short_lived_database_reaches_its_archive() -> Result<()> {
     put_back(&archive)?;
     run(&cluster, &["database", "drop", "shop"])?;
     assert_eq!(restore(&cluster, "latest", &[])?.1, 0);
+    Ok(())
+}
+
+/// A mount point without its storage is an empty directory.
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_goes_into_an_empty_directory_in_the_place_of_the_archive() -> Result<()> {
+    let (mut cluster, archive) = start(Options::new(3)).await?;
+    let empty = cluster.scratch("empty");
+    fs::create_dir(&empty)?;
+    let exchange = || renameat_with(CWD, &archive, CWD, &empty, RenameFlags::EXCHANGE);
+    run(&cluster, &["archive", "verify", "shop"])?;
+    exchange()?;
+    run(&cluster, &["sql", "shop", "INSERT INTO t VALUES(1, 'a')"])?;
+    run(&cluster, &["database", "drop", "shop"])?;
+    for kills in [false, true] {
+        if kills {
+            kill_leader(&mut cluster).await?;
+        }
+        let status = || refused(&cluster.quire(&["archive", "status"])?, "mount its storage");
+        wait_for("an error", async || Ok(status().ok())).await?;
+    }
+    assert_eq!(file_names(Path::new(&archive))?, [""; 0]);
+    exchange()?;
+    assert_eq!(restore(&cluster, "latest", &[])?.1, 1);
+    assert_eq!(ends(&cluster).await?, ["dropped"]);
+
+    run(&cluster, &["restore", "shop", "--as-of", "latest"])?;
+    run(&cluster, &["archive", "verify", "shop"])?;
+    exchange()?;
+    run(&cluster, &["archive", "on", "shop", &archive])?;
+    assert_eq!(restore(&cluster, "latest", &[])?.1, 1);
     Ok(())
 }
 
@@ -450,8 +481,11 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
 
     let root = Path::new(&place).join("_archive");
     let mut files = Vec::new();
-    for dir in
-        file_names(&root)?.iter().map(|it| root.join(it)).chain([Path::new(&place).join("shop")])
+    for dir in file_names(&root)?
+        .iter()
+        .filter(|it| *it != "mark")
+        .map(|it| root.join(it))
+        .chain([Path::new(&place).join("shop")])
     {
         files.extend(
             file_names(&dir)?.iter().filter(|it| !it.starts_with('.')).map(|it| dir.join(it)),

@@ -17,7 +17,7 @@ use crate::member::archives::{self, Archive};
 use crate::member::{ArchiveState, Member};
 use quire_backup::Place;
 use quire_backup::history::{Batch, Directory, Link, Position, Run, Time, Writer};
-use quire_backup::history::{began_ms, directory_of};
+use quire_backup::history::{began_ms, check_mark, directory_of};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, millis};
 use quire_store::pages::{Point, Snapshot};
@@ -79,10 +79,24 @@ impl Archiver {
         millis(self.member.env().clock.unix())
     }
 
+    /// Fails for a place without its mark. Commits that went there would be lost with it.
+    async fn destination(&self) -> Result<Place> {
+        let place = Place::parse(&self.archive.destination).await?;
+        check_mark(&place).await.map(|()| place)
+    }
+
+    /// Comes before each segment. Returns true if the file before it is lost.
+    async fn has_lost_file(&self, open: &Open) -> Result<bool> {
+        let Some(file) = open.writer.missing_file().await? else { return Ok(false) };
+        self.destination().await?;
+        tracing::warn!(database = self.archive.database, file, "an archive has lost a file");
+        Ok(true)
+    }
+
     async fn follow(&self) -> Result<()> {
         let (member, id) = (&self.member, self.archive.id);
         let cluster = cluster_name(member.network().cluster()).context("there is no cluster")?;
-        let place = directory_of(&Place::parse(&self.archive.destination).await?, &cluster, id);
+        let place = directory_of(&self.destination().await?, &cluster, id);
         let mut gap = None;
         loop {
             let listed = Directory::list(place.clone()).await?;
@@ -188,9 +202,12 @@ impl Archiver {
         batch.end
     }
 
-    fn note_written(&self, open: &mut Open, end: Position) {
+    fn note_written(&self, open: &mut Open, end: Position, has_hole: bool) {
         open.position = end;
-        self.state.send_modify(|state| state.needs = state.needs.max(end.index));
+        self.state.send_modify(|state| {
+            state.needs = state.needs.max(end.index);
+            state.has_hole |= has_hole;
+        });
     }
 
     async fn append(&self, open: &mut Open, batch: Batch) -> Result<()> {
@@ -199,13 +216,9 @@ impl Archiver {
 
     async fn append_before(&self, open: &mut Open, index: u64, mut batch: Batch) -> Result<()> {
         let (end, to) = (self.close(index, &mut batch), recipients(&self.member).await?);
-        let missing = open.writer.missing_file().await?;
+        let has_hole = self.has_lost_file(open).await?;
         open.writer.append(batch, &to).await?;
-        self.note_written(open, end);
-        if let Some(file) = missing {
-            tracing::warn!(database = self.archive.database, file, "an archive has lost a file");
-            self.state.send_modify(|state| state.has_hole = true);
-        }
+        self.note_written(open, end, has_hole);
         if let Err(error) = open.writer.merge(&to).await {
             tracing::warn!(database = self.archive.database, %error, "cannot merge an archive's files");
         }
@@ -229,8 +242,9 @@ impl Archiver {
         let count = stage.parts.len();
         let parts =
             futures::stream::iter(stage.parts).then(move |index| read_part(member.clone(), index));
+        let has_hole = self.has_lost_file(open).await?;
         open.writer.append_parts(&batch, (count, parts.boxed()), &to).await?;
-        self.note_written(open, end);
+        self.note_written(open, end, has_hole);
         Ok(())
     }
 
@@ -288,6 +302,7 @@ impl Archiver {
             if let Some(name) = &open.cursor.renamed {
                 open.writer.rename(name.to_string());
             }
+            self.destination().await?;
             open.writer.append_last(&batch, &recipients(&self.member).await?).await?;
             return Ok(Some(Ending::Dropped));
         };
@@ -343,6 +358,7 @@ impl Archiver {
     }
 
     async fn tidy(&self, run: &Run, is_replay_long: bool) -> Result<()> {
+        self.destination().await?;
         let (now_ms, keep_ms) = (self.now_ms(), self.archive.keep_ms);
         let line = Directory::list(run.directory.clone()).await?.lines().pop();
         let last = line.as_ref().map(|line| line.last_version());

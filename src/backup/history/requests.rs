@@ -13,7 +13,7 @@ use crate::member::{ArchiveState, Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_backup::encryption::Recipients;
-use quire_backup::history::{Directory, Summary, directory_of, summarize};
+use quire_backup::history::{Directory, Summary, directory_of, mark, summarize};
 use quire_backup::owner::cluster_name;
 use quire_backup::{Place, destination};
 use quire_base::{DatabaseName, NodeId, limits};
@@ -90,6 +90,10 @@ pub(crate) async fn turn_on(
         }
         None if all.len() >= limits::ARCHIVES_MAX => return refuse("there are too many archives"),
         own => {
+            let marked = async { mark(&Place::parse(&to).await?).await };
+            if marked.await.or_else(|error| refuse(format!("{error:#}")))? {
+                archives::begin_again(member, &to).await?;
+            }
             let keep_ms = keep_seconds.map(|seconds| seconds * 1000).or(own.map(|it| it.keep_ms));
             archives::add(member, (id, name.as_str()), &to, keep_ms.unwrap_or(KEEP_DEFAULT_MS))
                 .await?;
@@ -115,7 +119,7 @@ pub(crate) async fn turn_off(
         archives::remove(member, archive).await?;
     }
     archives::follow_catalog(member).await?;
-    // An archiver that still runs would pass for that of the next `turn_on`.
+    // The next `turn_on` must find no file that is newer than itself.
     let stopped = async {
         while all.iter().any(|archive| running(member, archive).is_some()) {
             tokio::time::sleep(LOOK).await;
@@ -176,11 +180,11 @@ async fn state_of(
     loop {
         member.leading_term()?;
         let state = running(member, archive);
-        let is_current = |keep: Duration, name: &str| {
-            quire_base::millis(keep) == archive.keep_ms && name == archive.database
+        let is_current = |it: &ArchiveState| {
+            (quire_base::millis(it.keep), it.since, &it.database)
+                == (archive.keep_ms, archive.since, &archive.database)
         };
-        if let Some(state) = state.filter(|it| is_current(it.borrow().keep, &it.borrow().database))
-        {
+        if let Some(state) = state.filter(|it| is_current(&it.borrow())) {
             return Ok(state);
         }
         tokio::time::sleep(LOOK).await;

@@ -87,6 +87,7 @@ fn run_archivers(
             let needs = if needs == u64::MAX { 0 } else { needs };
             Arc::new(watch::Sender::new(ArchiveState {
                 keep,
+                since: archive.since,
                 needs,
                 complete_at,
                 ..Default::default()

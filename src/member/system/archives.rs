@@ -35,6 +35,10 @@ fn integer(number: u64) -> Value {
     Value::Integer(number.cast_signed())
 }
 
+fn next_index(member: &Member) -> Value {
+    integer(member.core().applied_index().unwrap_or(0) + 1)
+}
+
 /// Reads this member's copy, ordered by id.
 pub(crate) async fn list(member: &Member) -> Result<Vec<Archive>, Failure> {
     use Value::{Integer, Text};
@@ -63,16 +67,21 @@ pub(crate) async fn add(
 ) -> Result<(), Failure> {
     member.open_system_database().await?;
     let system = member.existing(&DatabaseName::system()).await?.id();
-    let since = integer(member.core().applied_index().unwrap_or(0) + 1);
     let row = vec![
         integer(id),
         destination.into(),
         database.into(),
         integer(keep_ms),
-        since,
+        next_index(member),
         integer(system),
     ];
     write(member, ARCHIVES, ADD, row).await
+}
+
+/// On the leader: each archive at `destination` begins with a new backup.
+pub(crate) async fn begin_again(member: &Arc<Member>, destination: &str) -> Result<(), Failure> {
+    let update = "UPDATE archives SET since = ? WHERE destination = ?";
+    write(member, ARCHIVES, update, vec![next_index(member), destination.into()]).await
 }
 
 /// On the leader.

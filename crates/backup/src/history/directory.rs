@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -24,6 +24,9 @@ const ROOT: &str = "_archive";
 /// A file that is written to learn the time of the place.
 const CLOCK: &str = "clock";
 
+/// A file that tells the place from an empty one, such as a mount point without its storage.
+const MARK: &str = "mark";
+
 /// Requests that are made at the same time.
 pub(super) const REQUESTS_MAX: usize = 16;
 
@@ -32,6 +35,25 @@ const OVERLAP_MAX_MS: u64 = 5000;
 
 pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
     archive.join(ROOT).join(&format!("{cluster}-{id}"))
+}
+
+/// Returns false if the place has its mark already.
+pub async fn mark(archive: &Place) -> Result<bool> {
+    let mark = archive.join(ROOT).join(MARK);
+    let is_new = mark.size().await?.is_none();
+    if is_new {
+        mark.put("Quire keeps archives here.\n".into()).await?;
+    }
+    Ok(is_new)
+}
+
+pub async fn check_mark(archive: &Place) -> Result<()> {
+    let mark = archive.join(ROOT).join(MARK);
+    ensure!(
+        mark.size().await?.is_some(),
+        "{mark} is missing: mount its storage, or begin again with `quire archive on`"
+    );
+    Ok(())
 }
 
 pub(super) struct File {

@@ -28,7 +28,7 @@ mod tests;
 mod writer;
 
 pub use choice::{AsOf, Choice, choose};
-pub use directory::{Directory, End, Line, directory_of, lines_of};
+pub use directory::{Directory, End, Line, check_mark, directory_of, lines_of, mark};
 pub use name::{Link, began_ms};
 pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};

@@ -3,7 +3,7 @@
 import { json, pathOf } from "./api.mjs";
 import { element, note, span, table } from "./dom.mjs";
 
-/** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string }} Span */
+/** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string, line: string }} Span */
 /** @typedef {{ version: number, time_ms: number, pages: number, changes_schema: boolean }} Commit */
 /** @typedef {{ database: string, is_dropped: boolean, lag_seconds: number, error: string | null }} Status */
 
@@ -13,7 +13,7 @@ const time = (ms) => new Date(ms).toISOString();
 /** @param {Span} it */
 function spanRow(it) {
   const end = span(it.end.replace("_", " "), ["gap", "missing_file"].includes(it.end) ? "bad" : "");
-  return [String(it.first_version), time(it.first_ms), String(it.last_version), time(it.last_ms), end];
+  return [String(it.first_version), time(it.first_ms), String(it.last_version), time(it.last_ms), end, it.line];
 }
 
 /** @param {Commit} it */
@@ -32,7 +32,7 @@ export async function history({ main, database, caller, signal }) {
   main.append(
     ...faults.map((it) => note(it, "bad")),
     element("h2", {}, "What can be restored"),
-    table(["From version", "At", "To version", "At", "End"], spans.map(spanRow)),
+    table(["From version", "At", "To version", "At", "End", "Line"], spans.map(spanRow)),
     element("h2", {}, "Changes of the schema, and the largest commits"),
     table(["Time", "Version", "Pages", "Changes"], commits.reverse().map(commitRow)),
     note(`To undo a commit, restore the version before it: quire restore ${database} --as-of VERSION --into NAME`),
