@@ -70,7 +70,8 @@ const INTERRUPT: Way = Way {
     second: "INSERT INTO t SELECT 2 FROM generate_series(1, 1000000000000)",
     ..Way::new("interrupt")
 };
-const SNAPSHOT: Way = Way { first: "SELECT n FROM t WHERE n < 0", ..Way::new("snapshot") };
+/// [`CONTENDER`] changes what the transaction has read.
+const SNAPSHOT: Way = Way { first: "SELECT n FROM t WHERE n = 100", ..Way::new("snapshot") };
 const FAILED_COMMIT: Way = Way { second: "INSERT INTO c VALUES(7)", ..Way::new("failed-commit") };
 const REWIND: Way = Way::new("rewind");
 const MOVED: Way = Way::new("moved");
