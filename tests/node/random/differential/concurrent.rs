@@ -132,7 +132,15 @@ impl World {
         let client = &mut self.clients[at];
         let has_counted =
             client.told.iter().any(|(it, told)| it.sql.starts_with("UPDATE") && told.is_ok());
-        if step.sql == "SELECT changes()" && !has_counted || !is_open && step.sql.contains("part") {
+        // When FTS5 writes its index, SQLite counts those rows, even in a later CREATE INDEX. After
+        // RETURNING the node has written it already, and keeps the count of the INSERT.
+        let has_flushed = client
+            .told
+            .iter()
+            .any(|(it, _)| it.sql.contains("words") && it.sql.contains("RETURNING"));
+        let is_comparable = has_counted && !has_flushed;
+        if step.sql == "SELECT changes()" && !is_comparable || !is_open && step.sql.contains("part")
+        {
             return Ok(());
         }
         let answer = ask(&mut client.session, &step).await;
