@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{copy_dir, wait_for};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::host::{Host, Library, kill, start};
+use super::host::{Host, Library, Member, kill, start};
 
 const COUNT: &str = "query SELECT count(*) FROM written";
 
@@ -18,11 +18,17 @@ async fn writes_on(host: &mut Host) -> Result<()> {
     wait_for("more rows", more).await
 }
 
-/// Moves the leader to the front.
-async fn leader_first(hosts: &mut [Host], roles: &str) -> Result<Vec<String>> {
-    let (leader, members) = hosts[0].wait_for_roles(roles).await?;
-    let at = hosts.iter().position(|it| it.address == leader).context("the leader")?;
-    hosts.swap(0, at);
+/// Waits until exactly these hosts vote, and moves the leader to the front.
+async fn leader_first(voters: &mut [Host]) -> Result<Vec<Member>> {
+    let ends: Vec<String> = voters.iter().map(|host| format!(",{},0", host.address)).collect();
+    let is_wanted = |member: &Member| ends.iter().any(|end| member.ends_with(end));
+    let vote = |members: &[Member]| {
+        let voting: Vec<&Member> = members.iter().filter(|it| it.ends_with(",0")).collect();
+        voting.len() == ends.len() && voting.into_iter().all(is_wanted)
+    };
+    let (leader, members) = voters[0].wait_for_members("the voters", vote).await?;
+    let at = voters.iter().position(|it| it.address == leader).context("the leader")?;
+    voters.swap(0, at);
     Ok(members)
 }
 
@@ -30,7 +36,7 @@ async fn life_of_a_cluster(dir: &Path, flags: &[String]) -> Result<()> {
     let mut hosts = Host::all(4, dir, flags)?;
     start(&mut hosts[..3], Library::Quire).await?;
     hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
-    leader_first(&mut hosts[..3], "000").await?;
+    leader_first(&mut hosts[..3]).await?;
 
     hosts[1].ask("write").await?;
     writes_on(&mut hosts[1]).await?;
@@ -42,22 +48,23 @@ async fn life_of_a_cluster(dir: &Path, flags: &[String]) -> Result<()> {
 
     // A fourth member stands by, and takes the vote of a leader that leaves.
     start(&mut hosts[3..], Library::Quire).await?;
-    leader_first(&mut hosts, "0001").await?;
+    let (leader, _) = hosts[0].wait_for_roles("0001").await?;
+    let at = hosts.iter().position(|it| it.address == leader).context("the leader")?;
+    hosts.swap(0, at);
     hosts[1].ask("write").await?;
     writes_on(&mut hosts[1]).await?;
     // go-dqlite adjusts roles meanwhile, and one change refuses another, as in dqlite.
     hosts[0].insist("handover").await?;
     hosts[0].ask("close").await?;
     hosts[0].kill().await?;
-    let (leader, members) = hosts[1].wait_for_roles("0002").await?;
-    let is_spare = |it: &String| it.ends_with(&format!("{},2", hosts[0].address));
-    ensure!(leader != hosts[0].address && members.iter().any(is_spare), "{members:?}");
     writes_on(&mut hosts[1]).await?;
+    // The one that left is a spare, or a stand-by if go-dqlite promoted it before it closed.
+    leader_first(&mut hosts[1..]).await?;
 
     // Two of the three voters are lost. The last one goes on alone.
-    hosts[1].kill().await?;
-    start(&mut hosts[1..2], Library::Quire).await?;
-    leader_first(&mut hosts[1..], "0002").await?;
+    kill(&mut hosts[1..]).await?;
+    start(&mut hosts[1..], Library::Quire).await?;
+    let members = leader_first(&mut hosts[1..]).await?;
     let rows = hosts[1].insist(COUNT).await?;
     kill(&mut hosts[1..]).await?;
     let survivor = &mut hosts[1..2];
@@ -93,7 +100,7 @@ async fn members_that_are_recovered_apart_wait_for_the_newest() -> Result<()> {
     let mut hosts = Host::all(3, dir.path(), &[])?;
     start(&mut hosts, Library::Quire).await?;
     hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
-    let members = leader_first(&mut hosts, "000").await?;
+    let members = leader_first(&mut hosts).await?;
     hosts[1].kill().await?;
     hosts[0].ask("exec INSERT INTO written VALUES(1), (2)").await?;
     hosts[0].kill().await?;

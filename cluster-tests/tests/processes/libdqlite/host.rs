@@ -87,15 +87,28 @@ impl Host {
 
     /// Waits until the members have these roles, in rising order. Returns the leader's address, too.
     pub async fn wait_for_roles(&mut self, roles: &str) -> Result<(String, Vec<Member>)> {
-        let look = async || {
-            let line = self.insist("members").await?;
-            let (leader, members) = line.split_once(' ').unwrap_or_default();
-            let members: Vec<Member> = members.split(' ').map(str::to_owned).collect();
+        let have_roles = |members: &[Member]| {
             let mut found: Vec<char> = members.iter().filter_map(|it| it.chars().last()).collect();
             found.sort_unstable();
-            Ok(found.into_iter().eq(roles.chars()).then(|| (leader.to_owned(), members)))
+            found.into_iter().eq(roles.chars())
         };
-        wait_for(roles, look).await
+        self.wait_for_members(roles, have_roles).await
+    }
+
+    pub async fn wait_for_members(
+        &mut self,
+        what: &str,
+        holds: impl Fn(&[Member]) -> bool,
+    ) -> Result<(String, Vec<Member>)> {
+        let mut line = String::new();
+        let look = async || {
+            line = self.insist("members").await?;
+            let (leader, members) = line.split_once(' ').unwrap_or_default();
+            let members: Vec<Member> = members.split(' ').map(str::to_owned).collect();
+            Ok(holds(&members).then(|| (leader.to_owned(), members)))
+        };
+        let waited = wait_for(what, look).await;
+        waited.with_context(|| format!("the leader and the members are {line}"))
     }
 }
 
