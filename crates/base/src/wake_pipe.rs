@@ -70,7 +70,8 @@ impl WakePipe {
         let _inside = runtime.enter();
         let mut reader = Receiver::from_owned_fd(reader.into())?;
         runtime.spawn(async move {
-            while reader.read_exact(&mut [0]).await.is_ok() {
+            // A read that does not fill its buffer tells tokio that the pipe is empty.
+            while matches!(reader.read(&mut [0; 2]).await, Ok(1..)) {
                 let due = std::mem::take(&mut *self.due.lock());
                 due.into_iter().for_each(Waker::wake);
             }
