@@ -132,7 +132,9 @@ impl Reads {
     /// On the leader: does [`Reads::confirm_by_quorum`] for a follower that wants to read.
     pub(crate) async fn confirm_for_follower(&self) -> Result<u64, Failure> {
         self.leader.leading_term()?;
-        self.wait_for_round(true).await
+        let index = self.wait_for_round(true).await?;
+        self.shared.network.note_reader();
+        Ok(index)
     }
 
     async fn wait_for_round(&self, is_remote: bool) -> Result<u64, Failure> {

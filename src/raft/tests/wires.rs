@@ -16,7 +16,7 @@ use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
 use parking_lot::Mutex;
 use tokio::io::AsyncReadExt;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::super::config::RaftTimeouts;
 use super::super::lease::LeaseGuard;
@@ -29,6 +29,7 @@ use crate::raft::transport::append::AppendClient;
 use crate::raft::transport::calls::{CallClient, CallError};
 use crate::raft::transport::connection::{Identity, PeerConnection, connect};
 use crate::raft::transport::network::Network;
+use crate::raft::transport::pause::Pauses;
 use crate::raft::transport::peers::{PeerHandler, PeerHooks, PeerRaft, Stopped, serve};
 use quire_base::{DatabaseId, Env, Executor, MemberInfo, Role};
 use quire_client::{Dial, Stream};
@@ -215,16 +216,13 @@ fn append_of(index: u64, payload: usize) -> AppendRequest {
 }
 
 fn client(pipes: &Arc<Pipes>) -> (AppendClient, Arc<AtomicU64>) {
-    client_with(pipes, Arc::new(Semaphore::new(1)))
+    client_with(pipes, Arc::default())
 }
 
-fn client_with(
-    pipes: &Arc<Pipes>,
-    right_to_pause: Arc<Semaphore>,
-) -> (AppendClient, Arc<AtomicU64>) {
+fn client_with(pipes: &Arc<Pipes>, shared: Arc<Pauses>) -> (AppendClient, Arc<AtomicU64>) {
     let room = Arc::new(AtomicU64::new(0));
     let (identity, address) = (Identity::new(1, CLUSTER), "pipe".to_owned());
-    (AppendClient::new(pipes.clone(), identity, 2, address, room.clone(), right_to_pause), room)
+    (AppendClient::new(pipes.clone(), identity, 2, address, room.clone(), shared), room)
 }
 
 #[tokio::test]
@@ -366,10 +364,10 @@ async fn the_commit_of_a_write_after_a_quiet_time_is_reported_at_once() {
 /// may: the next write needs the other follower for its quorum.
 #[tokio::test(start_paused = true)]
 async fn only_one_peer_pauses_at_a_time() {
-    let right_to_pause = Arc::new(Semaphore::new(1));
+    let shared = Arc::<Pauses>::default();
     let pauses = async || {
         let (handler, ..) = handler(2, CLUSTER, true);
-        let (mut client, _) = client_with(&Pipes::to(&handler), right_to_pause.clone());
+        let (mut client, _) = client_with(&Pipes::to(&handler), shared.clone());
         let leader_commit = Some(raft_log_id(LogId { term: 1, index: 5 }));
         let requests = [5, 6].map(|at| AppendRequest { leader_commit, ..append_of(at, 10) });
         let begun = tokio::time::Instant::now();

@@ -20,10 +20,8 @@
 //! is likely to follow, and the peer's readers may wait for it.
 //!
 //! If entries are committed before this peer acknowledges them, the quorum does not need this peer.
-//! The client of such a peer *pauses* after a request: it takes no request from openraft for
-//! [`PAUSE`]. So the next entries share one request, and one disk sync on the peer. The client
-//! pauses only if its unanswered requests have less than [`PAUSE_BYTES_MAX`] bytes in total. Only
-//! one client of a leader pauses at a time, so that the other peers can still form a quorum.
+//! The client of such a peer [pauses](super::pause) after a request, if its unanswered requests have
+//! less than [`PAUSE_BYTES_MAX`] bytes in total.
 //!
 //! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
@@ -37,11 +35,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::raft::AppendError as Refused;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
 use super::connection::{ConnectError, Identity, PeerAddress, PeerConnection, connect};
+use super::pause::{Pause, Pauses};
 use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{decode_appended, encode_append};
 use crate::raft::promises::Promise;
@@ -58,10 +56,6 @@ const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
 /// Time that a request without entries waits for a request with entries.
 const LINGER: Duration = Duration::from_millis(5);
-
-/// Length of a pause. If the quorum suddenly needs this peer, a commit is delayed by at most this
-/// time.
-const PAUSE: Duration = Duration::from_millis(2);
 
 /// The client does not pause while the unanswered requests have at least this many bytes. So a peer
 /// that is far behind catches up at full speed.
@@ -97,8 +91,8 @@ struct AppendLink {
     entries_at: Instant,
     /// True from the first entries after a quiet time until the next request.
     was_quiet: bool,
-    pause: Option<(Pin<Box<Sleep>>, OwnedSemaphorePermit)>,
-    right_to_pause: Arc<Semaphore>,
+    pause: Option<Pause>,
+    pauses: Arc<Pauses>,
     room_bytes: Arc<AtomicU64>,
     identity: Arc<Identity>,
     target: NodeId,
@@ -128,7 +122,7 @@ impl AppendLink {
             entries_at: now,
             was_quiet: false,
             pause: None,
-            right_to_pause: client.right_to_pause.clone(),
+            pauses: client.pauses.clone(),
             linger: Box::pin(tokio::time::sleep(LINGER)),
             room_bytes: client.room_bytes.clone(),
             identity: client.identity.clone(),
@@ -192,13 +186,13 @@ impl AppendLink {
 
     /// Begins a pause if the quorum has reached `committed` without this peer.
     fn pause_if_behind(&mut self, committed: Option<RaftLogId>) {
+        self.pauses.note_committed(committed);
         if let Some(SentAppend { range: Some((acknowledged, _)), .. }) = self.waiting.front()
             && *acknowledged < committed
             && self.waiting_bytes < PAUSE_BYTES_MAX
             && let Some(newest) = self.waiting.back()
-            && let Ok(right) = self.right_to_pause.clone().try_acquire_owned()
         {
-            self.pause = Some((Box::pin(tokio::time::sleep_until(newest.sent + PAUSE)), right));
+            self.pause = self.pauses.begin(newest.sent);
         }
     }
 
@@ -316,8 +310,8 @@ impl AppendLink {
             && self.waiting_bytes < limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
             && queued < limits::PEER_QUEUE_BYTES_MAX;
         let next_request = async {
-            if let Some((pause, _)) = &mut self.pause {
-                pause.await;
+            if let Some(pause) = &mut self.pause {
+                pause.end().await;
                 self.pause = None;
             }
             match input {
@@ -376,8 +370,7 @@ pub(crate) struct AppendClient {
     target: NodeId,
     address: PeerAddress,
     room_bytes: Arc<AtomicU64>,
-    /// A single permit that all clients of this node share. Only its holder may pause.
-    right_to_pause: Arc<Semaphore>,
+    pauses: Arc<Pauses>,
     state: LinkState,
 }
 
@@ -390,10 +383,10 @@ impl AppendClient {
         target: u64,
         address: impl Into<PeerAddress>,
         room_bytes: Arc<AtomicU64>,
-        right_to_pause: Arc<Semaphore>,
+        pauses: Arc<Pauses>,
     ) -> AppendClient {
         let (address, state) = (address.into(), LinkState::Closed);
-        AppendClient { dialer, identity, target, address, room_bytes, right_to_pause, state }
+        AppendClient { dialer, identity, target, address, room_bytes, pauses, state }
     }
 
     /// Opens a session. Its stream ends with the input, or after the first error or refused append.

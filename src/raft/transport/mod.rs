@@ -6,5 +6,6 @@ pub(crate) mod calls;
 pub(crate) mod clusters;
 pub mod connection;
 pub(crate) mod network;
+pub(crate) mod pause;
 pub(crate) mod peers;
 pub(crate) mod terms;

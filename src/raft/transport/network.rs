@@ -27,11 +27,11 @@ use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV
 use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 
 use super::append::{AppendClient, AppendError};
 use super::calls::{CallClient, CallError};
 use super::connection::{Identity, PeerAddress, connect};
+use super::pause::Pauses;
 use crate::raft::codec::frames::Channel;
 use crate::raft::codec::messages::{
     Inquiry, PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
@@ -68,7 +68,7 @@ struct Shared {
     /// Runtime of all connections to peers.
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, PeerState>>,
-    right_to_pause: Arc<Semaphore>,
+    pauses: Arc<Pauses>,
     /// Highest commit index that this node has put into an append request.
     announced_commit: AtomicU64,
 }
@@ -93,18 +93,9 @@ impl Network {
         executor: Executor,
     ) -> Network {
         let (runtime, peers) = (Handle::current(), Mutex::new(BTreeMap::new()));
-        let right_to_pause = Arc::new(Semaphore::new(1));
-        let announced_commit = AtomicU64::new(0);
-        let shared = Shared {
-            dialer,
-            identity,
-            lease,
-            executor,
-            runtime,
-            peers,
-            right_to_pause,
-            announced_commit,
-        };
+        let (pauses, announced_commit) = (Arc::default(), AtomicU64::new(0));
+        let shared =
+            Shared { dialer, identity, lease, executor, runtime, peers, pauses, announced_commit };
         Network { shared: Arc::new(shared) }
     }
 
@@ -197,6 +188,11 @@ impl Network {
         self.shared.announced_commit.load(Ordering::Acquire)
     }
 
+    /// Notes that a reader on a follower waits for the newest entries.
+    pub(crate) fn note_reader(&self) {
+        self.shared.pauses.note_reader();
+    }
+
     /// True while this node may have forgotten a promise.
     pub fn is_silent(&self) -> bool {
         self.promises().check(self.shared.identity.node()).is_err()
@@ -287,7 +283,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             target,
             known.address.clone(),
             known.room_bytes.clone(),
-            self.shared.right_to_pause.clone(),
+            self.shared.pauses.clone(),
         );
         PeerClient { shared: self.shared.clone(), target, known, append }
     }
