@@ -71,7 +71,7 @@ async fn a_c_program_runs_a_node_that_only_its_control_socket_opens_to_others() 
     quire(&["database", "create", "shop"])?;
     ensure!(quire(&["sql", "shop", count])?.contains("42"));
     ensure!(quire(&["cluster", "list"])?.contains(&u64::MAX.to_string()));
-    quire(&["health"])?;
+    quire(&["health", "--timeout", "30s"])?;
     quire(&["backup", "shop", "shop.backup"])?;
     let schedule = ["backup", "schedule", "add", "shop", "--every", "1h", "--keep", "1"];
     let refused = quire(&[&schedule[..], &[&dir.path().join("all").to_string_lossy()]].concat());

@@ -99,8 +99,9 @@ async fn members_that_are_recovered_apart_wait_for_the_newest() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut hosts = Host::all(3, dir.path(), &[])?;
     start(&mut hosts, Library::Quire).await?;
-    hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
     let members = leader_first(&mut hosts).await?;
+    // A voter is listed before its change is committed. This write commits it.
+    hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
     hosts[1].kill().await?;
     hosts[0].ask("exec INSERT INTO written VALUES(1), (2)").await?;
     hosts[0].kill().await?;

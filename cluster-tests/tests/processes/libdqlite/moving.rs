@@ -22,20 +22,28 @@ fn contents(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     file_names(dir)?.into_iter().map(|name| Ok((name.clone(), fs::read(dir.join(name))?))).collect()
 }
 
+fn index_of_snapshot(name: &str) -> Option<u64> {
+    name.split('-').nth(2)?.parse().ok()
+}
+
 /// Runs a real dqlite until it has a snapshot and later entries, and kills it. Returns its rows.
 async fn run_dqlite(hosts: &mut [Host]) -> Result<String> {
     start(hosts, Library::Debian).await?;
     hosts[0].wait_for_roles(&"0".repeat(hosts.len())).await?;
     let host = &mut hosts[0];
     host.ask("exec CREATE TABLE t(id INTEGER PRIMARY KEY, v)").await?;
-    for size in 0..150 {
-        host.ask(&format!("exec INSERT INTO t(v) VALUES(randomblob({}))", 8 + size * 50)).await?;
+    // It takes one each 64 entries. If the second were missing, the next start would take it.
+    for (sizes, index) in [(0..100, 64), (100..150, 128)] {
+        for size in sizes.map(|size| 8 + size * 50) {
+            host.ask(&format!("exec INSERT INTO t(v) VALUES(randomblob({size}))")).await?;
+        }
+        let has_snapshot = async || {
+            let names = file_names(&host.dir)?;
+            let mut whole = names.iter().filter(|it| names.contains(&format!("{it}.meta")));
+            Ok(whole.any(|it| index_of_snapshot(it) >= Some(index)).then_some(()))
+        };
+        wait_for("a snapshot", has_snapshot).await?;
     }
-    let has_snapshot = async || {
-        let names = file_names(&host.dir)?;
-        Ok(names.iter().any(|it| names.contains(&format!("{it}.meta"))).then_some(()))
-    };
-    wait_for("a snapshot", has_snapshot).await?;
     host.ask("exec DELETE FROM t WHERE id % 3 = 0").await?;
     host.ask("exec INSERT INTO t(v) VALUES(randomblob(90000))").await?;
     let rows = host.ask(ALL_ROWS).await?;
@@ -124,10 +132,10 @@ async fn a_damaged_or_cut_file_is_refused_by_its_name() -> Result<()> {
 
     let all = contents(&hosts[0].dir)?;
     let used = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
-    let index = |name: &str| name.split('-').nth(2).and_then(|it| it.parse::<u64>().ok());
     let newest = |is_kind: &dyn Fn(&str) -> bool| -> Result<(PathBuf, &[u8])> {
         let found = all.iter().filter(|(name, bytes)| is_kind(name) && used(bytes) > 0);
-        let (name, bytes) = found.max_by_key(|(name, _)| index(name)).context("a file")?;
+        let (name, bytes) =
+            found.max_by_key(|(name, _)| index_of_snapshot(name)).context("a file")?;
         Ok((hosts[0].dir.join(name), bytes))
     };
     let meta = newest(&|name| name.ends_with(".meta"))?;
