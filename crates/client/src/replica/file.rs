@@ -85,6 +85,13 @@ fn digest_of(file: &mut File, indexes: impl Iterator<Item = u64>) -> io::Result<
     Ok(digest)
 }
 
+impl Drop for LocalFile {
+    /// Closing is not enough: a child that another thread is starting has a copy of the descriptor.
+    fn drop(&mut self) {
+        let _ = self.revision_file.unlock();
+    }
+}
+
 impl LocalFile {
     pub(super) fn open(path: PathBuf) -> io::Result<LocalFile> {
         let (named, mut text) = (beside(&path, "-revision"), Vec::new());
@@ -210,5 +217,21 @@ impl Staging {
         }
         file.set_len(page_count * page.len() as u64)?;
         file.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::LocalFile;
+
+    #[test]
+    fn a_copy_of_its_descriptor_does_not_keep_a_closed_replica_locked() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || LocalFile::open(dir.path().join("shop.db"));
+        let first = open().unwrap();
+        let _inherited = first.revision_file.try_clone().unwrap();
+        assert!(open().is_err());
+        drop(first);
+        assert!(open().is_ok());
     }
 }
