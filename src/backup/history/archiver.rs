@@ -156,6 +156,8 @@ impl Archiver {
     ) -> Result<String> {
         let (header, to) =
             (header_of(&self.member, &snapshot, &name), recipients(&self.member).await?);
+        // The listing that showed no backup may have been of an empty mount point.
+        self.destination().await?;
         let replay = self.state.borrow().replay;
         let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &to).await?;
         self.state.send_modify(|state| state.replay -= replay);
