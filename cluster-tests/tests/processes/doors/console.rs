@@ -5,7 +5,7 @@ use cluster_tests::{Cluster, PATIENCE};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{control, follower};
+use super::{Http, control, follower};
 
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(any(lacks = "chromium", lacks = "javascript"), ignore = "needs chromium and javascript")]
@@ -21,5 +21,19 @@ async fn each_page_works_and_another_origin_can_do_nothing() -> Result<()> {
     browser.args(third.and_then(|id| cluster.pid(id)).map(|pid| pid.to_string()));
     browser.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/javascript"));
     ensure!(timeout(3 * PATIENCE, browser.kill_on_drop(true).status()).await??.success());
+    Ok(())
+}
+
+/// The console's menu has the databases of this route.
+#[tokio::test(flavor = "multi_thread")]
+async fn each_member_names_a_new_database_to_its_caller_at_once() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let mut leader = Http::plain(cluster.address(cluster.wait_for_leader().await?));
+    for (number, id) in cluster.running().repeat(4).into_iter().enumerate() {
+        let name = format!("shop{number}");
+        leader.ok(&format!("PUT /db/{name}"), "").await?;
+        let caller = Http::plain(cluster.address(id)).send("GET /caller", "").await?.json();
+        ensure!(caller["roles"][&name].is_string(), "node {id} lacks {name}: {caller}");
+    }
     Ok(())
 }

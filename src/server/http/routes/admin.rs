@@ -54,6 +54,7 @@ pub(super) async fn list_databases(call: HttpRequest) -> Answer {
 /// Tells the caller who it is, and its role on each database that it may read.
 pub(super) async fn describe_caller(call: HttpRequest) -> Answer {
     call.client.require(Need::AnyRole).await?;
+    call.member().try_to_catch_up().await;
     let (rules, caller) = (call.context().access.rules(), &call.client.caller);
     let role = |name: DatabaseName| {
         let role = rules.check(caller, Need::On(name.as_str(), Permission::Read)).ok()?;
