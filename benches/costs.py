@@ -19,7 +19,7 @@ import stores
 # The operations to run, and the limit for one: a fifth above its count, which varies with the
 # size of the groups that share a sync.
 WORKLOADS = {
-    "insert:1": (300, 265_000),
+    "insert:1": (300, 240_000),
     "insert:64": (2000, 84_000),
     "read:64": (3000, 26_000),
     "txn100:8": (24, 5_400_000),
