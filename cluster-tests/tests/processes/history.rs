@@ -307,6 +307,7 @@ async fn nothing_goes_into_an_empty_directory_in_the_place_of_the_archive() -> R
         let status = || refused(&cluster.quire(&["archive", "status"])?, "mount its storage");
         wait_for("an error", async || Ok(status().ok())).await?;
     }
+    refused(&cluster.quire(&["history", "shop"])?, "mount its storage")?;
     assert_eq!(file_names(Path::new(&archive))?, [""; 0]);
     exchange()?;
     assert_eq!(restore(&cluster, "latest", &[])?.1, 1);

@@ -13,7 +13,7 @@ use crate::member::{ArchiveState, Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_backup::encryption::Recipients;
-use quire_backup::history::{Directory, Summary, directory_of, mark, summarize};
+use quire_backup::history::{Directory, Summary, check_mark, directory_of, mark, summarize};
 use quire_backup::owner::cluster_name;
 use quire_backup::{Place, destination};
 use quire_base::{DatabaseName, NodeId, limits};
@@ -251,8 +251,12 @@ pub(crate) async fn summary(member: &Arc<Member>, name: &DatabaseName) -> Result
     let read = async {
         let mut lines = Vec::new();
         for Archive { id, destination, .. } in &all {
-            let place = directory_of(&Place::parse(destination).await?, &cluster, *id);
-            lines.extend(Directory::list(place).await?.lines());
+            let place = Place::parse(destination).await?;
+            let found = Directory::list(directory_of(&place, &cluster, *id)).await?.lines();
+            if found.is_empty() {
+                check_mark(&place).await?;
+            }
+            lines.extend(found);
         }
         summarize(&lines).await
     };
