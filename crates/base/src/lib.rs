@@ -33,6 +33,8 @@ pub mod sqlite_file;
 pub mod threads;
 #[cfg(feature = "node")]
 pub mod wake_pipe;
+#[cfg(feature = "node")]
+pub mod wake_self;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

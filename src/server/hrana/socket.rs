@@ -8,6 +8,7 @@ mod lane;
 mod transport;
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 
 use futures::channel::mpsc;
@@ -23,6 +24,7 @@ use crate::server::client::memory::request_charge;
 use crate::server::http::problem::{Answer, Problem};
 use crate::server::http::request::HttpRequest;
 use quire_base::memory::{Account, Held};
+use quire_base::wake_self::polled_again;
 use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
@@ -61,7 +63,7 @@ pub(in crate::server) async fn upgrade(streams: Arc<Streams>, call: HttpRequest)
             let frame_bytes = call.context().frame_bytes_max;
             let hello = async |first: Message| Socket::open(streams, &call, &account, first).await;
             let serve = |socket: Socket, reader, replies| socket.serve(reader, replies);
-            transport::run(upgraded, &account, frame_bytes, hello, serve).await;
+            polled_again(pin!(transport::run(upgraded, &account, frame_bytes, hello, serve))).await;
         }
     };
     call.continue_with(Box::pin(serve));
@@ -109,7 +111,7 @@ impl Socket {
     async fn serve(mut self, mut reader: Reader, replies: mpsc::UnboundedSender<Reply>) -> Closing {
         let (call, places) = (self.call.clone(), self.places.clone());
         let (add, mut added) = mpsc::unbounded::<BoxFuture<'static, ()>>();
-        let mut run = std::pin::pin!(async {
+        let mut run = pin!(async {
             let mut lanes = FuturesUnordered::new();
             loop {
                 tokio::select! {
@@ -189,17 +191,16 @@ impl Socket {
                 }
             }
         };
-        let answer = match queued {
+        Ok(match queued {
             Ok(Some(queue)) => {
                 let call = self.call.clone();
                 // A stream reads its queue until the queue is closed.
                 let _ = queue.unbounded_send(Job { id, request, call, place, held });
-                return Ok(None);
+                None
             }
-            Ok(None) => lane::done(id, request.kind),
-            Err(problem) => lane::failed(id, &json!(problem)),
-        };
-        Ok(Some(Reply::new(answer, Some(place))))
+            Ok(None) => Some(lane::done(id, request.kind, place)),
+            Err(problem) => Some(Reply::new(lane::failed(id, &json!(problem)), Some(place))),
+        })
     }
 
     fn open_stream(

@@ -48,12 +48,12 @@ pub(super) struct Job {
 }
 
 /// Returns the answer to a request that has no result.
-pub(super) fn done(id: i32, kind: RequestKind) -> Vec<u8> {
+pub(super) fn done(id: i32, kind: RequestKind, place: OwnedSemaphorePermit) -> Reply {
     let mut out =
         format!(r#"{{"type":"response_ok","request_id":{id},"response":{{"type":"#).into();
     crate::sqlite::json::put(&mut out, &kind);
     out.extend_from_slice(b"}}");
-    out
+    Reply::receipt(out, place)
 }
 
 pub(super) fn failed(id: i32, error: &Value) -> Vec<u8> {
@@ -102,7 +102,7 @@ impl Lane {
         mut jobs: mpsc::UnboundedReceiver<Job>,
         replies: mpsc::UnboundedSender<Reply>,
     ) {
-        let (mut next, mut unsent) = (None, None);
+        let mut next = None;
         loop {
             let Some(job) = (if next.is_some() { next } else { self.wait(&mut jobs).await }) else {
                 return;
@@ -110,18 +110,7 @@ impl Lane {
             next = jobs.try_recv().ok();
             let closes =
                 next.as_ref().is_some_and(|it| it.request.kind == RequestKind::CloseStream);
-            let is_open = job.request.kind == RequestKind::OpenStream;
-            let reply = self.answer(job, closes).await;
-            // The answer to `open_stream` shares a packet with the next one.
-            if is_open && next.is_some() {
-                unsent = Some(reply);
-                continue;
-            }
-            unsent
-                .take()
-                .into_iter()
-                .chain([reply])
-                .for_each(|it| drop(replies.unbounded_send(it)));
+            let _ = replies.unbounded_send(self.answer(job, closes).await);
         }
     }
 
@@ -170,11 +159,11 @@ impl Lane {
                 if let Some(close) = self.close() {
                     Box::pin(close).await;
                 }
-                return Reply::new(done(id, request.kind), Some(place));
+                return done(id, request.kind, place);
             }
             (RequestKind::OpenStream | RequestKind::CloseCursor, _) => {
                 self.entries = None;
-                return Reply::new(done(id, request.kind), Some(place));
+                return done(id, request.kind, place);
             }
             (_, State::Failed(error)) => Err(Fault::OfRequest(error.clone())),
             (RequestKind::FetchCursor, _) => Box::pin(self.fetch(&request, &mut out)).await,

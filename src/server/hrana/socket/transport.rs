@@ -8,6 +8,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use axum_core::body::Body;
 use axum_core::response::Response;
@@ -43,6 +44,10 @@ const PROTOCOLS: [&str; 3] = ["hrana3", "hrana2", "hrana1"];
 /// Longest reason in a closing frame.
 const REASON_BYTES_MAX: usize = 123;
 
+/// A receipt waits this long to share a packet with a result. Most clients open and close a stream
+/// for each statement, and wait for neither receipt.
+const RECEIPT_DELAY_MAX: Duration = Duration::from_millis(1);
+
 type Io = TokioIo<Upgraded>;
 type WebSocket = WebSocketStream<Join<Metered, WriteHalf<Io>>>;
 
@@ -67,13 +72,19 @@ impl Closing {
 /// A message for the client. It keeps its memory and its request's place until it is sent.
 pub(super) struct Reply {
     json: Vec<u8>,
+    is_receipt: bool,
     _place: Option<OwnedSemaphorePermit>,
     pub held: Option<Held>,
 }
 
 impl Reply {
     pub(super) fn new(json: Vec<u8>, place: Option<OwnedSemaphorePermit>) -> Reply {
-        Reply { json, _place: place, held: None }
+        Reply { json, is_receipt: false, _place: place, held: None }
+    }
+
+    /// Returns an answer without a result, which can wait for [`RECEIPT_DELAY_MAX`].
+    pub(super) fn receipt(json: Vec<u8>, place: OwnedSemaphorePermit) -> Reply {
+        Reply { is_receipt: true, ..Reply::new(json, Some(place)) }
     }
 }
 
@@ -145,6 +156,13 @@ async fn write(
     let mut sending = Vec::new();
     while let Some(first) = queued.next().await {
         sending.push(first);
+        let result = async {
+            while sending.last()?.is_receipt {
+                sending.push(queued.next().await?);
+            }
+            Some(())
+        };
+        let _ = timeout(RECEIPT_DELAY_MAX, result).await;
         sending.extend(std::iter::from_fn(|| queued.try_recv().ok()));
         let send = async {
             for reply in sending.iter_mut().filter(|reply| !reply.json.is_empty()) {
