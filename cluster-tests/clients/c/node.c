@@ -3,9 +3,13 @@
 #include <dirent.h>
 #include <dqlite.h>
 #include <signal.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
 
 #define CHECK(condition) \
 	do { \
@@ -28,6 +32,18 @@ static int names_in(const char *path) {
 static int never_connects(void *arg, const char *address, int *fd) {
 	(void)arg, (void)address, (void)fd;
 	return 1;
+}
+
+/* True when the node's socket accepts a connection, and closes it. */
+static bool is_vacant(void) {
+	const char *name = dqlite_node_get_bind_address(node);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+	strcpy(address.sun_path + 1, name + 1);
+	int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+	socklen_t length = offsetof(struct sockaddr_un, sun_path) + strlen(name);
+	bool is_closed = !connect(fd, (struct sockaddr *)&address, length) && !read(fd, &address, 1);
+	close(fd);
+	return is_closed;
 }
 
 static void misuse(const char *dir) {
@@ -91,6 +107,10 @@ int main(int count, char **arguments) {
 	CHECK(strstr(dqlite_node_errmsg(second), "another node uses"));
 	dqlite_node_destroy(second);
 	CHECK(dqlite_node_handover(node) == DQLITE_OK && dqlite_node_stop(node) == DQLITE_OK);
+
+	/* go-dqlite panics if the socket of a stopped node refuses it. The name stays usable. */
+	CHECK(is_vacant() && is_vacant());
+	CHECK(dqlite_node_start(node) == DQLITE_OK && dqlite_node_stop(node) == DQLITE_OK && is_vacant());
 
 	/* As LXD does it, but with the largest id. */
 	uint64_t index, term;

@@ -11,3 +11,4 @@ mod ffi;
 mod handle;
 mod running;
 mod signals;
+mod vacant;

@@ -1,0 +1,76 @@
+//! Keeps the socket of a node that has ended, and closes each connection to it.
+//!
+//! go-dqlite's `WithExternalConn` goes on passing connections to that socket, and panics if one is
+//! refused. dqlite's members call again after a second, when most programs have ended. Ours call at
+//! once.
+//!
+//! *Invariant*: only a name like those that Linux chooses is kept. Another process may want any other.
+
+use std::collections::VecDeque;
+use std::os::unix::net::UnixListener;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::thread::{Builder, JoinHandle};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::bind::Bound;
+
+const KEPT_MAX: usize = 8;
+
+/// Pause after a failure, such as a lack of descriptors.
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// The thread ends at its first failure after the sender is dropped.
+type Kept = (Vacant, Sender<()>, JoinHandle<()>);
+
+/// The oldest is the first.
+static KEPT: Mutex<VecDeque<Kept>> = Mutex::new(VecDeque::new());
+
+pub(crate) struct Vacant {
+    address: String,
+    listener: UnixListener,
+}
+
+impl Vacant {
+    pub(crate) fn of(bound: &Bound, address: &str) -> Option<Vacant> {
+        let is_chosen =
+            |name: &&str| name.len() == 5 && name.bytes().all(|it| it.is_ascii_hexdigit());
+        address.strip_prefix('@').filter(is_chosen)?;
+        let Bound::Abstract(listener) = bound else { return None };
+        Some(Vacant { address: address.to_owned(), listener: listener.try_clone().ok()? })
+    }
+
+    /// The node must have ended. Returns `None` if the socket is closed instead.
+    pub(crate) fn keep(self) -> Option<()> {
+        let listener = self.listener.try_clone().ok()?;
+        listener.set_nonblocking(false).ok()?;
+        let (goes_on, wanted) = channel();
+        let close_each = move || {
+            while listener.accept().is_ok()
+                || wanted.recv_timeout(RETRY_AFTER) == Err(RecvTimeoutError::Timeout)
+            {}
+        };
+        let thread = Builder::new().name("quire-vacant".to_owned()).spawn(close_each).ok()?;
+        let mut kept = KEPT.lock();
+        if kept.len() == KEPT_MAX {
+            kept.pop_front().map(end);
+        }
+        kept.push_back((self, goes_on, thread));
+        Some(())
+    }
+}
+
+/// Lets this process bind `address` again.
+pub(crate) fn free(address: &str) {
+    let mut kept = KEPT.lock();
+    let at = kept.iter().position(|(vacant, ..)| vacant.address == address);
+    at.and_then(|at| kept.remove(at)).map(end);
+}
+
+fn end((vacant, goes_on, thread): Kept) -> Option<()> {
+    drop(goes_on);
+    // This fails the thread's `accept`.
+    rustix::net::shutdown(&vacant.listener, rustix::net::Shutdown::Both).ok()?;
+    thread.join().ok()
+}
