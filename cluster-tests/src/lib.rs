@@ -318,6 +318,20 @@ impl Cluster {
         wait_for(&what, async || Ok(self.leader().await)).await
     }
 
+    /// Makes `to` the leader, or any other node. Under load a handover can fail, so it is repeated.
+    pub async fn transfer(&self, to: Option<usize>) -> Result<()> {
+        let (old, client) = (self.wait_for_leader().await?, self.client()?);
+        wait_for("a handover", async || {
+            let leader = self.wait_for_leader().await?;
+            if to.map_or(leader != old, |to| leader == to) {
+                return Ok(Some(()));
+            }
+            let _ = client.transfer(to.map(|to| to as u64)).await;
+            Ok(None)
+        })
+        .await
+    }
+
     /// Waits until all nodes agree on a leader, all are members, and as many as possible vote.
     async fn wait_for_members(&mut self) -> Result<()> {
         let nodes = self.nodes.len();

@@ -76,9 +76,7 @@ async fn move_leadership(cluster: &mut Cluster) -> Result<()> {
     let (handovers, stops) = if long { MOVES_LONG } else { MOVES };
     for _ in 0..handovers {
         wait_for_rows(cluster, "moves", 50).await?;
-        let leader = cluster.wait_for_leader().await?;
-        cluster.client()?.transfer(None).await?;
-        ensure!(cluster.wait_for_leader().await? != leader, "node {leader} leads still");
+        cluster.transfer(None).await?;
     }
     for _ in 0..stops {
         wait_for_rows(cluster, "moves", 50).await?;

@@ -208,7 +208,7 @@ async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
 async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
     let mut cluster = start(Options::new(3)).await?;
     cluster.wait_for_roles("VVV").await?;
-    ensure!(cluster.quire(&["cluster", "transfer", "2"])?.status.success());
+    cluster.transfer(Some(2)).await?;
     cluster.kill(1)?;
     cluster.restart(1)?;
     cluster.wait_for_roles("VVV").await?;

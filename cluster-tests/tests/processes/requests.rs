@@ -337,7 +337,7 @@ async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()>
     let told = sent.ask(&Request::Leader).await?;
     let address = cluster.address(leader).into();
     assert_eq!(told, Said::Message(Response::Node { id: u64::try_from(leader)?, address }));
-    cluster.client()?.transfer(None).await?;
+    cluster.transfer(None).await?;
     assert_eq!(sent.ask(&open("sent")).await?, Said::Message(Response::Db { id: 0 }));
     let not_leader = Some((10250, "not leader".to_owned()));
     assert_eq!(sent.exec("CREATE TABLE t(a)").await?.failure(), not_leader);

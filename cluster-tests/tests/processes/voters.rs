@@ -54,9 +54,7 @@ async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Resul
     let mut cluster = Cluster::start_with(automatic(3)).await?;
     let admin = cluster.client()?;
     create(&admin).await?;
-    if cluster.wait_for_leader().await? != 1 {
-        admin.transfer(Some(1)).await?;
-    }
+    cluster.transfer(Some(1)).await?;
     cluster.kill(2)?;
     insert(&cluster.client()?, 1).await?;
     cluster.kill_all()?;
@@ -116,9 +114,7 @@ async fn a_voter_of_which_its_name_alone_is_left_is_as_one_that_lost_all() -> Re
 async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
     create(&cluster.client()?).await?;
-    if cluster.wait_for_leader().await? != 1 {
-        cluster.client()?.transfer(Some(1)).await?;
-    }
+    cluster.transfer(Some(1)).await?;
     let (dir, copy) = (cluster.dir(3).to_owned(), cluster.dir(3).with_extension("copy"));
     cluster.kill(3)?;
     copy_dir(&dir, &copy)?;

@@ -177,7 +177,7 @@ async fn each_replica_of_libsql_gets_all_that_it_lacks() -> Result<()> {
             .await?;
         if turn % 12 == 0 {
             cluster.checkpoint("shop").await?;
-            cluster.client()?.transfer(None).await?;
+            cluster.transfer(None).await?;
         }
         for (at, replica) in all.iter_mut().enumerate().filter(|(at, _)| turn % (at * at + 1) == 0)
         {

@@ -240,9 +240,7 @@ async fn a_transaction_ends_with_its_leader() -> Result<()> {
     for case in Case::all(&admin, &[Remote, Transactions]).await? {
         open.push((case.begin().await?, case));
     }
-    admin.trusted.transfer(None).await?;
-    wait_for("another leader", async || Ok(cluster.leader().await.filter(|id| *id != leader)))
-        .await?;
+    cluster.transfer(None).await?;
     for (mut client, case) in open {
         client.fails("COMMIT", "leader").await.context(case.protocol.name)?;
         case.has_rows(0).await.context(case.protocol.name)?;

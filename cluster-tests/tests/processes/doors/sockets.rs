@@ -181,9 +181,7 @@ async fn a_socket_outlives_its_leader_and_its_transaction_does_not() -> Result<(
         socket.rows(1, "BEGIN CONCURRENT").await?;
         socket.rows(1, "INSERT INTO t VALUES('lost')").await?;
     }
-    let old = cluster.wait_for_leader().await?;
-    cluster.client()?.transfer(None).await?;
-    wait_for("another leader", async || Ok(cluster.leader().await.filter(|id| *id != old))).await?;
+    cluster.transfer(None).await?;
     for socket in &mut sockets {
         for _ in 0..2 {
             fails(socket.rows(1, "INSERT INTO t VALUES('alone')").await, "rolled back")?;

@@ -90,13 +90,7 @@ impl Fleet {
         let cluster = Cluster::start_with(options).await?;
         let fleet = Fleet { cluster, builds, old, new };
         fleet.wait_open(&[1, 2, 3]).await?;
-        if fleet.cluster.wait_for_leader().await? != 1 {
-            fleet.client()?.transfer(Some(1)).await?;
-        }
-        wait_for("node 1 to lead", async || {
-            Ok((fleet.cluster.leader().await == Some(1)).then_some(()))
-        })
-        .await?;
+        fleet.cluster.transfer(Some(1)).await?;
         Ok(fleet)
     }
 
