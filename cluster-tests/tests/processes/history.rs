@@ -61,14 +61,6 @@ async fn kill_leader(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(leader)
 }
 
-async fn lead(cluster: &Cluster, id: usize) -> Result<()> {
-    wait_for("a transfer", async || {
-        cluster.quire(&["cluster", "transfer", &id.to_string()])?;
-        Ok((cluster.leader().await == Some(id)).then_some(()))
-    })
-    .await
-}
-
 /// What the only writer of a database has seen.
 #[derive(Default)]
 struct Seen {
@@ -236,6 +228,62 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
         &quire(&[&alone[..], &NO_CLUSTER].concat(), &[])?,
         "the archive of store ends with version",
     )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_two_databases_had_never_gives_the_wrong_one() -> Result<()> {
+    let (cluster, archive) = start(Options::new(1)).await?;
+    run(&cluster, &["sql", "next", TABLE])?;
+    run(&cluster, &["archive", "on", "next", &archive])?;
+    for (name, x) in [("shop", "old"), ("shop", "old"), ("next", "new")] {
+        run(&cluster, &["sql", name, &format!("INSERT INTO t(x) VALUES('{x}')")])?;
+    }
+    // A commit has its time to 10 ms.
+    let pause = async || {
+        tokio::time::sleep(SECOND / 10).await;
+        let now = show(SystemTime::now());
+        tokio::time::sleep(SECOND / 10).await;
+        now
+    };
+    let before = pause().await;
+    run(&cluster, &["database", "rename", "shop", "prev"])?;
+    run(&cluster, &["history", "prev"])?;
+    let between = pause().await;
+    run(&cluster, &["database", "rename", "next", "shop"])?;
+    run(&cluster, &["history", "prev"])?;
+
+    let read = |as_of: &str| cluster.quire(&["sql", "--as-of", as_of, "shop", "SELECT x FROM t"]);
+    refused(&read("2")?, "fits several histories")?;
+    refused(&read("3")?, "fits only a database that was renamed")?;
+    refused(&read(&between)?, "fits several histories")?;
+    let (then, now) = (read(&before)?, read("latest")?);
+    warned(&then, "this shop was renamed to prev")?;
+    ensure!(printed(&then)?.contains("old") && printed(&now)?.contains("new"), "{then:?} {now:?}");
+
+    let all = ["restore", "--all", &archive, "--as-of", &before, "--no-archives", "--replace"];
+    let all = cluster.quire(&all)?;
+    warned(&all, "this next was renamed to shop")?;
+    ensure!(!String::from_utf8_lossy(&all.stderr).contains("left out"), "{all:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_has_moved_does_not_pass_for_complete() -> Result<()> {
+    let (cluster, first) = start(Options::new(1)).await?;
+    let second = cluster.scratch("second");
+    run(&cluster, &["archive", "off", "shop"])?;
+    run(&cluster, &["archive", "on", "shop", &second])?;
+    for (place, name, is_behind) in [(&first, "a", true), (&second, "b", false)] {
+        let output =
+            cluster.quire(&["restore", "shop", place, "--as-of", "latest", "--into", name])?;
+        printed(&output)?;
+        assert_eq!(
+            warned(&output, "later commits may be missing").is_ok(),
+            is_behind,
+            "{output:?}"
+        );
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -443,7 +491,7 @@ async fn a_leader_that_began_with_a_snapshot_gets_the_entries_from_another_membe
     cluster.restart(away)?;
     wait_for("a snapshot", async || Ok(cluster.log(away).find("the snapshot is installed")))
         .await?;
-    lead(&cluster, away).await?;
+    cluster.transfer(Some(away)).await?;
     put_back(&archive)?;
     assert_eq!(ends(&cluster).await?, ["open"]);
     check(&cluster, &seen.lock(), 8, &[])
@@ -598,7 +646,7 @@ async fn manual_the_archive_waits_while_an_earlier_version_leads() -> Result<()>
         cluster.restart(id)?;
         cluster.wait_for_leader().await?;
     }
-    lead(&cluster, 1).await?;
+    cluster.transfer(Some(1)).await?;
     run(&cluster, &["sql", "shop", TABLE])?;
     warned(
         &cluster.quire(&["archive", "on", "shop", &cluster.scratch("archive")])?,
@@ -608,7 +656,7 @@ async fn manual_the_archive_waits_while_an_earlier_version_leads() -> Result<()>
     refused(&cluster.quire(&["backup", "encrypt", public.trim()])?, "upgrade all members first")?;
     let (client, seen) = (cluster.client()?, Mutex::default());
     for id in [1, 3, 2] {
-        lead(&cluster, id).await?;
+        cluster.transfer(Some(id)).await?;
         for _ in 0..4 {
             write(&client, &seen, 100).await?;
         }

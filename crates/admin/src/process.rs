@@ -42,6 +42,11 @@ pub fn note(line: impl std::fmt::Display) {
     let _ = writeln!(std::io::stderr(), "{}", one_line(&line.to_string()));
 }
 
+/// Returns `text` as one word of a command that the user can paste.
+pub(crate) fn shell_word(text: &str) -> String {
+    shlex::try_quote(text).unwrap_or(text.into()).into_owned()
+}
+
 /// Prints each item as one line of JSON.
 pub fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> Result<()> {
     Ok(lines

@@ -43,7 +43,8 @@ async fn named(member: &Arc<Member>, name: &DatabaseName) -> Result<Vec<Archive>
     all.retain(|it| it.database == name.as_str());
     if all.is_empty() {
         refuse(format!(
-            "{name} has no archive now: see `quire archive on`, or name the place of an earlier one"
+            "{name} has no archive now: see `quire archive on`. `quire history` and `restore` read \
+             an earlier one if you name the place"
         ))
     } else {
         Ok(all)
@@ -222,7 +223,7 @@ async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Failure> {
     match while_leading(member, flush).await? {
         Some(()) => Ok(()),
         None => refuse(format!(
-            "the archive is behind: {}",
+            "the archive cannot be brought up to date: {}",
             error.as_deref().unwrap_or("its destination is slow or away")
         )),
     }

@@ -21,7 +21,7 @@ use quire_output::escape::one_line;
 
 use super::database::{ClusterArgs, explain};
 use super::upload::{UNCHANGED, UNKNOWN};
-use crate::process::{note, say, unless_interrupted};
+use crate::process::{note, say, shell_word, unless_interrupted};
 
 /// Words of the node and of SQLite for a damaged database. A `DbError` has no code.
 const DAMAGED: [&str; 4] =
@@ -223,7 +223,7 @@ impl Erasures {
     }
 
     fn advice(&self, file: &Path) -> String {
-        format!("run `quire erasures repeat {} {}`", self.name, file.display())
+        format!("run `quire erasures repeat {} {}`", self.name, shell_word(&file.to_string_lossy()))
     }
 }
 

@@ -129,7 +129,8 @@ fn listed(all: impl DoubleEndedIterator<Item = String>) -> String {
     all.rev().take(LISTED_MAX).collect::<Vec<_>>().join("; ")
 }
 
-/// `lines` are ordered by their last time. A database that had the name `database` then comes first.
+/// `lines` are ordered by their last time. A time means the database that had the name `database`
+/// then. A version does not say when, so it must fit only the one that has the name last.
 pub async fn choose<'a>(
     lines: &'a [Line],
     database: &str,
@@ -143,15 +144,21 @@ pub async fn choose<'a>(
             found.push(choice);
         }
     }
-    if found.iter().any(|it| it.database == database) {
+    let describe = |it: &Choice<'_>| {
+        let (line, name, end) = (&it.line.name, it.line.database(), it.line.latest_ms());
+        format!("--line {line} --as-of {} ({name}, until {})", it.version, show_time(end))
+    };
+    let has_name = |line: &Line| line.database() == database;
+    if !matches!(as_of, AsOf::Version(_)) && found.iter().any(|it| it.database == database) {
         found.retain(|it| it.database == database);
+    } else if let [only] = &found[..]
+        && !has_name(only.line)
+        && lines.iter().any(has_name)
+    {
+        bail!("{as_of} fits only a database that was renamed: to use it, give {}", describe(only));
     }
     let is_one_cluster = found.windows(2).all(|two| two[0].line.cluster() == two[1].line.cluster());
     if found.len() > 1 && !(as_of == AsOf::Latest && is_one_cluster) {
-        let describe = |it: &Choice<'_>| {
-            let end = show_time(it.line.latest_ms());
-            format!("--line {} --as-of {} (that line ends at {end})", it.line.name, it.version)
-        };
         bail!("{as_of} fits several histories: choose from {}", listed(found.iter().map(describe)));
     }
     found.pop().with_context(|| {

@@ -14,6 +14,7 @@ use rusqlite::{Connection, OpenFlags};
 use serde::Deserialize;
 
 use quire_backup::Place;
+use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{self, AsOf, Line, Rebuilt, show_time};
 use quire_base::DatabaseName;
@@ -72,8 +73,10 @@ fn parse_at(text: &str, now: Timestamp, zone: &TimeZone) -> Result<AsOf> {
 /// The places of an archive.
 pub(in crate::data) struct Source {
     places: Vec<Place>,
-    /// The cluster that has confirmed that its archive there is complete.
+    /// The running cluster, if it archives the database.
     cluster: Option<String>,
+    /// True when that cluster has confirmed that its archive in these places is complete.
+    is_complete: bool,
 }
 
 impl Source {
@@ -92,21 +95,25 @@ impl Source {
             .call(Method::POST, &format!("/db/{database}/archive"), serde_json::Value::Null)
             .await;
         let flushed = flushed.and_then(|answer| Ok(serde_json::from_value::<Flushed>(answer)?));
-        let (texts, cluster) = match place {
-            Some(place) => (vec![place.to_owned()], flushed.ok().map(|it| it.cluster)),
-            None => {
+        let (texts, cluster, is_complete) = match (place, flushed) {
+            (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
+            (Some(place), Ok(Flushed { destinations, cluster })) => {
+                let is_same = find_same(place, destinations).await.last() == Some(&true);
+                (vec![place.to_owned()], Some(cluster), is_same)
+            }
+            (None, flushed) => {
                 let flushed = flushed.map_err(|error| match format!("{error:#}") {
                     error if error.contains("name the place") => anyhow!(error),
-                    error => anyhow!("{error}; or name the place of the archive"),
+                    error => anyhow!("{error}. `quire restore` needs no answer if you name the place of the archive"),
                 })?;
-                (flushed.destinations, Some(flushed.cluster))
+                (flushed.destinations, Some(flushed.cluster), true)
             }
         };
         let mut places = Vec::new();
         for text in texts {
             places.push(Place::parse(&text).await?);
         }
-        Ok(Source { places, cluster })
+        Ok(Source { places, cluster, is_complete })
     }
 
     /// Returns the lines with the name `only`, or of the cluster `only`. Without it, returns those
@@ -133,13 +140,13 @@ impl Source {
 
     /// Only a running cluster can tell that the newest file is missing.
     pub(in crate::data) fn note_end(&self, lines: &[Line]) {
-        if let Some(line) =
-            lines.last().filter(|line| Some(line.cluster()) != self.cluster.as_deref())
-        {
+        let confirmed = self.cluster.as_deref().filter(|_| self.is_complete);
+        if let Some(line) = lines.last().filter(|line| Some(line.cluster()) != confirmed) {
             let (name, version, time) =
                 (line.database(), line.last_version(), show_time(line.latest_ms()));
             note(format_args!(
-                "note: the archive of {name} ends with version {version} at {time}; no running cluster confirms that"
+                "note: the archive of {name} ends with version {version} at {time}. No running \
+                 cluster keeps it up to date, so later commits may be missing"
             ));
         }
     }
@@ -160,6 +167,10 @@ impl Source {
                 let choice = history::choose(&lines, database.as_str(), as_of, keys).await?;
                 let rebuilt =
                     history::rebuild(choice.line, choice.version, keys, directory).await?;
+                let last_name = choice.line.database();
+                if last_name != database.as_str() {
+                    note(format_args!("note: this {database} was renamed to {last_name}"));
+                }
                 if as_of == AsOf::Latest {
                     self.note_end(std::slice::from_ref(choice.line));
                 }
@@ -178,7 +189,7 @@ impl Source {
 
     /// For a whole cluster, which need not run.
     pub(in crate::data) fn at(place: Place) -> Source {
-        Source { places: vec![place], cluster: None }
+        Source { places: vec![place], cluster: None, is_complete: false }
     }
 }
 

@@ -13,7 +13,7 @@ use quire_base::DatabaseName;
 
 use crate::api::{Api, text};
 use crate::cluster::users::saved;
-use crate::process::{note, say};
+use crate::process::{note, say, shell_word};
 
 /// A cluster has only the tables that it has used.
 const TABLES: &str = "
@@ -60,7 +60,7 @@ fn note_differences(archives: &Json, restored: &[DatabaseName]) {
     let is_missing = |name: &str| name != "_quire" && restored.iter().all(|it| it.as_str() != name);
     for (name, archive) in archives.as_object().into_iter().flatten().filter(|it| is_missing(it.0))
     {
-        let place = text(&archive["destination"]);
+        let place = shell_word(text(&archive["destination"]));
         note(format_args!(
             "note: {name} is not restored. `quire history {name} {place}` shows its archive"
         ));

@@ -72,7 +72,8 @@ async fn check_free(
         .find(|name| !args.replace && existing.iter().any(|it| it == name.as_str()))
     {
         Some(name) => {
-            bail!("the database {name} exists: use --replace to replace it, or --into{UNCHANGED}")
+            let or = if args.which.one().is_some() { ", or --into with a free name" } else { "" };
+            bail!("the database {name} exists: use --replace to replace it{or}{UNCHANGED}")
         }
         None => Ok(()),
     }
@@ -142,8 +143,10 @@ pub(super) async fn restore_cluster(args: &RestoreArgs, place: &str, as_of: AsOf
             targets.insert(DatabaseName::stored(&name)?, (line, as_of));
         }
     }
-    for line in lines.iter().filter(|it| targets.keys().all(|name| name.as_str() != it.database()))
-    {
+    let is_back = |line: &Line| {
+        targets.iter().any(|(name, it)| name.as_str() == line.database() || it.0.name == line.name)
+    };
+    for line in lines.iter().filter(|line| !is_back(line)) {
         note(format_args!(
             "note: line {} of {} is left out: that database was dropped, replaced or not made yet",
             line.name,
