@@ -150,6 +150,10 @@ impl ClientSession {
         (self.client.caller, self.rules) = (client.caller.clone(), None);
     }
 
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
     pub(crate) fn set_read_only(&mut self, is_read_only: bool) {
         if self.is_read_only != is_read_only {
             (self.is_read_only, self.rules) = (is_read_only, None);

@@ -250,7 +250,11 @@ impl Run {
             _ => false,
         };
         if !is_lost {
-            return failure.into();
+            let mut problem = Problem::from(failure);
+            if problem.code == "SQLITE_AUTH" && self.stream.session.session.is_read_only() {
+                problem.message += ", which a READONLY transaction never has";
+            }
+            return problem;
         }
         self.stream.note_end(StreamEnd::LeaderChanged);
         self.fail(if self.has_committed || matches!(failure, Failure::LeadershipLost) {

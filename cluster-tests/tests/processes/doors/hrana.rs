@@ -95,6 +95,9 @@ async fn every_kind_of_request_is_answered() -> Result<()> {
         (&results[5]["error"]["code"], &results[7]["error"]["code"]),
         (&json!("SQLITE_AUTH"), &json!("SQL_MANY_STATEMENTS"))
     );
+    let refusal =
+        "not authorized: this needs the role write, which a READONLY transaction never has";
+    assert_eq!(results[5]["error"]["message"], refusal);
     assert_eq!(results[6]["error"]["message"], "the text has more than one statement");
     assert_eq!((&results[9]["type"], &answer["baton"]), (&json!("ok"), &Value::Null));
     Ok(())
@@ -214,7 +217,7 @@ async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()
     );
 
     let moved = begin(&mut http, "shop").await?;
-    secure.cluster.client()?.transfer(Some(id as u64)).await?;
+    secure.cluster.transfer(Some(id)).await?;
     check_error(&pipeline(&mut http, "shop", &moved, &commit).await?, "TRANSACTION_LOST")?;
 
     let mut http = secure.http(follower(&secure.cluster).await?, &secure.admin)?;
@@ -260,7 +263,7 @@ async fn a_new_leader_replaces_a_stream_unless_a_result_would_be_wrong() -> Resu
     let lines = http.send("POST /db/shop/v3/cursor", steps).await?.text();
     let head: Value = serde_json::from_str(lines.lines().next().context("a line")?)?;
 
-    cluster.client()?.transfer(None).await?;
+    cluster.transfer(None).await?;
     for ((_, after, expected), baton) in cases.into_iter().zip(&batons) {
         let answer = pipeline(&mut http, "shop", baton, &requests(after)).await?.json();
         assert_eq!(kinds(&answer), expected, "{after:?}: {answer}");
