@@ -37,7 +37,8 @@ enum Door {
     Http,
     /// A pipeline with a baton.
     HttpStream,
-    /// Three messages, as `@libsql/client` sends them: open a stream, execute, close.
+    /// Three messages, as `@libsql/client` sends them: open a stream, execute, close. It waits only
+    /// for the result.
     Socket,
     /// One message on an open stream.
     SocketStream,
@@ -88,12 +89,21 @@ async fn send(
                 for request in &requests {
                     ids.push(socket.send(request.clone()).await?);
                 }
-                for id in ids {
-                    socket.answer(id).await?;
-                }
+                socket.answer(ids[ids.len() / 2]).await?;
             }
         }
     }
+    Ok(())
+}
+
+/// Sends the requests of all clients with `@libsql/client`.
+async fn send_by_javascript(secure: &Secure, leader: usize, scheme: &str, sql: &str) -> Result<()> {
+    let url = format!("{scheme}://{}/db/shop/", secure.cluster.address(leader));
+    let mut node = tokio::process::Command::new("node");
+    node.args(["cost.mjs", &url, sql, &CLIENTS.to_string(), &REQUESTS.to_string()]);
+    node.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/javascript"));
+    node.env("QUIRE_TEST_TOKEN", secure.admin.trim());
+    ensure!(node.env("NODE_EXTRA_CA_CERTS", secure.file("ca.pem")).status().await?.success());
     Ok(())
 }
 
@@ -103,7 +113,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "a measurement"]
+#[ignore = "a measurement, needs javascript"]
 async fn manual_processor_time_of_a_request() -> Result<()> {
     let secure = Secure::start(Options::new(3)).await?;
     let schema = "CREATE TABLE t(id INTEGER PRIMARY KEY, name); INSERT INTO t VALUES(1, 'tea')";
@@ -125,6 +135,11 @@ async fn manual_processor_time_of_a_request() -> Result<()> {
                 .await?;
                 times.push((processor_time(pid)? - before) / (REQUESTS * CLIENTS) as f64);
             }
+            for scheme in ["https", "wss"] {
+                let before = processor_time(pid)?;
+                send_by_javascript(&secure, leader, scheme, sql).await?;
+                times.push((processor_time(pid)? - before) / (REQUESTS * CLIENTS) as f64);
+            }
             rounds.push(times);
         }
         let of = |value: &dyn Fn(&[f64]) -> f64| {
@@ -138,6 +153,7 @@ async fn manual_processor_time_of_a_request() -> Result<()> {
             ("TLS: Hrana / binary", 3, 1),
             ("TLS, a stream for each statement: WebSocket / HTTP", 4, 3),
             ("TLS, one stream: WebSocket / HTTP", 6, 5),
+            ("TLS, @libsql/client: WebSocket / HTTP", 8, 7),
         ] {
             println!("  {name}: {:.2}", of(&|times| times[a] / times[b]));
         }
