@@ -2,6 +2,7 @@
 //
 // Usage: node cost.mjs URL SQL CLIENTS REQUESTS. QUIRE_TEST_TOKEN holds the token.
 
+import process from "node:process";
 import { createClient } from "@libsql/client/web";
 
 const [url, sql, clients, requests] = process.argv.slice(2);
