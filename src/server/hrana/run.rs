@@ -252,7 +252,7 @@ impl Run {
         if !is_lost {
             let mut problem = Problem::from(failure);
             if problem.code == "SQLITE_AUTH" && self.stream.session.session.is_read_only() {
-                problem.message += ", which a READONLY transaction never has";
+                problem.message += " (a READONLY transaction has only the role read)";
             }
             return problem;
         }

@@ -71,6 +71,7 @@ async fn every_kind_of_request_is_answered() -> Result<()> {
         execute("DELETE FROM t"),
         json!({ "type": "execute", "stmt": { "sql": two, "args": [{ "type": "null" }] } }),
         execute("SELECT 1; SELECT 2"),
+        execute("PRAGMA writable_schema = 1"),
         json!({ "type": "close_sql", "sql_id": 1 }),
         json!({ "type": "close" }),
     ];
@@ -95,11 +96,13 @@ async fn every_kind_of_request_is_answered() -> Result<()> {
         (&results[5]["error"]["code"], &results[7]["error"]["code"]),
         (&json!("SQLITE_AUTH"), &json!("SQL_MANY_STATEMENTS"))
     );
-    let refusal =
-        "not authorized: this needs the role write, which a READONLY transaction never has";
-    assert_eq!(results[5]["error"]["message"], refusal);
+    for (at, why) in [(5, "this needs the role write"), (8, "PRAGMA writable_schema")] {
+        let refusal =
+            format!("not authorized: {why} (a READONLY transaction has only the role read)");
+        assert_eq!(results[at]["error"]["message"], refusal);
+    }
     assert_eq!(results[6]["error"]["message"], "the text has more than one statement");
-    assert_eq!((&results[9]["type"], &answer["baton"]), (&json!("ok"), &Value::Null));
+    assert_eq!((&results[10]["type"], &answer["baton"]), (&json!("ok"), &Value::Null));
     Ok(())
 }
 
