@@ -1,0 +1,85 @@
+//! Runs the steps of a batch, each under its condition.
+
+use crate::server::http::output::Output;
+use crate::server::http::problem::Problem;
+use crate::server::http::sink::RowForm;
+
+use super::super::dialect::spoils_push;
+use super::super::messages::Batch;
+use super::{Run, Shown, wrong};
+
+/// Longest error message of a step. The errors of a batch are kept until its end.
+const MESSAGE_BYTES_MAX: usize = 2000;
+
+impl Run {
+    /// Runs a batch, and writes its result between two texts.
+    pub(super) async fn batch(
+        &mut self,
+        batch: &Batch,
+        (before, after): (&str, &str),
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        out.put(before);
+        out.put(r#"{"step_results":["#);
+        let errors = self.steps(batch, false, out).await;
+        out.put_json("],\"step_errors\":", &errors.as_deref().unwrap_or_default(), "}");
+        out.put(after);
+        errors.map(drop)
+    }
+
+    /// Runs the steps of a batch, and writes their results. Returns the error of each step, unless
+    /// `as_entries` is set.
+    pub(super) async fn steps(
+        &mut self,
+        batch: &Batch,
+        as_entries: bool,
+        out: &mut Output,
+    ) -> Result<Vec<Option<Problem>>, Problem> {
+        let mut conditions = batch.steps.iter().enumerate();
+        if !conditions.all(|(at, step)| step.condition.iter().all(|it| it.looks_back_from(at))) {
+            return Err(self.fail(wrong("a condition names a step that does not come before it")));
+        }
+        let (mut succeeded, mut errors) = (Vec::new(), Vec::new());
+        let mut held = self.stream.session.session.record.account().hold_nothing();
+        for (at, step) in batch.steps.iter().enumerate() {
+            self.check_usable()?;
+            let is_autocommit = !self.stream.session.session.client_has_transaction();
+            let comma = if at == 0 { "" } else { "," };
+            let shown = if as_entries { Shown::Entries(at) } else { Shown::Between(comma, "") };
+            let done = match step.condition.iter().all(|it| it.holds(&succeeded, is_autocommit)) {
+                true => Some(self.execute(&step.stmt, shown, out).await),
+                false => None,
+            };
+            self.broken.clone().map_or(Ok(()), Err)?;
+            succeeded.push(done.as_ref().map(Result::is_ok));
+            if succeeded[at] == Some(false)
+                && self.stream.session.session.client_has_transaction()
+                && spoils_push(batch, step.stmt.sql.as_deref().unwrap_or_default())
+            {
+                let rolled_back =
+                    Box::pin(self.start("ROLLBACK", Vec::new(), RowForm::None, out)).await;
+                rolled_back.map_err(|problem| self.fail(problem))?;
+            }
+            let mut error = done.and_then(Result::err);
+            if let Some(Problem { message, .. }) = &mut error {
+                *message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
+                held.resize(held.bytes() + message.len() as u64)
+                    .map_err(|it| self.fail(it.into()))?;
+            }
+            if !as_entries {
+                if succeeded[at] != Some(true) {
+                    out.put(if at == 0 { "null" } else { ",null" });
+                }
+                errors.push(error);
+            } else if let Some(problem) = error {
+                out.put_json(
+                    &format!(r#"{{"type":"step_error","step":{at},"error":"#),
+                    &problem,
+                    "}\n",
+                );
+            }
+            self.flush_if_full(out).await.map_err(|problem| self.fail(problem))?;
+        }
+        Ok(errors)
+    }
+}
