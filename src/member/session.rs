@@ -49,7 +49,7 @@ use super::database::{Borrowed, Database};
 use super::executor::InlinePermit;
 use super::write::SlotGuard;
 use super::{Failure, Member};
-use client_transaction::{ClientTransaction, leaves_none};
+use client_transaction::{ClientTransaction, Ending};
 use keys::SessionKeys;
 use once::OnceTransaction;
 use pending::PendingVersions;
@@ -345,7 +345,7 @@ impl Session {
         };
         match self.finish(result, pending).await {
             Ok(ran) => Ok(self.with_counters(ran)),
-            Err(failure) => Err(self.after_failure(leaves_none(sql, outside), failure)),
+            Err(failure) => Err(self.after_failure(Ending::of(sql, outside), failure)),
         }
     }
 
@@ -399,7 +399,7 @@ impl Session {
             work
         });
         let answer = self.answer(work).await;
-        answer.map_err(|failure| self.after_failure(leaves_none(sql, outside), failure))
+        answer.map_err(|failure| self.after_failure(Ending::of(sql, outside), failure))
     }
 
     async fn answer<S: RowSink + Send + 'static>(
@@ -429,7 +429,7 @@ impl Session {
             None => Err(Failure::Stopped("no query is in progress on this connection".to_owned())),
         };
         let result = self.finish(result, PendingVersions::default()).await;
-        result.map_err(|failure| self.after_failure(false, failure))
+        result.map_err(|failure| self.after_failure(Ending::None, failure))
     }
 
     /// Returns `result` once its pending versions are applied, or an error if that wait fails.

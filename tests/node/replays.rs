@@ -123,6 +123,39 @@ async fn a_conflict_keeps_nothing_and_the_third_attempt_has_the_slot() {
     assert_eq!(bob.read("SELECT v FROM t").await, "11 22");
 }
 
+/// In SQLite, BUSY at COMMIT means "send it again", and dqlite's Python driver does. It takes "no
+/// transaction is active" for success. So whatever made the COMMIT fail, its repeats must fail too.
+#[tokio::test(start_paused = true)]
+async fn a_failed_commit_stays_failed_until_the_client_begins_or_rolls_back() {
+    let child = "CREATE TABLE child(of REFERENCES t DEFERRABLE INITIALLY DEFERRED)";
+    for (begin, other) in [
+        ("BEGIN CONCURRENT; DELETE FROM t", "INSERT INTO t VALUES(3, 30)"),
+        ("BEGIN CONCURRENT; DELETE FROM t", "BEGIN IMMEDIATE"),
+        ("BEGIN; DELETE FROM t; INSERT INTO child VALUES(1)", "SELECT 1 WHERE 0"),
+        ("BEGIN; DELETE FROM t WHERE id = 1; INSERT OR ROLLBACK INTO t VALUES(2, 0)", ""),
+    ] {
+        for way_on in ["ROLLBACK", "BEGIN; COMMIT", "SAVEPOINT a; RELEASE a"] {
+            let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {child}")).await;
+            let _ = ada.try_run(begin).await;
+            bob.run(other).await;
+            assert!(ada.try_run("COMMIT").await.is_err(), "{begin}");
+            drop(bob);
+
+            for between in ["", "UPDATE t SET v = v + 1 WHERE id = 1", "nonsense", "BEGIN nonsense"]
+            {
+                let _ = ada.try_run(between).await;
+                let again = ada.try_run("END").await;
+                assert!(matches!(again, Err(Failure::TransactionEnded(_))), "{begin}: {again:?}");
+            }
+            ada.run(way_on).await;
+            let stray = ada.try_run("COMMIT").await.unwrap_err();
+            assert_eq!(stray.to_string(), "cannot commit - no transaction is active");
+            // Go's pool sends no ROLLBACK, so the UPDATE has run by itself.
+            assert_eq!(ada.read("SELECT v FROM t WHERE id < 3").await, "11 20");
+        }
+    }
+}
+
 /// A plain writer gets the very rowid that a concurrent transaction was told.
 #[tokio::test(start_paused = true)]
 async fn a_rowid_that_another_writer_took_overwrites_no_row() {

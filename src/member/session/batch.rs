@@ -7,6 +7,7 @@ use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError, pragma};
 use quire_base::sql;
 
 use super::super::Failure;
+use super::client_transaction::Ending;
 use super::work::Work;
 use super::{Answer, Session, only_statement};
 
@@ -20,12 +21,12 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, Failure> {
-        let outside = self.client_transaction.is_none();
+        let ending = if self.client_has_transaction() { Ending::None } else { Ending::Alone };
         let checked = self.check_batch(&statements);
         let request = self.request;
         let work = checked.map(|()| Work::batch(statements, request, cancel, sink));
         let answer = self.answer(work).await;
-        answer.map_err(|failure| self.after_failure(outside, failure))
+        answer.map_err(|failure| self.after_failure(ending, failure))
     }
 
     /// Checks that each text is one statement, and that none begins or ends a transaction or a

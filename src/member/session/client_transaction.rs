@@ -2,12 +2,14 @@
 //! request of the client. The reasons are a time limit, an interrupt, a full disk and a change of
 //! leadership. The client gets an error, but programs often continue after errors.
 //!
-//! *Invariant*: after the node ended a transaction, no statement runs until the client ends it.
+//! *Invariant*: after the node ended a transaction, no statement runs until the client ends it. After
+//! a failed COMMIT, each further COMMIT fails too, until the client rolls back or begins again.
 
 use rusqlite::ffi;
 
 use crate::sqlite::SqlError;
-use quire_base::sql::{self, Control};
+use quire_base::Fate;
+use quire_base::sql::{self, Control, Verb};
 
 use super::super::Failure;
 use super::{Own, Session, only_statement};
@@ -20,61 +22,101 @@ pub(crate) enum ClientTransaction {
     Open { savepoint: Option<String> },
     /// The node rolled the transaction back because of `why`, and the client has not ended it yet.
     Ended { savepoint: Option<String>, why: String },
+    /// The COMMIT has failed, and the node rolled back because of `why`. Some drivers then repeat
+    /// the COMMIT, and would take SQLite's "no transaction is active" for success.
+    ///
+    /// Go's pool sends no ROLLBACK after a failed COMMIT, so other statements run. `seems_open`
+    /// refuses them, for clients that expect the transaction to be open still, as it is in SQLite.
+    CommitFailed { why: String, seems_open: bool },
+    /// Like `CommitFailed`, but the transaction may have been committed.
+    CommitInDoubt,
 }
 
 impl ClientTransaction {
+    /// True when the client has no transaction that it must end.
     pub(crate) fn is_none(&self) -> bool {
-        matches!(self, ClientTransaction::None)
+        match self {
+            ClientTransaction::None | ClientTransaction::CommitInDoubt => true,
+            ClientTransaction::Open { .. } | ClientTransaction::Ended { .. } => false,
+            ClientTransaction::CommitFailed { seems_open, .. } => !seems_open,
+        }
     }
 
-    /// Returns true if the statement may run. After the node has ended a transaction, no statement
-    /// runs until the client ends the transaction too. ROLLBACK does that and returns false, which
-    /// means success without running. COMMIT does that and fails, and so does RELEASE of the
-    /// savepoint that opened the transaction. All other statements just fail.
+    /// Returns true if the statement may run. False means success without running: that is the
+    /// answer to the ROLLBACK of a transaction which the node has rolled back already.
     pub(crate) fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
-        let ClientTransaction::Ended { savepoint, why } = self else { return Ok(true) };
-        let message = ended_because(why);
-        let releases_opener = || {
-            savepoint.is_some()
-                && sql::operation(statement).eq_ignore_ascii_case("RELEASE")
-                && sql::savepoint(statement) == *savepoint
-        };
-        match sql::control(statement) {
-            Some(Control::Rollback) => {
+        use ClientTransaction::{CommitFailed, CommitInDoubt, Ended, Open};
+
+        if matches!(self, ClientTransaction::None | Open { .. }) {
+            return Ok(true);
+        }
+        match (&*self, sql::control(statement)) {
+            (Ended { .. } | CommitFailed { .. }, Some(Control::Rollback)) => {
                 *self = ClientTransaction::None;
                 Ok(false)
             }
-            Some(Control::Commit) => {
-                *self = ClientTransaction::None;
+            (Ended { savepoint, why }, _) if commits(statement, savepoint.as_deref()) => {
+                let failure = Failure::TransactionEnded(ended_because(why));
+                *self = CommitFailed { why: why.clone(), seems_open: false };
+                Err(failure)
+            }
+            (CommitFailed { why, .. }, Some(Control::Commit)) => {
+                Err(Failure::TransactionEnded(ended_because(why)))
+            }
+            (CommitFailed { .. }, Some(Control::Begin)) => Ok(true),
+            (Ended { why, .. } | CommitFailed { why, seems_open: true }, _) => {
+                let message = format!("{}: send ROLLBACK first", ended_because(why));
                 Err(Failure::TransactionEnded(message))
             }
-            Some(Control::Release) if releases_opener() => {
+            (CommitInDoubt, Some(Control::Commit)) => Err(Failure::LeadershipLost),
+            // A ROLLBACK that succeeds would say that nothing was committed. So SQLite refuses it.
+            (CommitInDoubt, Some(Control::Rollback)) => {
                 *self = ClientTransaction::None;
-                Err(Failure::TransactionEnded(message))
+                Ok(true)
             }
-            _ => Err(Failure::TransactionEnded(format!("{message}: send ROLLBACK first"))),
+            _ => Ok(true),
         }
     }
 
     /// Updates the state after a statement. `open` is true if SQLite has an open transaction now.
     pub(crate) fn follow(&mut self, statement: &str, open: bool, error: Option<&SqlError>) {
         match self {
-            ClientTransaction::None if open => {
-                let begun = sql::control(statement);
-                let savepoint =
-                    (begun == Some(Control::Savepoint)).then(|| sql::savepoint(statement));
-                *self = ClientTransaction::Open { savepoint: savepoint.flatten() };
-            }
-            ClientTransaction::Open { .. } if !open => match sql::control(statement) {
-                Some(Control::Commit | Control::Rollback) => *self = ClientTransaction::None,
-                Some(Control::Release) if error.is_none() => *self = ClientTransaction::None,
-                _ => {
-                    let error = error.map_or(String::new(), |error| format!(" ({error})"));
-                    self.end(&format!("a statement in it failed{error}"));
+            ClientTransaction::Ended { .. } => {}
+            ClientTransaction::Open { .. } if open => {}
+            ClientTransaction::Open { .. } => match (sql::control(statement), error) {
+                (Some(Control::Rollback), _) | (Some(Control::Commit | Control::Release), None) => {
+                    *self = ClientTransaction::None;
                 }
+                (_, Some(error)) => self.end(&format!("a statement in it failed ({error})")),
+                (_, None) => self.end("a statement in it failed"),
             },
+            _ if open => {
+                let is_savepoint = sql::control(statement) == Some(Control::Savepoint);
+                let savepoint = is_savepoint.then(|| sql::savepoint(statement)).flatten();
+                *self = ClientTransaction::Open { savepoint };
+            }
             _ => {}
         }
+    }
+
+    /// Updates the state after a failed request that should have committed a transaction.
+    fn fail_commit(&mut self, failure: &Failure) {
+        let why = match self {
+            ClientTransaction::CommitFailed { .. } | ClientTransaction::CommitInDoubt => return,
+            _ if failure.fate() == Fate::OutcomeUnknown => {
+                *self = ClientTransaction::CommitInDoubt;
+                return;
+            }
+            ClientTransaction::Ended { why, .. } => std::mem::take(why),
+            ClientTransaction::Open { .. } => format!("its COMMIT failed ({failure})"),
+            // SQLite has committed, but the transaction never reached the log.
+            ClientTransaction::None if matches!(failure, Failure::NotLeader) => {
+                "the leadership changed".to_owned()
+            }
+            // There was nothing to commit, or a statement after the COMMIT has failed.
+            ClientTransaction::None => return,
+        };
+        *self = ClientTransaction::CommitFailed { why, seems_open: false };
     }
 
     pub(crate) fn end(&mut self, why: &str) {
@@ -112,20 +154,42 @@ fn may_end_transaction(failure: &Failure) -> bool {
     }
 }
 
-/// Returns true if the client has no transaction after `sql` failed. `outside` is true if the
-/// client had no transaction before `sql`.
-///
-/// A failed BEGIN begins no transaction. After a failed COMMIT, Go's `database/sql` assumes that
-/// the transaction has ended. So the node ends the transaction, even if SQLite keeps it open.
-pub(crate) fn leaves_none(sql: &str, outside: bool) -> bool {
-    outside && only_statement(sql).is_ok() || ends_transaction(sql)
+/// True for COMMIT, and for the RELEASE of `opener`, the savepoint that began the transaction.
+fn commits(statement: &str, opener: Option<&str>) -> bool {
+    match Verb::of(statement) {
+        Verb::Commit => true,
+        Verb::Release => opener.is_some() && sql::savepoint(statement).as_deref() == opener,
+        _ => false,
+    }
 }
 
-/// Returns true if the last BEGIN, COMMIT or ROLLBACK in `sql` is a COMMIT or ROLLBACK.
-fn ends_transaction(sql: &str) -> bool {
-    let controls = sql::pieces(sql).filter_map(|piece| sql::control(piece.text));
-    let last = controls.filter(|it| !matches!(it, Control::Savepoint | Control::Release)).last();
-    matches!(last, Some(Control::Commit | Control::Rollback))
+/// What a request was to leave of the client's transaction. If the request fails, the client
+/// assumes the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The client may have a transaction afterwards.
+    None,
+    /// The request is one statement outside of a transaction. A failed BEGIN begins none.
+    Alone,
+    /// After a failed COMMIT, Go's `database/sql` assumes that the transaction has ended. So the
+    /// node ends the transaction, even if SQLite keeps it open.
+    Commit,
+    Rollback,
+}
+
+impl Ending {
+    /// `outside` is true if the client had no transaction before `sql`.
+    pub(super) fn of(sql: &str, outside: bool) -> Ending {
+        if outside && only_statement(sql).is_ok() {
+            return Ending::Alone;
+        }
+        let controls = sql::pieces(sql).filter_map(|piece| sql::control(piece.text));
+        match controls.filter(|it| !matches!(it, Control::Savepoint | Control::Release)).last() {
+            Some(Control::Commit) => Ending::Commit,
+            Some(Control::Rollback) => Ending::Rollback,
+            _ => Ending::None,
+        }
+    }
 }
 
 impl Session {
@@ -144,6 +208,13 @@ impl Session {
     /// the client expects its transaction to be open still, as it is in SQLite.
     pub fn demand_rollback(&mut self) {
         self.inherit_lost_transaction("its COMMIT failed");
+    }
+
+    /// If the last COMMIT has failed, refuses all statements until the client sends BEGIN or ROLLBACK.
+    pub(crate) fn hold_failed_commit(&mut self) {
+        if let ClientTransaction::CommitFailed { seems_open, .. } = &mut self.client_transaction {
+            *seems_open = true;
+        }
     }
 
     /// Refuses all statements until the client ends a transaction that this session does not have.
@@ -168,10 +239,16 @@ impl Session {
     }
 
     /// Updates the client's transaction after a failed request. Returns the error for the client.
-    pub(super) fn after_failure(&mut self, leaves_none: bool, failure: Failure) -> Failure {
+    pub(super) fn after_failure(&mut self, ending: Ending, failure: Failure) -> Failure {
         let failure = self.explain_departure(failure);
-        if leaves_none {
-            self.client_transaction = ClientTransaction::None;
+        match ending {
+            Ending::None => {}
+            Ending::Commit => self.client_transaction.fail_commit(&failure),
+            // An earlier COMMIT stays failed.
+            Ending::Alone if self.client_transaction.is_none() => {}
+            Ending::Alone | Ending::Rollback => self.client_transaction = ClientTransaction::None,
+        }
+        if ending != Ending::None {
             self.roll_back();
             return failure;
         }
@@ -217,7 +294,7 @@ mod tests {
         assert!(client.admit("RELEASE b").is_err() && client.admit("ROLLBACK TO a").is_err());
         assert!(matches!(client, ClientTransaction::Ended { .. }));
         assert!(client.admit("RELEASE SAVEPOINT a").is_err());
-        assert!(matches!(client, ClientTransaction::None));
+        assert!(client.is_none());
     }
 
     #[test]
@@ -235,19 +312,29 @@ mod tests {
     /// got the error "send ROLLBACK first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
-        assert!(leaves_none("BEGIN", true) && leaves_none("COMMIT", false));
+        assert_eq!(Ending::of("BEGIN", true), Ending::Alone);
         // The script may have failed after its BEGIN.
-        assert!(!leaves_none("BEGIN; INSERT INTO t VALUES(1)", true));
-        assert!(!leaves_none("INSERT INTO t VALUES(1)", false));
+        assert_eq!(Ending::of("BEGIN; INSERT INTO t VALUES(1)", true), Ending::None);
+        assert_eq!(Ending::of("INSERT INTO t VALUES(1)", false), Ending::None);
     }
 
     #[test]
     fn the_last_word_of_a_script_tells_whether_a_transaction_is_left() {
-        for sql in ["COMMIT", "BEGIN; INSERT INTO t VALUES(1); END", "rollback; SAVEPOINT a"] {
-            assert!(ends_transaction(sql), "{sql}");
+        for sql in ["COMMIT", "BEGIN; INSERT INTO t VALUES(1); END"] {
+            assert_eq!(Ending::of(sql, false), Ending::Commit, "{sql}");
         }
+        assert_eq!(Ending::of("rollback; SAVEPOINT a", false), Ending::Rollback);
         for sql in ["", "BEGIN; SELECT 1", "COMMIT; BEGIN", "ROLLBACK TO a", "RELEASE a"] {
-            assert!(!ends_transaction(sql), "{sql}");
+            assert_eq!(Ending::of(sql, false), Ending::None, "{sql}");
         }
+    }
+
+    /// The leader lost its quorum during a COMMIT. No later answer may claim to know the outcome.
+    #[test]
+    fn a_commit_in_doubt_stays_in_doubt() {
+        let mut client = ClientTransaction::default();
+        client.fail_commit(&Failure::LeadershipLost);
+        assert!(matches!(client.admit("COMMIT"), Err(Failure::LeadershipLost)));
+        assert_eq!(client.admit("ROLLBACK").ok(), Some(true));
     }
 }

@@ -359,6 +359,10 @@ impl ClientSession {
 
     // ---- as in `Session`
 
+    pub(crate) fn hold_failed_commit(&mut self) {
+        self.session.hold_failed_commit();
+    }
+
     pub(crate) fn set_level(&mut self, level: Freshness) {
         self.session.set_level(level);
     }

@@ -416,7 +416,9 @@ impl Run {
         self.follow_transaction(sql, answer.as_ref().err());
         let (lost, stream) = (self.stream.lost, &mut self.stream);
         let in_transaction = stream.session.session.client_has_transaction();
-        stream.lost = lost.filter(|_| in_transaction || stream.carried.is_irreplaceable);
+        // After a failed COMMIT, the session itself decides what may follow.
+        let awaits_end = in_transaction && sql::control(sql) != Some(Control::Commit);
+        stream.lost = lost.filter(|_| awaits_end || stream.carried.is_irreplaceable);
         if answer.is_ok() {
             stream.carried.follow(sql, in_transaction);
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
@@ -452,9 +454,10 @@ impl Run {
         let session = &mut self.stream.session.session;
         let breaks_constraint = matches!(failure, Some(ClientError::Failed(Failure::Sql(error)))
             if error.primary() == rusqlite::ffi::SQLITE_CONSTRAINT);
-        if breaks_constraint && sql::control(sql) == Some(Control::Commit) {
+        if failure.is_some() && sql::control(sql) == Some(Control::Commit) {
             // The client expects its transaction to be open still, as it is in SQLite.
-            session.demand_rollback("its COMMIT failed");
+            session.hold_failed_commit();
+            session.set_read_only(false);
         } else if !session.client_has_transaction() {
             let is_harmless =
                 sql::is_read_only(sql) || sql::control(sql) == Some(Control::Rollback);
