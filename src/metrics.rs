@@ -96,6 +96,7 @@ metrics! {
     busy: Counter = Counter::default, "Writers that waited in full for the write slot, and failed";
     replays: Counter = Counter::default, "Times that a transaction ran again at head";
     conflicts: Counter = Counter::default, "Transactions that could not write: error 517";
+    slot_fallbacks: Series<Counter> = counters, "Concurrent transactions that held the write slot";
     write_slot_wait_seconds: Histogram = seconds, "Time that a writer waited for the write slot";
     statement_duration_seconds: Series<Histogram> = durations, "Time of one statement";
     slow_statements: Counter = Counter::default, "Statements above log.slow_statement";

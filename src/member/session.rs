@@ -18,6 +18,7 @@
 
 mod batch;
 mod client_transaction;
+mod contention;
 mod departure;
 mod describe;
 mod idle;
@@ -38,7 +39,7 @@ use rusqlite::ffi;
 
 use crate::sqlite::connection::Counters;
 use crate::sqlite::{
-    Cancel, Columns, Counting, Ran, Request, RowSink, SqlError, Surplus, Value, ValueRef, pragma,
+    Cancel, Columns, Ran, Request, RowSink, SqlError, Surplus, Value, ValueRef, pragma,
 };
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
@@ -50,6 +51,8 @@ use super::executor::InlinePermit;
 use super::write::SlotGuard;
 use super::{Failure, Member};
 use client_transaction::{ClientTransaction, Ending};
+use contention::Contention;
+pub(crate) use contention::Outlook;
 use keys::SessionKeys;
 use once::OnceTransaction;
 use pending::PendingVersions;
@@ -139,13 +142,7 @@ pub struct Session {
     client_transaction: ClientTransaction,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
-    /// Set after a transaction failed with `SQLITE_BUSY_SNAPSHOT`, because another session wrote
-    /// first. The next BEGIN then takes the write slot, so that a retry cannot fail the same way.
-    begins_with_slot: bool,
-    /// Conflicts of concurrent transactions in a row.
-    conflicts: u8,
-    /// Set from a concurrent transaction's BEGIN until its last answer.
-    counting: Option<Counting>,
+    contention: Contention,
     /// Set after a slow statement in the open transaction. Its replay and its COMMIT may be slow
     /// too, so they run on a thread for SQL.
     is_long: bool,
@@ -188,9 +185,7 @@ impl Session {
             busy_timeout,
             client_transaction: ClientTransaction::default(),
             state_lost: false,
-            begins_with_slot: false,
-            conflicts: 0,
-            counting: None,
+            contention: Contention::default(),
             is_long: false,
             is_exempt: false,
             reading: None,
@@ -248,6 +243,11 @@ impl Session {
     /// `PRAGMA foreign_keys` takes effect anywhere.
     pub(crate) fn serve_single_request(&mut self) {
         self.is_single_request = true;
+    }
+
+    /// Announces the statements of a request that the caller runs one by one.
+    pub(crate) fn set_outlook(&mut self, outlook: Outlook) {
+        self.contention.outlook = outlook;
     }
 
     pub(crate) fn permission(&self) -> Permission {
@@ -356,7 +356,6 @@ impl Session {
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<Ran, Failure> {
-        let mut ran = Ran::default();
         if sql::is_blank(sql) && !params.is_empty() {
             return Err(Failure::BindParameters);
         }
@@ -365,7 +364,22 @@ impl Session {
             let work = Work::new(single, params, Surplus::Refused, self.request, cancel, sink);
             return self.run(work, pending).await.map(|answer| answer.ran());
         }
-        let (mut pieces, mut params) = (sql::pieces(sql).peekable(), params.into_iter());
+        self.set_outlook(Outlook::of(sql::pieces(sql).map(|piece| piece.text)));
+        let ran = self.exec_script(sql, params, cancel, pending).await;
+        self.set_outlook(Outlook::default());
+        ran
+    }
+
+    async fn exec_script(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        cancel: &Cancel,
+        pending: &mut PendingVersions,
+    ) -> Result<Ran, Failure> {
+        let mut ran = Ran::default();
+        let mut pieces = sql::pieces(sql).peekable();
+        let mut params = params.into_iter();
         while let Some(piece) = pieces.next() {
             let surplus = if pieces.peek().is_some() { Surplus::Kept } else { Surplus::Refused };
             let taken =
@@ -489,6 +503,7 @@ impl Session {
         mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
+        self.contention.note_statement(work.verb);
         self.leave_old_epoch()?;
         if !self.client_transaction.admit(&work.sql)? {
             return Ok(Answer::Done(Ran::default(), work.sink));
@@ -634,8 +649,10 @@ impl Session {
             self.begin_transcript(&work.sql);
         }
         self.after_own(&work.sql, done.result.as_ref().err(), pending);
-        if writes && self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_writing()) {
-            // The statement changed only a temp table, or failed early.
+        let has_written = self.own.as_ref().is_some_and(|own| own.borrowed.connection.is_writing());
+        if writes && !has_written && self.contention.fallback.is_none() {
+            // The statement changed only a temp table, or failed early. A transaction that must not
+            // conflict keeps the slot all the same.
             self.give_back_slot();
         }
         Ok(Answer::Done(done.result?, work.sink))
@@ -648,7 +665,7 @@ impl Session {
         error.inspect(|error| self.note_error(error));
         let Some(own) = &self.own else { return };
         pending.add(PendingVersions::of(&own.borrowed.connection));
-        match self.counting {
+        match self.contention.counting {
             _ if !pending.any_published() => {}
             Some(_) => self.database.wake_proposer_soon(),
             None => self.database.wake_proposer(),
@@ -724,7 +741,7 @@ impl Session {
             if self.own.is_some() {
                 self.give_back();
             }
-            self.counting = None;
+            self.contention.counting = None;
         }
         let epoch = self.database.store().epoch();
         if failed && self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {

@@ -66,6 +66,7 @@ pub use error::SqlError;
 pub use imported::AllRows;
 pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
+pub(crate) use replay::Replayed;
 pub use rows::{Column, Columns, Delivery, RowSink};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
@@ -336,10 +337,11 @@ impl Connection {
                 Prepared::new(&sql, statement, needed)
             }
         };
-        match self.guard.allows(prepared.needed) {
-            true => Ok(prepared),
-            false => Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized")),
+        if !self.guard.allows(prepared.needed) {
+            return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
+        self.report_statement(&sql)?;
+        Ok(prepared)
     }
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.
@@ -549,6 +551,7 @@ impl Connection {
     pub(crate) fn follow_transaction(&self) {
         if self.is_autocommit() {
             self.end_transcript();
+            self.numbering.end_transaction();
         }
     }
 
@@ -560,11 +563,9 @@ impl Connection {
         surplus: Surplus,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
-        let numbered = self.number(sql, params)?;
-        if self.has_transcript() {
-            let rewritten = numbered.as_ref().map(|it| it.sql.clone());
-            let sql = rewritten.as_deref().unwrap_or(sql);
-            self.transcribe(sql, params, surplus, numbered);
+        let mut numbered = self.number(sql, params)?;
+        if self.transcribe(sql, params, surplus, &mut numbered) {
+            let sql = numbered.as_ref().map_or(sql, |it| &it.sql);
             let ran =
                 self.listen(sink, |sink| self.step_text(sql, params, surplus, sink).map(Some));
             return ran.map(Option::unwrap_or_default);
@@ -603,6 +604,11 @@ impl Connection {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
         }
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
+        if let Some(reporter) = &self.numbering.reporter
+            && (ran.is_err() || Verb::of(sql) == Verb::Rollback)
+        {
+            reporter.note_undone();
+        }
         Ok(Ran { parameters: parameters.min(params.len()), ..ran? })
     }
 

@@ -1,5 +1,5 @@
 //! What a statement takes from outside of its database: the time, random bytes, and new rowids.
-//! A replay gives the statement the same again.
+//! A replay gives the statement the same again. The time is the exception: see [`ReplayTime`].
 //!
 //! *Invariant*: outside of [`Inputs::supply`], the time and the random functions are SQLite's own.
 #![allow(unsafe_code)]
@@ -16,6 +16,16 @@ pub(super) const ROWID_FUNCTION: &CStr = c"quire_rowid";
 
 /// Later random bytes of a statement differ in its replay. That is a conflict if the client saw them.
 const RANDOM_BYTES_MAX: usize = 64 << 10;
+
+/// The time that the statements of a replay get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReplayTime {
+    /// That of their first run. No other writer has had a turn since.
+    Original,
+    /// The present. With their old time, they would go back in time behind another writer: a bid
+    /// would count after the auction has closed, and the newest row would not be the last.
+    Present,
+}
 
 #[derive(Default)]
 pub(super) struct Inputs {
@@ -50,8 +60,11 @@ impl Inputs {
     }
 
     /// Prepares another run of the statement.
-    pub(super) fn rewind(&mut self) {
+    pub(super) fn rewind(&mut self, time: ReplayTime) {
         self.random_used = 0;
+        if time == ReplayTime::Present {
+            self.now = None;
+        }
     }
 
     pub(super) fn bytes(&self) -> usize {

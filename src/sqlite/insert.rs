@@ -9,11 +9,10 @@ use std::iter::Peekable;
 use std::ops::Range;
 
 use super::inputs::ROWID_FUNCTION;
+use super::layout::Layout;
 use super::tokens::{is_any, offset, quoted, tokens, unquote};
 use super::{Value, ValueRef};
 use quire_base::sql;
-
-const ROWID_NAMES: [&str; 3] = ["rowid", "_rowid_", "oid"];
 
 /// A list in parentheses, as ranges of the statement's text. No item is empty.
 type List = Vec<Range<usize>>;
@@ -35,14 +34,6 @@ enum Source {
     Query,
 }
 
-/// The columns of a table that has rowids.
-pub(super) struct Layout {
-    /// Each name, and true unless the column is generated.
-    pub columns: Vec<(String, bool)>,
-    /// The INTEGER PRIMARY KEY.
-    pub key: Option<String>,
-}
-
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Rewrite {
     /// The client has given the rowids, as far as the text tells.
@@ -53,18 +44,6 @@ pub(super) enum Rewrite {
         sql: String,
         rows: usize,
     },
-}
-
-impl Layout {
-    fn rowid_names(&self) -> impl Iterator<Item = &str> {
-        let is_free = |name: &&str| !self.columns.iter().any(|it| it.0.eq_ignore_ascii_case(name));
-        self.key.as_deref().into_iter().chain(ROWID_NAMES.into_iter().filter(is_free))
-    }
-
-    /// Returns a quoted name of the rowid, unless columns hide all of them.
-    pub(super) fn rowid(&self) -> Option<String> {
-        self.rowid_names().next().map(quoted)
-    }
 }
 
 struct Reader<'a, T: Iterator> {

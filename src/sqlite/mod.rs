@@ -4,7 +4,7 @@
 //! [`Store`](quire_store::pages::Store). `member` decides which session may commit, and when an
 //! answer may leave the node.
 //!
-//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions`, `inputs`, `rowids` and
+//! *Invariant*: only `vfs`, `heap`, `query`, `preupdate`, `functions`, `inputs`, `reporter` and
 //! `changes::undo` have unsafe code. A client's SQL cannot open a file by name, for example with
 //! ATTACH.
 
@@ -15,16 +15,20 @@ pub(crate) const CONCURRENT_TABLE: (&str, &str) = ("_quire_concurrent", "(unused
 const MARK: &str = "/* quire */";
 
 pub mod connection;
+mod footprint;
 pub(crate) mod functions;
 mod guard;
 mod heap;
 mod inputs;
 mod insert;
 pub(crate) mod json;
+mod layout;
 pub(crate) mod link;
 pub(crate) mod pragma;
 pub(crate) mod preupdate;
 mod query;
+mod recent;
+mod reporter;
 mod rowids;
 mod stop;
 mod stored;
@@ -37,6 +41,7 @@ pub use connection::{
 };
 pub use guard::is_reserved;
 pub use heap::fail_allocation;
+pub(crate) use inputs::ReplayTime;
 pub use link::{Published, Seen, View};
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};

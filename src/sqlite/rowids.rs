@@ -1,43 +1,57 @@
 //! New rowids for concurrent transactions. SQLite would give each of them the same one, the largest
 //! of its snapshot plus 1. So the leader counts for each table, and a transaction *reserves* numbers.
 //!
-//! Other writers can still take such a number. SQLite's update hook reports that here. The counters
-//! exist only while a concurrent transaction is open, so an idle database has SQLite's own rowids.
+//! Other writers can still take such a number, or a higher one. A [`super::reporter`] notes their
+//! work here. All of this exists only while a concurrent transaction is open, so an idle database
+//! has SQLite's own rowids.
 //!
 //! *Invariant*: no number is reserved twice. [`Reserved::claim`] fails for a number that a holder of
 //! the write slot has written since it was reserved.
-#![allow(unsafe_code)]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::{CStr, c_char, c_int, c_void};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use rusqlite::ffi;
 
-use super::link::Link;
+use super::footprint::{Footprint, TableId};
+use super::recent::RecentUse;
 
 /// Tables above this number keep a counter only while they have reserved numbers.
 const TABLES_MAX: usize = 1024;
 
+/// Limit of [`Counter::written`]. Beyond it, the last range grows to hold each further number.
+const RANGES_MAX: usize = 32;
+
 /// The counters of one database.
 #[derive(Default)]
 pub(crate) struct Rowids {
-    /// Number of [`Counting`] values. It changes under the lock of `counters`.
+    /// Number of [`Counting`] values. It changes under the lock of `state`.
     users: AtomicUsize,
     /// Set if holders of the write slot take their rowids from the counters, too.
     is_for_all: AtomicBool,
-    counters: Mutex<Counters>,
+    state: Mutex<State>,
 }
 
-type Counters = BTreeMap<Box<str>, Counter>;
+#[derive(Default)]
+struct State {
+    period: Period,
+    counters: BTreeMap<Box<str>, Counter>,
+    recent: RecentUse,
+}
+
+/// A time in which there always was a concurrent transaction. All is forgotten at its end.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Period(u64);
 
 #[derive(Default)]
 struct Counter {
-    /// Largest number that was reserved or written.
+    /// Largest number that was given out or committed.
     last: i64,
+    /// Higher numbers that holders of the slot have written, and perhaps rolled back. They are left
+    /// out, but the counter does not jump to them: a huge number would then stay for good.
+    written: Vec<RangeInclusive<i64>>,
     /// Reserved numbers that no writer has taken.
     free: BTreeSet<i64>,
     /// AUTOINCREMENT's sequence when a holder of the slot first used this counter. Numbers up to it
@@ -51,6 +65,19 @@ pub(super) struct Largest {
     pub rowid: i64,
     /// 0 without AUTOINCREMENT.
     pub sequence: i64,
+    /// Largest rowid that the transaction has inserted itself, and may still roll back.
+    pub own: Option<i64>,
+}
+
+/// A row that the holder of the write slot has changed.
+pub(super) struct Write<'a> {
+    pub table: &'a str,
+    pub rowid: i64,
+    pub is_delete: bool,
+    /// The version that its transaction will make.
+    pub version: u64,
+    /// Set if [`Rowids::note_statement`] has got each statement of its transaction in one period.
+    pub reported_in: Option<Period>,
 }
 
 /// Keeps the counters alive. A transaction has it until its commit is applied: a transaction that
@@ -65,55 +92,89 @@ pub(super) struct Reserved {
 }
 
 impl Counter {
+    /// Returns `None` if SQLite should choose the numbers.
     fn draw(&mut self, largest: Largest, count: i64) -> Option<RangeInclusive<i64>> {
-        let before = self.last.max(largest.rowid).max(largest.sequence);
-        self.last = before.checked_add(count)?;
+        let seen = largest.rowid.max(largest.sequence);
+        if seen > self.last && largest.own == Some(seen) {
+            // The counter must not follow a number that may be rolled back.
+            return None;
+        }
+
+        let mut before = self.last.max(seen);
+        self.written.sort_by_key(|range| *range.start());
+        for range in &self.written {
+            if *range.start() <= before.checked_add(count)? {
+                before = before.max(*range.end());
+            }
+        }
+        self.raise(before.checked_add(count)?);
         Some(before + 1..=self.last)
+    }
+
+    fn raise(&mut self, last: i64) {
+        self.last = self.last.max(last);
+        self.written.retain(|range| *range.end() > self.last);
+    }
+
+    fn note_written(&mut self, rowid: i64) {
+        self.free.remove(&rowid);
+        if rowid <= self.last || self.written.iter().any(|range| range.contains(&rowid)) {
+            return;
+        }
+        let is_full = self.written.len() >= RANGES_MAX;
+        match self.written.last_mut() {
+            Some(range) if is_full || *range.end() == rowid - 1 => {
+                *range = rowid.min(*range.start())..=rowid.max(*range.end());
+            }
+            _ => self.written.push(rowid..=rowid),
+        }
     }
 }
 
-fn counter_of<'a>(counters: &'a mut Counters, table: &str) -> Option<&'a mut Counter> {
-    if !counters.contains_key(table) {
-        if counters.len() >= TABLES_MAX {
-            counters.retain(|_, counter| !counter.free.is_empty());
+impl State {
+    fn counter(&mut self, table: &str) -> Option<&mut Counter> {
+        if !self.counters.contains_key(table) {
+            if self.counters.len() >= TABLES_MAX {
+                self.counters.retain(|_, counter| !counter.free.is_empty());
+            }
+            self.counters.insert(table.into(), Counter::default());
         }
-        counters.insert(table.into(), Counter::default());
+        self.counters.get_mut(table)
     }
-    counters.get_mut(table)
 }
 
 impl Rowids {
     pub(crate) fn count(self: &Arc<Rowids>) -> Counting {
-        let _counters = self.counters.lock();
+        let _state = self.state.lock();
         self.users.fetch_add(1, Ordering::SeqCst);
         Counting(self.clone())
     }
 
     /// Returns the number of concurrent transactions, with those that wait for their quorum.
+    #[inline]
     pub(crate) fn users(&self) -> usize {
-        self.users.load(Ordering::Relaxed)
+        self.users.load(Ordering::SeqCst)
     }
 
     pub(crate) fn set_for_all(&self, is_for_all: bool) {
         self.is_for_all.store(is_for_all, Ordering::Relaxed);
     }
 
-    /// True when a holder of the write slot may have to ask [`Rowids::is_contended`].
-    #[inline]
-    pub(super) fn concern_all(&self) -> bool {
-        self.is_for_all.load(Ordering::Relaxed) && self.users() > 0
+    /// True when each holder of the write slot must leave reserved numbers alone.
+    pub(super) fn is_for_all(&self) -> bool {
+        self.is_for_all.load(Ordering::Relaxed)
     }
 
     /// True when SQLite's next rowid may be one that is reserved.
     pub(super) fn is_contended(&self, table: &str) -> bool {
-        self.counters.lock().get(table).is_some_and(|counter| !counter.free.is_empty())
+        self.state.lock().counters.get(table).is_some_and(|counter| !counter.free.is_empty())
     }
 
-    /// Returns the first of `count` numbers for the holder of the slot. `None` if the numbers are
-    /// used up.
+    /// Returns the first of `count` numbers for the holder of the slot. `None` if SQLite should
+    /// choose them.
     pub(super) fn take(&self, table: &str, largest: Largest, count: i64) -> Option<i64> {
-        let mut counters = self.counters.lock();
-        let counter = counters.get_mut(table)?;
+        let mut state = self.state.lock();
+        let counter = state.counters.get_mut(table)?;
         counter.floor.get_or_insert(largest.sequence);
         counter.draw(largest, count).map(|numbers| *numbers.start())
     }
@@ -125,21 +186,44 @@ impl Rowids {
         largest: Largest,
         count: i64,
     ) -> Option<Reserved> {
-        let mut counters = self.counters.lock();
-        let counter = counter_of(&mut counters, table)?;
+        let mut state = self.state.lock();
+        let counter = state.counter(table)?;
         let numbers = counter.draw(largest, count)?;
         counter.free.extend(numbers.clone());
         Some(Reserved { rowids: self.clone(), table: table.into(), numbers, is_claimed: false })
     }
 
-    fn note_written(&self, table: &str, rowid: i64) {
-        let mut counters = self.counters.lock();
-        if self.users.load(Ordering::SeqCst) > 0
-            && let Some(counter) = counter_of(&mut counters, table)
-        {
-            counter.last = counter.last.max(rowid);
-            counter.free.remove(&rowid);
+    pub(super) fn note_statement(&self, footprint: &Footprint, version: u64) -> Period {
+        let mut state = self.state.lock();
+        state.recent.note_statement(footprint, version);
+        state.period
+    }
+
+    pub(super) fn note_write(&self, write: &Write<'_>) {
+        let mut state = self.state.lock();
+        if self.users() == 0 {
+            return;
         }
+        state.recent.note_row(TableId::of(write.table), write.rowid, write.version);
+
+        let is_reported = write.reported_in == Some(state.period);
+        let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) else { return };
+        counter.note_written(write.rowid);
+        let overtakes = counter.free.first().is_some_and(|reserved| *reserved < write.rowid);
+        if overtakes && !is_reported {
+            state.recent.note_unknown(write.version);
+        }
+    }
+
+    pub(super) fn note_committed(&self, table: &str, rowid: i64) {
+        if let Some(counter) = self.state.lock().counters.get_mut(table) {
+            counter.raise(rowid);
+        }
+    }
+
+    /// See [`RecentUse::shows_order`].
+    pub(super) fn shows_order(&self, table: TableId, snapshot: u64, version: u64) -> bool {
+        self.state.lock().recent.shows_order(table, snapshot, version)
     }
 }
 
@@ -148,7 +232,7 @@ impl Reserved {
     pub(super) fn claim(&mut self, sequence: i64) -> bool {
         // A replay that began again has written the numbers itself.
         self.is_claimed = self.is_claimed
-            || self.rowids.counters.lock().get_mut(&self.table).is_some_and(|counter| {
+            || self.rowids.state.lock().counters.get_mut(&self.table).is_some_and(|counter| {
                 self.numbers.start() > counter.floor.get_or_insert(sequence)
                     && self.numbers.clone().all(|number| counter.free.contains(&number))
             });
@@ -158,7 +242,7 @@ impl Reserved {
 
 impl Drop for Reserved {
     fn drop(&mut self) {
-        if let Some(counter) = self.rowids.counters.lock().get_mut(&self.table) {
+        if let Some(counter) = self.rowids.state.lock().counters.get_mut(&self.table) {
             for number in self.numbers.clone() {
                 counter.free.remove(&number);
             }
@@ -168,52 +252,9 @@ impl Drop for Reserved {
 
 impl Drop for Counting {
     fn drop(&mut self) {
-        let mut counters = self.0.counters.lock();
+        let mut state = self.0.state.lock();
         if self.0.users.fetch_sub(1, Ordering::SeqCst) == 1 {
-            counters.clear();
+            *state = State { period: Period(state.period.0 + 1), ..State::default() };
         }
-    }
-}
-
-/// Reports the rows that one connection writes.
-pub(super) struct Reporter {
-    pub rowids: Arc<Rowids>,
-    link: Arc<Link>,
-}
-
-impl Reporter {
-    /// Sets the update hook. The result must outlive the connection.
-    pub(super) fn hook(
-        connection: &rusqlite::Connection,
-        link: Arc<Link>,
-        rowids: Arc<Rowids>,
-    ) -> Arc<Reporter> {
-        let reporter = Arc::new(Reporter { rowids, link });
-        let context = Arc::as_ptr(&reporter).cast_mut().cast();
-        // SAFETY: the connection is open. `Connection` drops the reporter after it is closed.
-        unsafe { ffi::sqlite3_update_hook(connection.handle(), Some(report), context) };
-        reporter
-    }
-}
-
-/// # Safety
-/// Only SQLite may call this, as the hook that [`Reporter::hook`] has set.
-unsafe extern "C" fn report(
-    context: *mut c_void,
-    operation: c_int,
-    database: *const c_char,
-    table: *const c_char,
-    rowid: i64,
-) {
-    // SAFETY: `context` is the reporter.
-    let Reporter { rowids, link } = unsafe { &*context.cast::<Reporter>() };
-    let is_counting = rowids.users.load(Ordering::SeqCst) > 0;
-    if !is_counting || operation == ffi::SQLITE_DELETE || !link.may_write() {
-        return;
-    }
-    // SAFETY: SQLite passes two C strings that outlive this call.
-    let (database, table) = unsafe { (CStr::from_ptr(database), CStr::from_ptr(table)) };
-    if let Some(table) = table.to_str().ok().filter(|_| database == c"main") {
-        rowids.note_written(table, rowid);
     }
 }

@@ -1,6 +1,9 @@
 //! Transactions that run beside other writers, and are replayed when they need the write slot.
 //! `random::differential::concurrent` compares many more of them with SQLite.
 
+mod conflicts;
+mod rowids;
+
 use std::time::Duration;
 
 use quire::member::session::Answer;
@@ -16,6 +19,9 @@ use crate::trio::{Trio, shop};
 
 const TABLE: &str =
     "CREATE TABLE t(id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES(1, 10), (2, 20)";
+
+/// What `quire concurrent on` runs.
+const SETTING: &str = "CREATE TABLE _quire_concurrent(unused INTEGER)";
 
 struct User(Session);
 
@@ -62,7 +68,7 @@ async fn a_plain_transaction_writes_if_what_it_read_is_unchanged() {
     let (_node, [mut ada, mut bob]) = users(TABLE).await;
     ada.run("BEGIN").await;
     assert_eq!(ada.read("SELECT v FROM t WHERE id = 1").await, "10");
-    ada.read("SELECT random(), hex(randomblob(9)), unixepoch('subsec')").await;
+    ada.read("SELECT random(), hex(randomblob(9)), unixepoch() > 0").await;
     ada.run("SAVEPOINT part").await;
     bob.run("UPDATE t SET v = 21 WHERE id = 2").await;
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -134,15 +140,14 @@ async fn a_failed_commit_stays_failed_until_the_client_begins_or_rolls_back() {
         ("BEGIN; DELETE FROM t; INSERT INTO child VALUES(1)", "SELECT 1 WHERE 0"),
         ("BEGIN; DELETE FROM t WHERE id = 1; INSERT OR ROLLBACK INTO t VALUES(2, 0)", ""),
     ] {
-        for way_on in ["ROLLBACK", "BEGIN; COMMIT", "SAVEPOINT a; RELEASE a"] {
+        for way_on in ["ROLLBACK", "BEGIN; COMMIT"] {
             let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {child}")).await;
             let _ = ada.try_run(begin).await;
             bob.run(other).await;
             assert!(ada.try_run("COMMIT").await.is_err(), "{begin}");
             drop(bob);
 
-            for between in ["", "UPDATE t SET v = v + 1 WHERE id = 1", "nonsense", "BEGIN nonsense"]
-            {
+            for between in ["SELECT 1", "DELETE FROM t", "nonsense", "BEGIN nonsense"] {
                 let _ = ada.try_run(between).await;
                 let again = ada.try_run("END").await;
                 assert!(matches!(again, Err(Failure::TransactionEnded(_))), "{begin}: {again:?}");
@@ -150,19 +155,34 @@ async fn a_failed_commit_stays_failed_until_the_client_begins_or_rolls_back() {
             ada.run(way_on).await;
             let stray = ada.try_run("COMMIT").await.unwrap_err();
             assert_eq!(stray.to_string(), "cannot commit - no transaction is active");
-            // Go's pool sends no ROLLBACK, so the UPDATE has run by itself.
-            assert_eq!(ada.read("SELECT v FROM t WHERE id < 3").await, "11 20");
+            assert_eq!(ada.read("SELECT v FROM t WHERE id < 3").await, "10 20");
         }
     }
+}
+
+/// Go's pool sends no ROLLBACK after a failed COMMIT, and gives the connection to the next caller.
+/// Another driver may believe that the same statement is a part of its transaction.
+#[tokio::test(start_paused = true)]
+async fn a_write_after_a_failed_commit_commits_alone_and_no_rollback_denies_it() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN CONCURRENT; DELETE FROM t").await;
+    bob.run("INSERT INTO t VALUES(3, 30)").await;
+    ada.conflicts("COMMIT").await;
+    ada.run("UPDATE t SET v = 11 WHERE id = 1").await;
+    for end in ["COMMIT", "ROLLBACK"] {
+        let refused = ada.try_run(end).await.unwrap_err().to_string();
+        assert!(refused.ends_with("after that COMMIT were committed one by one"), "{refused}");
+    }
+    assert_eq!(ada.read("SELECT v FROM t").await, "11 20 30");
 }
 
 /// A plain writer gets the very rowid that a concurrent transaction was told.
 #[tokio::test(start_paused = true)]
 async fn a_rowid_that_another_writer_took_overwrites_no_row() {
     for (key, insert) in [
+        ("", "REPLACE INTO t VALUES(NULL, 'mine')"),
         ("", "INSERT INTO t(v) VALUES('mine')"),
         ("", "INSERT OR IGNORE INTO t(v) VALUES('mine')"),
-        ("", "REPLACE INTO t VALUES(NULL, 'mine')"),
         ("ON CONFLICT REPLACE", "INSERT INTO t DEFAULT VALUES"),
         ("", "INSERT INTO t(v) VALUES('mine') ON CONFLICT DO UPDATE SET v = excluded.v"),
     ] {
@@ -209,9 +229,11 @@ async fn a_write_never_takes_another_writers_row_for_the_newest() {
             true,
         ),
         ("", "UPDATE t SET v = 0 WHERE id = last_insert_rowid()", false),
-        (view, "INSERT INTO t(v) VALUES((SELECT count(*) FROM u))", false),
-        (view, "UPDATE u SET v = v - 1 WHERE v > 0", false),
-        (&trigger("INSERT ON t", "SELECT new.id"), "UPDATE u SET v = 0", false),
+        (view, "INSERT INTO t(v) VALUES((SELECT count(*) FROM u))", true),
+        (view, "UPDATE u SET v = v - 1 WHERE v > 0", true),
+        (view, "UPDATE u SET v = v - 1 WHERE rowid = 1 AND v > 0", false),
+        (view, "INSERT INTO u VALUES((SELECT 'max(id) FROM t' WHERE 1 < 2))", false),
+        (&trigger("INSERT ON u", "SELECT max(id) FROM t"), "DELETE FROM u WHERE v = 0", false),
     ] {
         let (_node, [mut ada, mut bob]) = users(&format!("{schema}; {more}")).await;
         let begin = "BEGIN CONCURRENT; INSERT INTO t(v) VALUES(1)";
@@ -259,8 +281,7 @@ async fn autoincrement_gives_no_number_of_a_deleted_row() {
 
 #[tokio::test(start_paused = true)]
 async fn with_the_setting_plain_writers_leave_reserved_rowids_alone() {
-    let setting = "CREATE TABLE _quire_concurrent(unused INTEGER)";
-    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {setting}")).await;
+    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {SETTING}")).await;
     assert_eq!(ada.run("BEGIN; INSERT INTO t(v) VALUES('ada')").await, 3);
     assert_eq!(bob.run("INSERT INTO t(v) VALUES('bob')").await, 4);
     bob.run("INSERT INTO t VALUES(50, 'bob')").await;

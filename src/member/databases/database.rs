@@ -154,11 +154,14 @@ impl Database {
         let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
         let concurrency = Concurrency::default();
         let rowids = concurrency.rowids.clone();
-        let connect = Box::new(move || match Connection::open(of.clone(), &writer) {
-            Ok(connection) => Some(Box::new(connection.shared_by(&pays).counting_in(&rowids))),
-            Err(error) => {
-                tracing::error!(database = %of.name(), %error, "cannot open a connection");
-                None
+        let connect = Box::new(move || {
+            let opened = Connection::open(of.clone(), &writer);
+            match opened.and_then(|it| it.shared_by(&pays).counting_in(&rowids)) {
+                Ok(connection) => Some(Box::new(connection)),
+                Err(error) => {
+                    tracing::error!(database = %of.name(), %error, "cannot open a connection");
+                    None
+                }
             }
         });
         // A renaming changes the name before the counter. So the counter must be read first.
@@ -323,7 +326,7 @@ impl Database {
             Some(connection) => connection,
             None => {
                 let opened = Connection::open(self.store.clone(), &options())?;
-                opened.shared_by(&self.idle).counting_in(&self.concurrency.rowids).into()
+                opened.shared_by(&self.idle).counting_in(&self.concurrency.rowids)?.into()
             }
         };
         Ok(Borrowed { connection, epoch })

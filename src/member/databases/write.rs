@@ -57,6 +57,8 @@ struct Queue {
     holder: Option<Turn>,
     waiting: VecDeque<Ticket>,
     tickets: u64,
+    /// Number of holders that have given the slot back.
+    turns: u64,
     /// Unused connection for autocommit statements, with its epoch.
     warm: Option<(u64, Box<Connection>)>,
     /// Time that other sessions have waited for this holder, without the wait that began at
@@ -116,6 +118,7 @@ impl SlotState {
             let next = {
                 let now = self.clock.monotonic();
                 let mut line = self.line.lock();
+                line.turns += 1;
                 let next = line.waiting.pop_front();
                 line.holder = next.as_ref().map(|next| Turn { since: now, ..next.turn });
                 (line.waited, line.since) = (Duration::ZERO, None);
@@ -203,6 +206,11 @@ impl WriteSlot {
 
     pub fn is_used(&self) -> bool {
         self.shared.line.lock().holder.is_some()
+    }
+
+    /// Returns the number of holders that have given the slot back.
+    pub(crate) fn turns(&self) -> u64 {
+        self.shared.line.lock().turns
     }
 
     pub fn used_by(&self) -> SlotUse {

@@ -22,14 +22,53 @@ pub(crate) enum ClientTransaction {
     Open { savepoint: Option<String> },
     /// The node rolled the transaction back because of `why`, and the client has not ended it yet.
     Ended { savepoint: Option<String>, why: String },
-    /// The COMMIT has failed, and the node rolled back because of `why`. Some drivers then repeat
-    /// the COMMIT, and would take SQLite's "no transaction is active" for success.
-    ///
-    /// Go's pool sends no ROLLBACK after a failed COMMIT, so other statements run. `seems_open`
-    /// refuses them, for clients that expect the transaction to be open still, as it is in SQLite.
-    CommitFailed { why: String, seems_open: bool },
+    /// The COMMIT has failed, and the node has rolled back.
+    CommitFailed(FailedCommit),
     /// Like `CommitFailed`, but the transaction may have been committed.
     CommitInDoubt,
+}
+
+/// Some drivers repeat a failed COMMIT, and would take SQLite's "no transaction is active" for
+/// success. Others, such as Go's pool, forget the transaction and send no ROLLBACK.
+#[derive(Debug, Default)]
+pub(crate) struct FailedCommit {
+    why: String,
+    /// Set if the client expects the transaction to be open still, as it is in SQLite. Then only
+    /// BEGIN and ROLLBACK may follow.
+    seems_open: bool,
+    /// Set once a later statement may have been committed by itself.
+    has_written: bool,
+}
+
+impl FailedCommit {
+    fn because(why: String) -> ClientTransaction {
+        ClientTransaction::CommitFailed(FailedCommit { why, ..FailedCommit::default() })
+    }
+
+    /// Takes each statement but ROLLBACK.
+    fn admit(&mut self, statement: &str) -> Result<(), Failure> {
+        match sql::control(statement) {
+            Some(Control::Begin) => Ok(()),
+            Some(Control::Commit) => {
+                // Only a client that believes in its transaction repeats the COMMIT.
+                self.seems_open = true;
+                Err(Failure::TransactionEnded(self.message()))
+            }
+            _ if self.seems_open => Err(needs_rollback(&self.message())),
+            _ => {
+                self.has_written |= !sql::is_read_only(statement);
+                Ok(())
+            }
+        }
+    }
+
+    fn message(&self) -> String {
+        let ended = ended_because(&self.why);
+        if !self.has_written {
+            return ended;
+        }
+        format!("{ended}, but the statements after that COMMIT were committed one by one")
+    }
 }
 
 impl ClientTransaction {
@@ -38,42 +77,46 @@ impl ClientTransaction {
         match self {
             ClientTransaction::None | ClientTransaction::CommitInDoubt => true,
             ClientTransaction::Open { .. } | ClientTransaction::Ended { .. } => false,
-            ClientTransaction::CommitFailed { seems_open, .. } => !seems_open,
+            ClientTransaction::CommitFailed(failed) => !failed.seems_open,
         }
+    }
+
+    fn has_failed_commit(&self) -> bool {
+        matches!(self, ClientTransaction::CommitFailed(_) | ClientTransaction::CommitInDoubt)
     }
 
     /// Returns true if the statement may run. False means success without running: that is the
     /// answer to the ROLLBACK of a transaction which the node has rolled back already.
     pub(crate) fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
-        use ClientTransaction::{CommitFailed, CommitInDoubt, Ended, Open};
-
-        if matches!(self, ClientTransaction::None | Open { .. }) {
-            return Ok(true);
-        }
-        match (&*self, sql::control(statement)) {
-            (Ended { .. } | CommitFailed { .. }, Some(Control::Rollback)) => {
-                *self = ClientTransaction::None;
-                Ok(false)
-            }
-            (Ended { savepoint, why }, _) if commits(statement, savepoint.as_deref()) => {
-                let failure = Failure::TransactionEnded(ended_because(why));
-                *self = CommitFailed { why: why.clone(), seems_open: false };
-                Err(failure)
-            }
-            (CommitFailed { why, .. }, Some(Control::Commit)) => {
-                Err(Failure::TransactionEnded(ended_because(why)))
-            }
-            (CommitFailed { .. }, Some(Control::Begin)) => Ok(true),
-            (Ended { why, .. } | CommitFailed { why, seems_open: true }, _) => {
-                let message = format!("{}: send ROLLBACK first", ended_because(why));
+        let rolls_back = || sql::control(statement) == Some(Control::Rollback);
+        match self {
+            ClientTransaction::None | ClientTransaction::Open { .. } => Ok(true),
+            _ if rolls_back() => std::mem::take(self).admit_rollback(),
+            ClientTransaction::Ended { savepoint, why } => {
+                let message = ended_because(why);
+                if !commits(statement, savepoint.as_deref()) {
+                    return Err(needs_rollback(&message));
+                }
+                *self = FailedCommit::because(std::mem::take(why));
                 Err(Failure::TransactionEnded(message))
             }
-            (CommitInDoubt, Some(Control::Commit)) => Err(Failure::LeadershipLost),
-            // A ROLLBACK that succeeds would say that nothing was committed. So SQLite refuses it.
-            (CommitInDoubt, Some(Control::Rollback)) => {
-                *self = ClientTransaction::None;
-                Ok(true)
+            ClientTransaction::CommitFailed(failed) => failed.admit(statement).map(|()| true),
+            ClientTransaction::CommitInDoubt if commits(statement, None) => {
+                Err(Failure::LeadershipLost)
             }
+            ClientTransaction::CommitInDoubt => Ok(true),
+        }
+    }
+
+    /// A ROLLBACK that succeeds tells the client that nothing since its BEGIN is stored.
+    fn admit_rollback(self) -> Result<bool, Failure> {
+        match self {
+            ClientTransaction::CommitFailed(failed) if failed.has_written => {
+                let text = format!("cannot rollback - {}", failed.message());
+                Err(SqlError::new(ffi::SQLITE_ERROR, &text).into())
+            }
+            ClientTransaction::Ended { .. } | ClientTransaction::CommitFailed(_) => Ok(false),
+            // After a COMMIT in doubt, SQLite refuses it.
             _ => Ok(true),
         }
     }
@@ -102,7 +145,7 @@ impl ClientTransaction {
     /// Updates the state after a failed request that should have committed a transaction.
     fn fail_commit(&mut self, failure: &Failure) {
         let why = match self {
-            ClientTransaction::CommitFailed { .. } | ClientTransaction::CommitInDoubt => return,
+            ClientTransaction::CommitFailed(_) | ClientTransaction::CommitInDoubt => return,
             _ if failure.fate() == Fate::OutcomeUnknown => {
                 *self = ClientTransaction::CommitInDoubt;
                 return;
@@ -116,7 +159,7 @@ impl ClientTransaction {
             // There was nothing to commit, or a statement after the COMMIT has failed.
             ClientTransaction::None => return,
         };
-        *self = ClientTransaction::CommitFailed { why, seems_open: false };
+        *self = FailedCommit::because(why);
     }
 
     pub(crate) fn end(&mut self, why: &str) {
@@ -135,6 +178,10 @@ impl ClientTransaction {
 
 pub(super) fn ended_because(why: &str) -> String {
     format!("the transaction was rolled back because {why}")
+}
+
+fn needs_rollback(message: &str) -> Failure {
+    Failure::TransactionEnded(format!("{message}: send ROLLBACK first"))
 }
 
 /// Returns true if this error may have ended the transaction. For these codes SQLite may or may not
@@ -212,8 +259,8 @@ impl Session {
 
     /// If the last COMMIT has failed, refuses all statements until the client sends BEGIN or ROLLBACK.
     pub(crate) fn hold_failed_commit(&mut self) {
-        if let ClientTransaction::CommitFailed { seems_open, .. } = &mut self.client_transaction {
-            *seems_open = true;
+        if let ClientTransaction::CommitFailed(failed) = &mut self.client_transaction {
+            failed.seems_open = true;
         }
     }
 
@@ -244,8 +291,7 @@ impl Session {
         match ending {
             Ending::None => {}
             Ending::Commit => self.client_transaction.fail_commit(&failure),
-            // An earlier COMMIT stays failed.
-            Ending::Alone if self.client_transaction.is_none() => {}
+            Ending::Alone if self.client_transaction.has_failed_commit() => {}
             Ending::Alone | Ending::Rollback => self.client_transaction = ClientTransaction::None,
         }
         if ending != Ending::None {

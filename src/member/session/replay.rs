@@ -3,25 +3,37 @@
 //! A plain transaction needs the slot at its first write. A concurrent one needs it at COMMIT, or
 //! for a statement that cannot be replayed. Then it goes on like any holder of the slot.
 //!
-//! *Invariant*: only the holder of the slot replays writes. A session takes the slot at BEGIN after
-//! [`CONFLICTS_MAX`] conflicts, so none starves.
+//! *Invariant*: only the holder of the slot replays writes.
 
 use rusqlite::ffi;
 
-use crate::sqlite::{Cancel, Connection, SqlError};
+use crate::metrics::series;
+use crate::sqlite::connection::Replayed;
+use crate::sqlite::{Cancel, Connection, ReplayTime, SqlError};
 use quire_base::Permission;
 use quire_base::sql::{self, Control, Verb};
 
 use super::super::Failure;
 use super::super::executor::{Job, explain_displaced};
 use super::Session;
+use super::client_transaction::ended_because;
+use super::contention::Fallback;
 use super::pending::PendingVersions;
+use super::route::begins_writing;
 use super::work::Work;
 
-/// Conflicts of a session's concurrent transactions in a row.
-const CONFLICTS_MAX: u8 = 2;
-
 const CONFLICTED: &str = "another transaction has changed what it had read";
+
+const CAME_FIRST: &str = "another transaction has committed first";
+
+/// The statement for which a transcript must end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Next {
+    Commit,
+    Write,
+    /// A query or a setting.
+    Other,
+}
 
 impl Session {
     pub(super) fn transcribing(&self) -> Option<&Connection> {
@@ -32,23 +44,46 @@ impl Session {
         self.transcribing().filter(|it| it.link().is_private())
     }
 
-    /// Follows a BEGIN that has succeeded.
+    /// Starts to record the statements of a transaction after its BEGIN, so that they can be
+    /// replayed. A transaction that holds the slot needs no record.
     pub(super) fn begin_transcript(&mut self, begin: &str) {
         let Some(own) = self.own.as_ref().filter(|_| self.permission > Permission::Read) else {
             return;
         };
+        let connection = &own.borrowed.connection;
         if own.slot.is_some() {
-            self.conflicts = 0;
+            self.contention.note_progress();
+            if let Some(reason) = self.contention.fallback
+                && !begins_writing(begin)
+                && self.wants_concurrency()
+            {
+                self.fall_back(reason);
+            }
             return;
         }
+
         let concurrency = &self.database.concurrency;
-        let is_default = self.database.is_concurrent_by_default(&self.account);
-        let is_concurrent =
-            (is_default || sql::concurrent_word(begin).is_some()) && concurrency.admits();
+        let wants_concurrency = self.wants_concurrency();
+        let is_concurrent = wants_concurrency && concurrency.admits();
         if is_concurrent {
-            self.counting = Some(concurrency.rowids.count());
+            self.contention.counting = Some(concurrency.rowids.count());
+        } else if wants_concurrency {
+            self.fall_back(Fallback::Conflicts);
         }
-        own.borrowed.connection.begin_transcript(is_concurrent, self.account.hold_nothing());
+        self.contention.turns_before = self.database.slot().turns();
+        connection.begin_transcript(is_concurrent, self.account.hold_nothing());
+    }
+
+    fn wants_concurrency(&self) -> bool {
+        self.database.is_concurrent_by_default(&self.account) || self.contention.is_explicit
+    }
+
+    /// Notes that a transaction which was to be concurrent writes with the slot.
+    fn fall_back(&self, reason: Fallback) {
+        series(&self.member.metrics().slot_fallbacks, &[("reason", reason.label())]).inc();
+        if let Some(own) = &self.own {
+            own.borrowed.connection.spare_reserved_rowids();
+        }
     }
 
     /// A concurrent transaction's pages count as its session's memory. With the slot they do not.
@@ -57,8 +92,10 @@ impl Session {
         if is_overtaken {
             self.member.metrics().conflicts.inc();
         }
-        let is_too_large = error.code == ffi::SQLITE_NOMEM && self.counting.is_some();
-        self.begins_with_slot |= is_overtaken || is_too_large;
+        let is_too_large = error.code == ffi::SQLITE_NOMEM && self.contention.counting.is_some();
+        if is_overtaken || is_too_large {
+            self.contention.retry_with_slot();
+        }
     }
 
     /// A concurrent transaction reads the applied version. So, like a reader, it first waits for the
@@ -103,8 +140,12 @@ impl Session {
         if stays && !(writes && self.chooses_rowids(work).await?) {
             return Ok(true);
         }
-        let commits = sql::control(&work.sql) == Some(Control::Commit);
-        self.leave_transcript((writes, commits), &work.cancel, pending).await.map(|()| false)
+        let next = match sql::control(&work.sql) {
+            Some(Control::Commit) => Next::Commit,
+            _ if writes => Next::Write,
+            _ => Next::Other,
+        };
+        self.leave_transcript(next, &work.cancel, pending).await.map(|()| false)
     }
 
     /// Must come before `sql` is prepared, because that changes the setting of a PRAGMA already.
@@ -114,10 +155,10 @@ impl Session {
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
-        match self.transcribing().is_some_and(|it| it.would_change_replay(sql)) {
-            true => Box::pin(self.leave_transcript((false, false), cancel, pending)).await,
-            false => Ok(()),
+        if self.transcribing().is_some_and(|it| it.would_change_replay(sql)) {
+            Box::pin(self.leave_transcript(Next::Other, cancel, pending)).await?;
         }
+        Ok(())
     }
 
     async fn chooses_rowids<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
@@ -132,19 +173,28 @@ impl Session {
         Ok(chooses)
     }
 
-    /// Ends the transcript. A concurrent transaction that has written, or `writes` next, first takes
+    /// Ends the transcript. A concurrent transaction that has written, or writes next, first takes
     /// the slot.
     async fn leave_transcript(
         &mut self,
-        (writes, commits): (bool, bool),
+        next: Next,
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
-        if self.concurrent().is_some_and(|it| it.is_writing() || writes && it.is_replay_short()) {
-            self.concurrent().filter(|_| !commits).inspect(|it| it.expect_more());
-            self.validate(cancel, pending).await?;
+        if let Some(connection) = self.concurrent()
+            && (connection.is_writing() || next == Next::Write && connection.is_replay_short())
+        {
+            if next != Next::Commit {
+                connection.expect_more();
+            }
+            self.validate(next, cancel, pending).await?;
+            if next != Next::Commit {
+                self.fall_back(Fallback::Statement);
+            }
         }
-        self.transcribing().inspect(|it| it.end_transcript());
+        if let Some(connection) = self.transcribing() {
+            connection.end_transcript();
+        }
         Ok(())
     }
 
@@ -177,38 +227,52 @@ impl Session {
     ) -> Result<bool, Failure> {
         if !self.holds_write_slot() {
             // A transaction that will be refused does not wait for the slot.
-            if self.database.slot().is_used() && !self.replay(cancel).await? {
+            if self.database.slot().is_used() && !self.replay(cancel).await?.is_equal() {
                 return Ok(false);
             }
             self.take_slot(Verb::Other, cancel, pending).await?;
         }
         let is_overtaken = self.transcribing().is_some_and(|it| it.link().is_overtaken());
-        Ok(!is_overtaken || self.replay(cancel).await?)
+        Ok(!is_overtaken || self.replay(cancel).await?.is_equal())
     }
 
     /// Takes the slot for a concurrent transaction, and replays it. A conflict rolls it back.
     async fn validate(
         &mut self,
+        next: Next,
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         self.take_slot(Verb::Other, cancel, pending).await?;
-        let is_valid = self.replay(cancel).await.inspect_err(|failure| {
+        let replayed = self.replay(cancel).await.inspect_err(|failure| {
             self.abort(&format!("its replay failed ({failure})"), pending);
         })?;
-        self.database.concurrency.note_replay(!is_valid);
-        if is_valid {
-            self.conflicts = 0;
-            return Ok(());
-        }
+        self.database.concurrency.note_replay(!replayed.is_equal());
+
+        // A constraint's code would blame a statement other than COMMIT for it. And our clients,
+        // which send a request id, repeat a BEGIN CONCURRENT only after 517. The program then
+        // meets the constraint at the statement that breaks it.
+        let is_repeated = self.contention.is_explicit && self.once.is_some();
+        let (why, error) = match replayed {
+            Replayed::Equal => {
+                self.contention.note_progress();
+                return Ok(());
+            }
+            Replayed::Conflict => (CONFLICTED.to_owned(), conflict(CONFLICTED)),
+            Replayed::Violation(broken) => {
+                let why = format!("{CAME_FIRST} ({broken})");
+                if next == Next::Commit && !is_repeated {
+                    (why, violation(broken))
+                } else {
+                    let error = conflict(&why);
+                    (why, error)
+                }
+            }
+        };
         self.member.metrics().conflicts.inc();
-        self.conflicts = self.conflicts.saturating_add(1);
-        self.begins_with_slot = self.conflicts >= CONFLICTS_MAX;
-        self.abort(CONFLICTED, pending);
-        // Programs know a conflict by the start of SQLite's message.
-        let text =
-            format!("database is locked: the transaction was rolled back because {CONFLICTED}");
-        Err(SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, &text).into())
+        self.contention.note_conflict();
+        self.abort(&why, pending);
+        Err(error.into())
     }
 
     /// The error waits for the version that the replay has seen. So a retry sees that version, too.
@@ -221,18 +285,24 @@ impl Session {
         self.give_back();
     }
 
-    /// Returns false for a conflict.
-    async fn replay(&mut self, cancel: &Cancel) -> Result<bool, Failure> {
+    async fn replay(&mut self, cancel: &Cancel) -> Result<Replayed, Failure> {
         self.member.metrics().replays.inc();
+        let time = if self.database.slot().turns() == self.contention.turns_before {
+            ReplayTime::Original
+        } else {
+            ReplayTime::Present
+        };
+
         let own = self.own.take().ok_or(Failure::NotLeader)?;
         let permit = self.member.executor.try_inline().filter(|_| !self.is_long);
-        let quick = permit.and_then(|_permit| own.borrowed.connection.try_short_replay(cancel));
+        let quick =
+            permit.and_then(|_permit| own.borrowed.connection.try_short_replay(time, cancel));
         let (replayed, own) = match quick {
             Some(replayed) => (replayed, own),
             None => {
                 let job = if own.slot.is_some() { Job::Write } else { Job::Query };
                 let stop = cancel.clone();
-                let replay = move || (own.borrowed.connection.replay(&stop), own);
+                let replay = move || (own.borrowed.connection.replay(time, &stop), own);
                 match Box::pin(self.member.executor.run(job, None, cancel, replay)).await? {
                     ((Err(error), own), true) => (Err(explain_displaced(error, cancel)), own),
                     (done, _) => done,
@@ -242,4 +312,15 @@ impl Session {
         self.own = Some(own);
         Ok(replayed?)
     }
+}
+
+/// Programs know a conflict by the start of SQLite's message.
+fn conflict(why: &str) -> SqlError {
+    let text = format!("database is locked: {}", ended_because(why));
+    SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, &text)
+}
+
+/// SQLite's own text comes last, because programs read the columns from its end.
+fn violation(broken: SqlError) -> SqlError {
+    SqlError { message: format!("{}: {broken}", ended_because(CAME_FIRST)), ..broken }
 }

@@ -28,8 +28,9 @@ impl Session {
             let why = "not authorized: a transaction that writes needs the role write";
             return Err(SqlError::new(ffi::SQLITE_AUTH, why).into());
         }
+        let opens = matches!(work.verb, Verb::Begin | Verb::Savepoint) && !self.in_transaction();
+        let falls_back = opens && self.contention.open(&work.sql);
         if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
-            self.begins_with_slot = false;
             return self.take_slot(work.verb, &work.cancel, pending).await.map(|()| true);
         }
         self.pin()?;
@@ -42,10 +43,9 @@ impl Session {
             return Ok(writes);
         }
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
-        let after_refusal = work.verb == Verb::Begin && std::mem::take(&mut self.begins_with_slot);
-        // The retry after `SQLITE_BUSY_SNAPSHOT` takes the slot at BEGIN. If the disks are full, it
-        // begins without the slot instead of failing, because it might only read.
-        let takes_slot = writes || after_refusal && self.member.disk_space.check_writable().is_ok();
+        // If the disks are full, a transaction that falls back begins without the slot instead of
+        // failing, because it might only read.
+        let takes_slot = writes || falls_back && self.member.disk_space.check_writable().is_ok();
         let takes_slot = takes_slot && !only_reads;
         // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
         // waiting for the slot would be useless.

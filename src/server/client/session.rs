@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::access::{Denied, Need};
 use crate::member::database::Database;
-use crate::member::session::{Answer, WAITED_TOO_LONG};
+use crate::member::session::{Answer, Outlook, WAITED_TOO_LONG};
 use crate::member::{Failure, Session};
 use crate::server::admin::Operation;
 use crate::sqlite::connection::Described;
@@ -358,6 +358,10 @@ impl ClientSession {
     }
 
     // ---- as in `Session`
+
+    pub(crate) fn set_outlook(&mut self, outlook: Outlook) {
+        self.session.set_outlook(outlook);
+    }
 
     pub(crate) fn hold_failed_commit(&mut self) {
         self.session.hold_failed_commit();

@@ -8,6 +8,7 @@
 //! *Invariant*: no statement runs on a broken stream.
 
 mod batch;
+mod outlook;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,6 +43,10 @@ pub(super) struct Run {
     has_committed: bool,
     is_closed: bool,
     broken: Option<Problem>,
+    /// Error of a COMMIT in this request.
+    failed_commit: Option<Problem>,
+    /// Set if the client keeps its own note of the transaction, and has asked to update it.
+    has_asked_autocommit: bool,
     /// Statements that could have no effect, because this request closes the stream.
     unused: Vec<String>,
 }
@@ -66,8 +71,16 @@ pub(super) fn unknown(why: &str) -> Problem {
 
 impl Run {
     pub(super) fn new(stream: Stream, is_new: bool) -> Run {
-        let (broken, unused) = (None, Vec::new());
-        Run { stream, is_new, has_committed: false, is_closed: false, broken, unused }
+        Run {
+            stream,
+            is_new,
+            has_committed: false,
+            is_closed: false,
+            broken: None,
+            failed_commit: None,
+            has_asked_autocommit: false,
+            unused: Vec::new(),
+        }
     }
 
     pub(super) async fn pipeline(
@@ -78,6 +91,7 @@ impl Run {
         if pipeline.requests.iter().any(|request| request.kind == RequestKind::Close) {
             self.unused = unused(pipeline.statements()).into_iter().map(str::to_owned).collect();
         }
+        self.announce_requests(&pipeline.requests);
         out.put("{\"results\":[");
         for (at, request) in pipeline.requests.iter().enumerate() {
             // The field `type` comes last, because a result can still fail after its first rows.
@@ -121,6 +135,7 @@ impl Run {
         early.has_counters = true;
         out.bytes.extend(if stays_blank { NO_BATON.into() } else { self.first_line(early) });
         let first_line = out.bytes.len();
+        self.announce_batch(batch);
         if let Err(problem) = self.steps(batch, true, &mut out).await {
             if !out.has_begun() {
                 return Err(problem);
@@ -149,7 +164,10 @@ impl Run {
             (Some(stmt), None) => {
                 self.execute(stmt, Shown::Between(around.0, around.1), &mut out).await
             }
-            (None, Some(batch)) => self.batch(batch, around, &mut out).await,
+            (None, Some(batch)) => {
+                self.announce_batch(batch);
+                self.batch(batch, around, &mut out).await
+            }
             _ => Err(wrong("the body needs either stmt or batch")),
         };
         let of_statement = |problem| Problem { status: StatusCode::BAD_REQUEST, ..problem };
@@ -162,8 +180,10 @@ impl Run {
         request: &StreamRequest,
         out: &mut Output,
     ) -> Result<Result<(), Problem>, Problem> {
+        self.announce_requests(std::slice::from_ref(request));
         let ran = self.request(request, out).await;
         (self.is_new, self.has_committed) = (false, false);
+        self.failed_commit = None;
         self.broken.clone().map_or(Ok(ran), Err)
     }
 
@@ -312,10 +332,12 @@ impl Run {
                 out.put(r#""response":{"type":"close_sql"},"#);
             }
             RequestKind::GetAutocommit => {
+                self.has_asked_autocommit = true;
                 let before = r#""response":{"type":"get_autocommit","is_autocommit":"#;
                 out.put_json(before, &!self.stream.session.session.client_has_transaction(), "},");
             }
             RequestKind::Close => {
+                self.keep_failed_commit()?;
                 self.is_closed = true;
                 out.put(r#""response":{"type":"close"},"#);
             }
@@ -423,10 +445,26 @@ impl Run {
             stream.carried.follow(sql, in_transaction);
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }
-        answer.map_err(|failure| match lost {
-            Some(end) => end.problem(),
-            None => self.explain(failure, out),
+        answer.map_err(|failure| {
+            let problem = match lost {
+                Some(end) => end.problem(),
+                None => self.explain(failure, out),
+            };
+            if sql::control(sql) == Some(Control::Commit) {
+                self.failed_commit = Some(problem.clone());
+            }
+            problem
         })
+    }
+
+    /// Refuses to close a stream whose client believes in the transaction of a failed COMMIT.
+    ///
+    /// libSQL's clients for Rust and Python send COMMIT, `get_autocommit` and `close` at once. Their
+    /// next statement would reach a new stream, and commit alone. After an error they keep the stream.
+    fn keep_failed_commit(&mut self) -> Result<(), Problem> {
+        let seems_open =
+            self.has_asked_autocommit && self.stream.session.session.client_has_transaction();
+        self.failed_commit.take().filter(|_| seems_open).map_or(Ok(()), Err)
     }
 
     /// Fails if the result of `sql` could depend on the lost state of a replaced stream.

@@ -17,7 +17,7 @@ impl Connection {
         surplus: Surplus,
     ) -> Result<(), SqlError> {
         let given = params.len();
-        self.transcribe(sql, &params, surplus, None);
+        self.transcribe(sql, &params, surplus, &mut None);
         let query = self.prepare(sql).and_then(|Prepared { statement, .. }| {
             if surplus == Surplus::Refused && given > statement.parameters() {
                 return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));

@@ -1,103 +1,122 @@
-//! Finds the transactions that may rely on the order of rowids.
+//! Finds the transactions for which the order of rowids matters.
 //!
 //! SQLite gives a new row the largest rowid, but a reserved number may be overtaken before its
-//! COMMIT. A query that notices this gets another answer, and conflicts. A write tells nothing:
-//! `(SELECT max(id) FROM t)` would silently mean another writer's row.
+//! COMMIT. Equal answers in the replay do not prove that this is harmless: a balance can return to
+//! its old value, and a write with a subquery tells the client nothing. So each holder of the slot
+//! reports the [`Footprint`] of its statements, and [`RecentUse`] judges.
 //!
-//! *Invariant*: a transaction with such a write commits only while its rowids are the largest. The
-//! test goes by words, and errs on the side of a conflict.
+//! *Invariant*: an overtaken transaction commits only if neither it nor a writer that overtook it
+//! can have noticed. The test errs on the side of a conflict.
+//!
+//! [`RecentUse`]: super::super::recent::RecentUse
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quire_base::sql;
+use rusqlite::config::DbConfig;
+use rusqlite::ffi;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use super::super::tokens::{is_any, offset, tokens, unquote};
-use super::targets::{Claim, Table};
-use super::transcript::Step;
+use quire_base::sql::Verb;
 
-const DEFINITIONS: &str = "SELECT type, name, tbl_name, sql \
-    FROM (SELECT * FROM main.sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema) \
-    WHERE rootpage = 0";
+use super::super::footprint::{Footprint, Roots};
+use super::transcript::Transcript;
+use super::{Connection, SqlError};
 
-/// The ways in which a statement can read one table.
-pub(super) struct Onlookers {
-    /// Those of the table, of its sequence, and of the views and virtual tables on it.
-    names: Vec<String>,
-    /// The views among them. Each may have an order of its own.
-    views: Vec<String>,
-    /// A trigger may compare its rowids.
-    has_trigger: bool,
+/// Limit of [`Footprints::known`].
+const FOOTPRINTS_MAX: usize = 128;
+
+/// The footprints that a connection has read with the present schema.
+#[derive(Default)]
+pub(super) struct Footprints {
+    roots: RefCell<Option<Roots>>,
+    /// By the hash of the statement's text.
+    known: RefCell<BTreeMap<u128, Option<Arc<Footprint>>>>,
 }
 
-impl Onlookers {
-    pub(super) fn read(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Onlookers> {
-        let mut query = raw.prepare(DEFINITIONS)?;
-        let all = query.query_map([], |row| row.try_into())?;
-        let all = all.collect::<Result<Vec<(String, String, String, String)>, _>>()?;
-        let (triggers, mut others): (Vec<_>, Vec<_>) =
-            all.into_iter().partition(|it| it.0 == "trigger");
-        let names = vec![table.to_owned(), "sqlite_sequence".to_owned()];
-        let mut found = Onlookers { names, views: Vec::new(), has_trigger: false };
-        while let Some(at) = others.iter().position(|it| mentions(&it.3, &found.names) > 0) {
-            let (kind, name, ..) = others.swap_remove(at);
-            found.views.extend((kind == "view").then(|| name.clone()));
-            found.names.push(name);
-        }
-        // A trigger on one of the views runs only for a write that names the view.
-        let compares = |(_, _, on, sql): &(_, _, String, String)| {
-            !found.views.contains(on) && found.are_compared(sql, is_any(on, &[table]))
+impl Footprints {
+    pub(super) fn forget(&self) {
+        self.roots.take();
+        self.known.take();
+    }
+
+    fn read(&self, raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Footprint>> {
+        let mut roots = self.roots.borrow_mut();
+        let roots = match &mut *roots {
+            Some(roots) => roots,
+            None => roots.insert(Roots::read(raw)?),
         };
-        found.has_trigger = triggers.iter().any(compares);
-        Ok(found)
-    }
-
-    /// `is_target`: the first mention of the table is no read.
-    fn are_compared(&self, sql: &str, is_target: bool) -> bool {
-        (may_compare(sql) || mentions(sql, &self.views) > 0)
-            && mentions(sql, &self.names) > usize::from(is_target)
+        Footprint::read(raw, roots, sql)
     }
 }
 
-/// True if `sql` has a query, a join or a comparison of order.
-fn may_compare(sql: &str) -> bool {
-    let mut before = "";
-    tokens(sql).any(|token| {
-        let before = std::mem::replace(&mut before, token);
-        let after = &sql[offset(sql, token) + token.len()..];
-        match token {
-            // These signs are also part of `<>`, `<<`, `>>` and `->`.
-            "<" | ">" => !matches!(before, "<" | ">" | "-") && !after.starts_with(['<', '>']),
-            _ if is_any(token, &["FROM"]) => !is_any(before, &["DELETE", "DISTINCT"]),
-            _ => is_any(token, &["SELECT", "BETWEEN"]),
+/// True for the statements that read or change rows.
+fn uses_rows(sql: &str) -> bool {
+    let verb = Verb::of(sql);
+    verb == Verb::Select || verb.counts_changes()
+}
+
+impl Connection {
+    /// Reports a client's statement before it runs, if its transaction may overtake another.
+    #[inline]
+    pub(super) fn report_statement(&self, sql: &str) -> Result<(), SqlError> {
+        let Some(reporter) = &self.numbering.reporter else { return Ok(()) };
+        let is_lone_read = self.is_autocommit() && !self.link.may_write();
+        if is_lone_read || !uses_rows(sql) {
+            return Ok(());
         }
-    })
-}
 
-fn mentions(sql: &str, names: &[String]) -> usize {
-    let is_named = |word: String| names.iter().any(|it| it.eq_ignore_ascii_case(&word));
-    if names.is_empty() { 0 } else { tokens(sql).filter(|it| is_named(unquote(it))).count() }
-}
-
-/// Sets [`Claim::must_be_largest`] for each step.
-pub(super) fn mark_claims(steps: &mut [Step]) {
-    let tables = steps.iter().filter_map(|step| Some(&step.claim.as_ref()?.table));
-    let tables: BTreeMap<&str, &Arc<Table>> = tables.map(|it| (it.name.as_str(), it)).collect();
-    if tables.is_empty() {
-        return;
+        let footprint = if reporter.is_reporting() { self.footprint(sql)? } else { None };
+        reporter.note_statement(footprint.as_deref());
+        Ok(())
     }
-    let distinct = steps.chunk_by(|a, b| a.sql == b.sql).map(|equal| &equal[0]);
-    let writes: Vec<&Step> = distinct.filter(|step| !sql::is_read_only(&step.sql)).collect();
-    let is_compared = |table: &&Arc<Table>| {
-        table.onlookers.has_trigger
-            || writes.iter().any(|step| {
-                let is_target = step.claim.as_ref().is_some_and(|it| it.table.name == table.name);
-                table.onlookers.are_compared(&step.sql, is_target)
-            })
-    };
-    let compared: Vec<Arc<Table>> = tables.into_values().filter(is_compared).cloned().collect();
-    for Claim { table, must_be_largest, .. } in steps.iter_mut().filter_map(|it| it.claim.as_mut())
-    {
-        *must_be_largest |= compared.iter().any(|it| it.name == table.name);
+
+    /// Returns true if an overtaken transaction must not commit. It has just been replayed.
+    pub(super) fn order_matters(&self, transcript: &Transcript) -> Result<bool, SqlError> {
+        let (Some(reporter), Some(snapshot)) = (&self.numbering.reporter, transcript.snapshot)
+        else {
+            return Ok(true);
+        };
+
+        let version = reporter.next_version();
+        let shows_order = |table: &_| reporter.rowids.shows_order(*table, snapshot, version);
+        for step in transcript.steps.iter().filter(|step| uses_rows(&step.sql)) {
+            let Some(footprint) = self.footprint(&step.sql)? else { return Ok(true) };
+            if footprint.has_hidden_effects || footprint.written.iter().any(shows_order) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns `None` if the statement may use any table in any way.
+    fn footprint(&self, sql: &str) -> Result<Option<Arc<Footprint>>, SqlError> {
+        if self.numbering.is_schema_unsure() {
+            return Ok(None);
+        }
+        // With foreign keys, a program also has their checks and actions.
+        let has_foreign_keys = self.raw.db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY)?;
+        let hash = xxh3_128_with_seed(sql.as_bytes(), has_foreign_keys.into());
+        let footprints = &self.numbering.footprints;
+        if let Some(known) = footprints.known.borrow().get(&hash) {
+            return Ok(known.clone());
+        }
+
+        // The EXPLAIN of a write sets `changes()` to 0.
+        let counters = self.counters();
+        let read = self.ask(|| Ok(self.unjudged(|| footprints.read(&self.raw, sql))?));
+        self.seed(&counters);
+        let footprint = match read {
+            Err(error) if error.code == ffi::SQLITE_ERROR => None,
+            read => read?.map(Arc::new),
+        };
+
+        let mut known = footprints.known.borrow_mut();
+        if known.len() == FOOTPRINTS_MAX {
+            known.clear();
+        }
+        known.insert(hash, footprint.clone());
+        Ok(footprint)
     }
 }

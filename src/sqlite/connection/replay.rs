@@ -15,15 +15,31 @@ use quire_base::planted::{Bug, planted};
 use quire_base::sql::{self, Control};
 use quire_store::pages::Snapshot;
 
-use super::super::inputs::Inputs;
+use super::super::inputs::{Inputs, ReplayTime};
 use super::super::pragma;
-use super::targets::Numbered;
+use super::targets::{Numbered, Standing};
 use super::transcript::{Hearing, Listener, Step, Told, Transcript, bytes_of, is_stop};
 use super::{
     Cancel, Connection, Ran, RowSink, STEPS_BETWEEN_CHECKS, SqlError, Surplus, Value, note_blocking,
 };
 
 const BEGIN: &str = "/* quire */ BEGIN";
+
+/// Result of a replay.
+#[derive(Debug)]
+pub(crate) enum Replayed {
+    /// The client would be told the same, so the transaction goes on at head.
+    Equal,
+    Conflict,
+    /// A statement that has succeeded before now breaks this constraint.
+    Violation(SqlError),
+}
+
+impl Replayed {
+    pub(crate) fn is_equal(&self) -> bool {
+        matches!(self, Replayed::Equal)
+    }
+}
 
 /// True for a statement that a rollback does not undo, so that a replay must leave it out.
 fn is_lasting(sql: &str) -> bool {
@@ -41,6 +57,8 @@ impl Connection {
             steps: Vec::new(),
             is_concurrent,
             is_closed: false,
+            goes_on: false,
+            snapshot: None,
             defers_keys: false,
             counters: self.counters(),
             checks_max: self.stop.checks() + checks,
@@ -84,9 +102,8 @@ impl Connection {
 
     /// Notes that more statements will follow the replay. They may rely on the order of rowids.
     pub(crate) fn expect_more(&self) {
-        let mut transcript = self.transcript.borrow_mut();
-        for step in transcript.iter_mut().flat_map(|it| &mut it.steps) {
-            step.claim.iter_mut().for_each(|claim| claim.must_be_largest = true);
+        if let Some(transcript) = self.transcript.borrow_mut().as_mut() {
+            transcript.goes_on = true;
         }
     }
 
@@ -105,33 +122,34 @@ impl Connection {
         self.is_replay_short() && self.transcript.borrow().as_deref().is_some_and(fits)
     }
 
-    /// Adds a statement to the transcript, if there is one. Its answer must go through
-    /// [`Connection::listen`].
+    /// Adds a statement to the transcript, and takes its claim. Returns false if the statement
+    /// belongs into no transcript. Otherwise it must run through [`Connection::listen`].
     pub(super) fn transcribe(
         &self,
         sql: &str,
         params: &[Value],
         surplus: Surplus,
-        numbered: Option<Numbered>,
-    ) {
+        numbered: &mut Option<Numbered>,
+    ) -> bool {
         let mut transcript = self.transcript.borrow_mut();
-        let Some(transcript) = transcript.as_mut() else { return };
+        let Some(transcript) = transcript.as_mut() else { return false };
         let is_outer =
             matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
         transcript.hearing =
             (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(Hearing::default);
         if transcript.hearing.is_none() {
-            return;
+            return false;
         }
-        let (sql, first_rowid, claim) = match numbered {
-            Some(Numbered { sql, first_rowid, claim }) => (sql, Some(first_rowid), claim),
-            None => (sql.into(), None, None),
-        };
+
+        let sql = numbered.as_ref().map_or_else(|| sql.into(), |it| it.sql.clone());
+        let inputs = Inputs::new(numbered.as_ref().map(|it| it.first_rowid));
+        let claim = numbered.as_mut().and_then(|it| it.claim.take());
         transcript.grow(bytes_of(&sql, params));
         // A copy, because a parameter may keep the buffer of its whole request alive.
         let params = params.iter().map(|value| value.as_ref().stored().to_value()).collect();
-        let (inputs, told) = (Inputs::new(first_rowid), Told { hash: 0, cut_after: Some(0) });
+        let told = Told { cut_after: Some(0), ..Told::default() };
         transcript.steps.push(Step { sql, params, surplus, inputs, claim, told });
+        true
     }
 
     /// Runs the last statement of the transcript, or its next slice. `work` returns `None` if more
@@ -169,22 +187,26 @@ impl Connection {
         error
     }
 
-    /// Moves the transaction to head. Returns false for a conflict.
+    /// Moves the transaction to head.
     ///
     /// A concurrent transaction must hold the write slot. Afterwards it is a plain one without a
     /// transcript, or it is rolled back. A plain transaction stays at its snapshot if this fails.
-    pub(crate) fn replay(&self, cancel: &Cancel) -> Result<bool, SqlError> {
-        let replayed = self.stop.watch(cancel, || self.replay_or_undo());
+    pub(crate) fn replay(&self, time: ReplayTime, cancel: &Cancel) -> Result<Replayed, SqlError> {
+        let replayed = self.stop.watch(cancel, || self.replay_or_undo(time));
         self.after_replay();
         match self.within_time(replayed) {
-            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(false),
+            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(Replayed::Conflict),
             replayed => replayed,
         }
     }
 
     /// Like [`Connection::replay`]. Returns `None` if it takes too many steps: call that one next.
-    pub(crate) fn try_short_replay(&self, cancel: &Cancel) -> Option<Result<bool, SqlError>> {
-        self.within_budget(cancel, || self.replay_or_undo()).inspect(|_| self.after_replay())
+    pub(crate) fn try_short_replay(
+        &self,
+        time: ReplayTime,
+        cancel: &Cancel,
+    ) -> Option<Result<Replayed, SqlError>> {
+        self.within_budget(cancel, || self.replay_or_undo(time)).inspect(|_| self.after_replay())
     }
 
     fn after_replay(&self) {
@@ -194,13 +216,14 @@ impl Connection {
         }
     }
 
-    fn replay_or_undo(&self) -> Result<bool, SqlError> {
+    fn replay_or_undo(&self, time: ReplayTime) -> Result<Replayed, SqlError> {
         note_blocking();
-        let Some(mut transcript) = self.transcript.take() else { return Ok(false) };
+        let Some(mut transcript) = self.transcript.take() else { return Ok(Replayed::Conflict) };
+        transcript.snapshot = transcript.snapshot.or(self.link.held().map(|held| held.version));
         let counters = self.counters();
         let (replayed, is_open) = match self.begin_again(&mut transcript) {
-            Ok(snapshot) => match self.run_again(&mut transcript.steps) {
-                Ok(true) => (Ok(true), true),
+            Ok(snapshot) => match self.run_again(&mut transcript, time) {
+                Ok(Replayed::Equal) => (Ok(Replayed::Equal), true),
                 failed if transcript.is_concurrent => (failed, false),
                 failed => match self.go_back(&mut transcript, snapshot) {
                     Ok(()) => (failed, true),
@@ -232,39 +255,63 @@ impl Connection {
         Ok(snapshot)
     }
 
-    fn run_again(&self, steps: &mut [Step]) -> Result<bool, SqlError> {
-        super::order::mark_claims(steps);
+    fn run_again(
+        &self,
+        transcript: &mut Transcript,
+        time: ReplayTime,
+    ) -> Result<Replayed, SqlError> {
         let mut schema_version = None;
-        for (number, step) in steps.iter_mut().enumerate() {
-            let Step { sql, params, surplus, inputs, claim, told } = step;
-            if told.cut_after == Some(0) {
+        let mut is_overtaken = false;
+        for (number, step) in transcript.steps.iter_mut().enumerate() {
+            if step.told.cut_after == Some(0) {
                 continue;
             }
-            if let Some(claim) = claim
-                && !self.claim(sql, claim, &mut schema_version)?
-            {
-                return Ok(false);
-            }
-            let mut hearing = Hearing::default();
-            let mut listener =
-                Listener { hearing: &mut hearing, client: None, cut_after: told.cut_after };
-            inputs.rewind();
-            let ran = inputs.supply(|| self.step_text(sql, params, *surplus, &mut listener));
-            let is_equal = hearing.told(Some(ran.as_ref().map(drop)), self.ran.get()) == *told;
-            let is_equal = is_equal || number == 0 && planted(Bug::AnswerNotCompared);
-            match ran {
-                _ if is_equal && !self.is_autocommit() => {}
-                Err(error)
-                    if is_stop(&error)
-                        || error.undoes()
-                        || error.primary() == ffi::SQLITE_CORRUPT =>
-                {
-                    return Err(error);
+            if let Some(claim) = &mut step.claim {
+                match self.claim(&step.sql, claim, &mut schema_version)? {
+                    Standing::Largest => {}
+                    Standing::Overtaken => is_overtaken = true,
+                    Standing::Lost => return Ok(Replayed::Conflict),
                 }
-                _ => return Ok(false),
+            }
+            let is_compared = number > 0 || !planted(Bug::AnswerNotCompared);
+            match self.run_step_again(step, time, is_compared)? {
+                Replayed::Equal => {}
+                different => return Ok(different),
             }
         }
-        Ok(true)
+
+        if is_overtaken && (transcript.goes_on || self.order_matters(transcript)?) {
+            return Ok(Replayed::Conflict);
+        }
+        Ok(Replayed::Equal)
+    }
+
+    fn run_step_again(
+        &self,
+        step: &mut Step,
+        time: ReplayTime,
+        is_compared: bool,
+    ) -> Result<Replayed, SqlError> {
+        let Step { sql, params, surplus, inputs, told, .. } = step;
+        let mut hearing = Hearing::default();
+        let mut listener =
+            Listener { hearing: &mut hearing, client: None, cut_after: told.cut_after };
+        inputs.rewind(time);
+        let ran = inputs.supply(|| self.step_text(sql, params, *surplus, &mut listener));
+
+        let told_now = hearing.told(Some(ran.as_ref().map(drop)), self.ran.get());
+        if (told_now == *told || !is_compared) && !self.is_autocommit() {
+            return Ok(Replayed::Equal);
+        }
+        let Err(error) = ran else { return Ok(Replayed::Conflict) };
+        if is_stop(&error) || error.undoes() || error.primary() == ffi::SQLITE_CORRUPT {
+            // These errors say nothing about other writers.
+            return Err(error);
+        }
+        if error.primary() == ffi::SQLITE_CONSTRAINT && !told.has_failed {
+            return Ok(Replayed::Violation(error));
+        }
+        Ok(Replayed::Conflict)
     }
 
     /// Gives a transaction that has only read its snapshot and its savepoints again.

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use quire_base::sql;
 
-use super::super::insert::Layout;
-use super::super::rowids::{Reporter, Reserved};
+use super::super::layout::Layout;
+use super::super::reporter::Reporter;
+use super::super::rowids::Reserved;
 use super::super::tokens::{is_any, quoted, tokens};
 use super::super::{MARK, Value, ValueRef};
-use super::order::Onlookers;
+use super::order::Footprints;
 
 /// Finds the definitions of triggers that mention a name, and that of its table.
 const DEFINITIONS: &str = "SELECT type = 'trigger', tbl_name = ?1 COLLATE NOCASE, sql \
@@ -33,6 +34,10 @@ pub(super) struct Numbering {
     plans: RefCell<BTreeMap<Box<str>, (u128, Plan)>>,
     /// Set while the open transaction may have changed the schema. A rollback would undo that.
     is_schema_unsure: Cell<bool>,
+    pub footprints: Footprints,
+    /// Set while the open transaction was to be concurrent, but holds the slot. It must still leave
+    /// the reserved rowids of others alone.
+    pub spares_reserved: Cell<bool>,
 }
 
 #[derive(Clone)]
@@ -50,12 +55,11 @@ pub(super) struct Table {
     pub schema_version: i64,
     /// Query for [`Largest`].
     pub largest: String,
-    /// Query for a row within a range of rowids, and for the sequence.
-    pub within: String,
+    /// Query for the first rowid from a number on, and for the sequence.
+    pub first_from: String,
     pub has_replace_rule: bool,
     /// True when a trigger may write to the table, and so take a number within a statement.
     pub is_in_trigger: bool,
-    pub onlookers: Onlookers,
 }
 
 #[derive(Clone)]
@@ -82,14 +86,35 @@ pub(super) struct Numbered {
 pub(super) struct Claim {
     pub table: Arc<Table>,
     pub reserved: Reserved,
-    /// Set if no larger number may be in the table: see [`super::order`].
-    pub must_be_largest: bool,
+}
+
+/// What a replay finds of its reserved rowids.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// They are the largest of their table, as in SQLite.
+    Largest,
+    /// A higher one was committed first: see [`super::order`].
+    Overtaken,
+    /// Another writer has used one of them, or has changed the schema.
+    Lost,
 }
 
 impl Numbering {
     pub(super) fn forget_tables(&self) {
         self.targets.borrow_mut().clear();
         self.plans.borrow_mut().clear();
+        self.footprints.forget();
+    }
+
+    pub(super) fn is_schema_unsure(&self) -> bool {
+        self.is_schema_unsure.get()
+    }
+
+    pub(super) fn end_transaction(&self) {
+        self.spares_reserved.set(false);
+        if let Some(reporter) = &self.reporter {
+            reporter.end_transaction();
+        }
     }
 
     pub(super) fn note_schema_change(&self) {
@@ -187,7 +212,7 @@ pub(super) fn read_target(
         is_autoincrement |= !is_trigger && has("AUTOINCREMENT");
     }
 
-    let layout = read_layout(raw, &name)?;
+    let layout = Layout::read(raw, &name)?;
     let Some(rowid) = layout.rowid() else { return Ok(Target::Closed) };
     let table = format!("main.{}", quoted(&name));
     let sequence = match is_autoincrement {
@@ -199,36 +224,15 @@ pub(super) fn read_target(
     let with_sequence = |first: String| format!("{MARK} SELECT {first}, ifnull(({sequence}), 0)");
     Ok(Target::Table(Arc::new(Table {
         largest: with_sequence(format!("ifnull((SELECT max({rowid}) FROM {table}), 0)")),
-        within: with_sequence(format!(
-            "EXISTS(SELECT 1 FROM {table} WHERE {rowid} BETWEEN ?1 AND ?2)"
+        first_from: with_sequence(format!(
+            "(SELECT min({rowid}) FROM {table} WHERE {rowid} >= ?1)"
         )),
-        onlookers: Onlookers::read(raw, &name)?,
         name,
         layout,
         schema_version,
         has_replace_rule,
         is_in_trigger,
     })))
-}
-
-fn read_layout(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Layout> {
-    let mut layout = Layout { columns: Vec::new(), key: None };
-    raw.pragma(Some("main"), "table_xinfo", table, |row| {
-        let name: String = row.get("name")?;
-        if row.get("pk")? {
-            layout.key = Some(name.clone());
-        }
-        layout.columns.push((name, !row.get::<_, bool>("hidden")?));
-        Ok(())
-    })?;
-    // Every primary key has an index, except one that is the rowid.
-    raw.pragma(Some("main"), "index_list", table, |row| {
-        if row.get_ref("origin")?.as_bytes()? == b"pk" {
-            layout.key = None;
-        }
-        Ok(())
-    })?;
-    Ok(layout)
 }
 
 /// True for a trigger that runs before an insert, which is also the default. A trigger's name can

@@ -18,6 +18,10 @@ pub(super) struct Transcript {
     pub is_concurrent: bool,
     /// Set before a plain transaction's first write, which is no part of the transcript.
     pub is_closed: bool,
+    /// Set if more statements will follow the replay. They may rely on the order of rowids.
+    pub goes_on: bool,
+    /// The version on which the statements have run first. It is known once a replay has begun.
+    pub snapshot: Option<u64>,
     /// `PRAGMA defer_foreign_keys`, as a replay has found it. Each rollback resets that.
     pub defers_keys: bool,
     /// The session's counters at BEGIN.
@@ -47,6 +51,7 @@ pub(super) struct Told {
     /// Set if the client did not get the end of the answer, but only this many parts: the columns,
     /// and each row.
     pub cut_after: Option<u64>,
+    pub has_failed: bool,
 }
 
 #[derive(Default)]
@@ -116,7 +121,8 @@ impl Hearing {
     pub(super) fn told(&mut self, end: Option<Result<(), &SqlError>>, wrote: Option<Ran>) -> Told {
         let is_stopped = |end: &Result<(), &SqlError>| wrote.is_none() && end.is_err_and(is_stop);
         let Some(end) = end.filter(|end| !self.is_cut && !is_stopped(end)) else {
-            return Told { hash: self.hash.digest128(), cut_after: Some(self.parts) };
+            let hash = self.hash.digest128();
+            return Told { hash, cut_after: Some(self.parts), has_failed: false };
         };
         if let Err(error) = end {
             self.hash.update(&error.code.to_le_bytes());
@@ -126,7 +132,7 @@ impl Hearing {
             self.hash.update(&last_insert_rowid.to_le_bytes());
             self.hash.update(&changes.to_le_bytes());
         }
-        Told { hash: self.hash.digest128(), cut_after: None }
+        Told { hash: self.hash.digest128(), cut_after: None, has_failed: end.is_err() }
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod concurrent;
 mod generate;
+mod ledgers;
 mod plain;
 
 use std::fmt::Write as _;

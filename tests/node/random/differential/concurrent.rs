@@ -152,11 +152,34 @@ impl World {
             (client.told, client.inserted) = Default::default();
             return Ok(());
         }
+        if let Err((code, message)) = &answer
+            && message.contains("another transaction has committed first")
+        {
+            self.conflicts += 1;
+            return self.check_violation(at, *code);
+        }
         if let (Some(table), Ok(super::Rows { counters: (rowid, 1), .. })) = (table, &answer) {
             client.inserted.push((table, self.tags, *rowid));
         }
         client.told.push((step, answer));
         if client.session.client_has_transaction() { Ok(()) } else { self.end(at) }
+    }
+
+    /// The COMMIT has reported a constraint. SQLite must break it too, with a statement that had
+    /// succeeded on the node.
+    fn check_violation(&mut self, at: usize, code: i32) -> Result<(), String> {
+        let client = &mut self.clients[at];
+        client.inserted.clear();
+        let told = std::mem::take(&mut client.told);
+        let broken = told.iter().find_map(|(step, node)| {
+            let text = step.sql.replace("BEGIN CONCURRENT", "BEGIN");
+            self.sqlite.run(0, &text, &step.params, false).err().filter(|_| node.is_ok())
+        });
+        self.sqlite.run(0, "ROLLBACK", &[], false).map_err(|(_, why)| why)?;
+        match broken {
+            Some((broken, _)) if broken == code => Ok(()),
+            _ => Err(format!("COMMIT gave {code}, and SQLite {broken:?} in {told:#?}")),
+        }
     }
 
     /// Gives SQLite a transaction that has ended.

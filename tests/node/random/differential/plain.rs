@@ -2,9 +2,13 @@
 //! connection. SQLite runs in WAL mode, so readers and writers do not wait for each other, as on a
 //! node.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+
 use quire::sqlite::{SqlError, Value, ValueRef};
 use quire_base::sql;
 use rusqlite::config::DbConfig;
+use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types;
 use rusqlite::{Connection, Statement, ffi};
 use tempfile::TempDir;
@@ -32,6 +36,19 @@ impl Plain {
         };
         let connections = (0..sessions).map(|_| connect()).collect();
         Plain { connections, transactions: vec![Vec::new(); sessions], _dir: dir }
+    }
+
+    /// Makes `unixepoch('subsec')` and `uuidv7()` use these milliseconds as the time.
+    pub fn follow_clock(&self, millis: &Arc<AtomicU32>) {
+        let flags = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_INNOCUOUS;
+        for connection in &self.connections {
+            let now = millis.clone();
+            let seconds = move |_: &mut Context<'_>| Ok(f64::from(now.load(Relaxed)) / 1000.0);
+            connection.create_scalar_function("unixepoch", 1, flags, seconds).unwrap();
+            let now = millis.clone();
+            let uuid = move |_: &mut Context<'_>| Ok(format!("{:012x}", now.load(Relaxed)));
+            connection.create_scalar_function("uuidv7", 0, flags, uuid).unwrap();
+        }
     }
 
     pub fn in_transaction(&self, session: usize) -> bool {

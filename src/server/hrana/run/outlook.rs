@@ -1,0 +1,34 @@
+//! Tells a stream's session which statements one message of the client has. A transaction that
+//! begins and commits within the message then takes the write slot, and cannot conflict.
+
+use std::collections::BTreeMap;
+
+use crate::member::session::Outlook;
+
+use super::super::messages::{Batch, RequestKind, StreamRequest};
+use super::Run;
+
+impl Run {
+    pub(super) fn announce_requests(&mut self, requests: &[StreamRequest]) {
+        let stores = requests.iter().filter(|request| request.kind == RequestKind::StoreSql);
+        let new_texts: BTreeMap<i32, &str> =
+            stores.filter_map(|request| request.sql_id.zip(request.sql.as_deref())).collect();
+        let text = |id| new_texts.get(&id).copied().or_else(|| self.stored_text(id));
+
+        let outlook = Outlook::of(requests.iter().flat_map(|request| request.statements(text)));
+        self.stream.session.session.set_outlook(outlook);
+    }
+
+    pub(super) fn announce_batch(&mut self, batch: &Batch) {
+        let stmts = batch.steps.iter().map(|step| &step.stmt);
+        let texts =
+            stmts.filter_map(|it| it.sql.as_deref().or_else(|| self.stored_text(it.sql_id?)));
+
+        let outlook = Outlook::of(texts);
+        self.stream.session.session.set_outlook(outlook);
+    }
+
+    fn stored_text(&self, id: i32) -> Option<&str> {
+        self.stream.texts.get(&id).map(|text| &**text)
+    }
+}

@@ -1,0 +1,329 @@
+//! The *footprint* of a statement: how it uses each table, also through views, triggers and the
+//! actions of foreign keys. It is read from the program that SQLite compiles for the statement.
+//! <https://www.sqlite.org/opcode.html> explains the instructions.
+//!
+//! *Invariant*: a footprint may claim more than a run of the statement does, but never less.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::layout::Layout;
+
+/// A longer statement or program is not examined.
+const SQL_BYTES_MAX: usize = 64 << 10;
+const INSTRUCTIONS_MAX: usize = 20_000;
+
+/// Flags of the instruction `Delete`, for a DELETE and for an UPDATE. SQLite's update hook reports
+/// those rows, but not the ones that a REPLACE deletes.
+const REPORTED_DELETE: i64 = 0x01 | 0x40;
+
+/// Hash of a table's name. Two tables with one hash can only cause a needless conflict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TableId(u64);
+
+impl TableId {
+    pub(super) fn of(name: &str) -> TableId {
+        TableId(xxh3_64(name.as_bytes()))
+    }
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Footprint {
+    pub written: BTreeSet<TableId>,
+    /// Tables in which it goes from row to row, so that it can notice their order. Finding one row
+    /// by a unique key is no scan.
+    pub scanned: BTreeSet<TableId>,
+    /// Tables of which it reads or overwrites stored values. Adding to a value is neither, because
+    /// additions give the same sum in any order.
+    pub inspected: BTreeSet<TableId>,
+    /// Set for a write that takes values from other rows, or changes rows that SQLite's update hook
+    /// does not report.
+    pub has_hidden_effects: bool,
+}
+
+/// What the schema says about the pages that a program opens.
+pub(super) struct Roots {
+    /// By the root page of the table or of one of its indexes.
+    tables: BTreeMap<i64, TableId>,
+    /// The code of a virtual table may read any other table.
+    has_virtual_table: bool,
+}
+
+impl Roots {
+    pub(super) fn read(raw: &rusqlite::Connection) -> rusqlite::Result<Roots> {
+        let mut roots = Roots { tables: BTreeMap::new(), has_virtual_table: false };
+        let mut query = raw.prepare(
+            "SELECT rootpage, tbl_name FROM main.sqlite_schema WHERE type IN ('table', 'index')",
+        )?;
+        let mut rows = query.raw_query();
+        while let Some(row) = rows.next()? {
+            let page: i64 = row.get(0)?;
+            roots.has_virtual_table |= page == 0;
+            roots.tables.insert(page, TableId::of(row.get_ref(1)?.as_str()?));
+        }
+        Ok(roots)
+    }
+}
+
+struct Instruction {
+    address: i64,
+    opcode: String,
+    p1: i64,
+    p2: i64,
+    p3: i64,
+    p4: String,
+}
+
+/// A cursor on a stored table or index.
+#[derive(Clone, Copy)]
+struct Cursor {
+    table: TableId,
+    may_write: bool,
+    /// False for an index, and for a table WITHOUT ROWID.
+    has_rowids: bool,
+    /// Set if it points to the row that the transaction has just inserted.
+    is_on_own_row: bool,
+}
+
+impl Footprint {
+    /// Returns `None` if the statement may use any table in any way. `sql` must be a query, an
+    /// INSERT, an UPDATE or a DELETE: even EXPLAIN would carry out a PRAGMA.
+    pub(super) fn read(
+        raw: &rusqlite::Connection,
+        roots: &Roots,
+        sql: &str,
+    ) -> rusqlite::Result<Option<Footprint>> {
+        let Some(program) = explain(raw, sql)? else { return Ok(None) };
+        if roots.has_virtual_table && program.iter().any(|it| it.opcode == "VOpen") {
+            return Ok(None);
+        }
+
+        // Each trigger and each action of a foreign key has a program of its own, from address 0.
+        let mut footprint = Footprint::default();
+        let mut reads_other_rows = false;
+        for part in program.chunk_by(|_, next| next.address > 0) {
+            reads_other_rows |= footprint.add(&without_bookkeeping(part), roots);
+        }
+        footprint.has_hidden_effects |= reads_other_rows && !footprint.written.is_empty();
+        if !footprint.has_hidden_effects && only_adds(raw, &without_bookkeeping(&program))? {
+            footprint.inspected.clear();
+        }
+        Ok(Some(footprint))
+    }
+
+    /// Adds one program. Returns true if it reads other rows than those that it changes.
+    fn add(&mut self, program: &[&Instruction], roots: &Roots) -> bool {
+        let mut cursors = BTreeMap::<i64, Cursor>::new();
+        let mut reads_other_rows = false;
+
+        for (at, instruction) in program.iter().enumerate() {
+            if instruction.opcode.starts_with("Open") || instruction.opcode == "ReopenIdx" {
+                // SQLite may use the number of a cursor again.
+                cursors.remove(&instruction.p1);
+                cursors.extend(open(instruction, roots).map(|it| (instruction.p1, it)));
+            }
+            if instruction.opcode == "Clear" {
+                self.has_hidden_effects = true;
+                continue;
+            }
+
+            let Some(cursor) = cursors.get_mut(&instruction.p1) else { continue };
+            let table = cursor.table;
+            match instruction.opcode.as_str() {
+                "OpenWrite" => {
+                    self.written.insert(table);
+                }
+                "Rewind" | "Last" | "Next" | "Prev" | "SeekGT" | "SeekLT" | "Count" => {
+                    self.scanned.insert(table);
+                    reads_other_rows |= !cursor.may_write;
+                }
+                "SeekRowid" => {
+                    cursor.is_on_own_row = program[..at].last().is_some_and(|before| {
+                        before.p4 == "last_insert_rowid(0)" && before.p3 == instruction.p3
+                    });
+                }
+                "Column" if !cursor.is_on_own_row => {
+                    self.inspected.insert(table);
+                    reads_other_rows |= !cursor.may_write;
+                }
+                "Delete" => {
+                    self.inspected.insert(table);
+                    // The entry of an index has no name in P4. It goes with its table's row.
+                    let is_row = !instruction.p4.is_empty();
+                    let is_reported = cursor.has_rowids && instruction.p2 & REPORTED_DELETE != 0;
+                    self.has_hidden_effects |= is_row && !is_reported;
+                }
+                _ => {}
+            }
+        }
+
+        reads_other_rows
+    }
+}
+
+fn explain(raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Vec<Instruction>>> {
+    if sql.len() > SQL_BYTES_MAX {
+        return Ok(None);
+    }
+    let mut query = raw.prepare(&format!("EXPLAIN {sql}"))?;
+    let mut rows = query.raw_query();
+    let mut program = Vec::new();
+    while let Some(row) = rows.next()? {
+        if program.len() == INSTRUCTIONS_MAX {
+            return Ok(None);
+        }
+        program.push(Instruction {
+            address: row.get(0)?,
+            opcode: row.get(1)?,
+            p1: row.get(2)?,
+            p2: row.get(3)?,
+            p3: row.get(4)?,
+            // A literal of the client need not be UTF-8.
+            p4: row.get(5).unwrap_or_default(),
+        });
+    }
+    Ok(Some(program))
+}
+
+/// Leaves out two scans that SQLite makes for itself, and whose order cannot matter: the search for
+/// AUTOINCREMENT's sequence, and that for rows whose deferred foreign key a new row satisfies.
+fn without_bookkeeping(program: &[Instruction]) -> Vec<&Instruction> {
+    // The first instruction jumps to the set-up, which stands at the end.
+    let set_up = program.first().map(|init| init.p2).filter(|address| *address > 1);
+    let mut skips_until = 0;
+    let mut kept = Vec::new();
+    for instruction in program.iter().take_while(|it| Some(it.address) != set_up) {
+        if instruction.address < skips_until {
+            continue;
+        }
+        if instruction.opcode == "FkIfZero" {
+            skips_until = instruction.p2;
+        }
+        kept.push(instruction);
+    }
+    kept
+}
+
+/// Returns `None` for a cursor on anything but the database `main`.
+fn open(instruction: &Instruction, roots: &Roots) -> Option<Cursor> {
+    let is_stored = matches!(instruction.opcode.as_str(), "OpenRead" | "OpenWrite" | "ReopenIdx");
+    if !is_stored || instruction.p3 != 0 {
+        return None;
+    }
+    Some(Cursor {
+        table: *roots.tables.get(&instruction.p2)?,
+        may_write: instruction.opcode == "OpenWrite",
+        has_rowids: !instruction.p4.starts_with("k("),
+        is_on_own_row: false,
+    })
+}
+
+/// True for an UPDATE like `SET n = n + ?`: each column of the new row is the old one, plus or
+/// minus a value that does not come from the row.
+fn only_adds(raw: &rusqlite::Connection, program: &[&Instruction]) -> rusqlite::Result<bool> {
+    // Branches could choose another value. RETURNING and triggers get to see the sum.
+    let disturbs = |it: &&Instruction| {
+        matches!(it.opcode.as_str(), "Goto" | "NotNull" | "ResultRow" | "Program")
+    };
+    if program.iter().any(disturbs) || program.iter().all(|it| it.opcode != "Delete") {
+        return Ok(false);
+    }
+
+    let is_constant = |it: &Instruction| {
+        matches!(it.opcode.as_str(), "Integer" | "Int64" | "Real" | "Variable" | "RealAffinity")
+    };
+    let steps: Vec<&Instruction> = program.iter().copied().filter(|it| !is_constant(it)).collect();
+    let is_row = |it: &&&Instruction| it.opcode == "Insert" && !it.p4.is_empty();
+    let Some(insert) = steps.iter().find(is_row) else { return Ok(false) };
+    let is_record = |it: &&&Instruction| it.opcode == "MakeRecord" && it.p3 == insert.p2;
+    let Some(record) = steps.iter().find(is_record) else { return Ok(false) };
+
+    let keeps_or_adds = |column: i64| {
+        let register = record.p1 + column;
+        steps.windows(2).any(|pair| {
+            let [read, next] = pair else { return false };
+            let is_old_value = read.opcode == "Column" && read.p1 == insert.p1 && read.p2 == column;
+            let is_added = matches!(next.opcode.as_str(), "Add" | "Subtract") && next.p2 == read.p3;
+            is_old_value && (read.p3 == register || is_added && next.p3 == register)
+        })
+    };
+    let layout = Layout::read(raw, &insert.p4)?;
+    if layout.columns.iter().any(|(_, is_stored)| !is_stored) {
+        // With generated columns, a record has another order than the table.
+        return Ok(false);
+    }
+    // A record has NULL in place of the column that is the rowid.
+    let mut columns = (0..record.p2).zip(&layout.columns);
+    Ok(columns
+        .all(|(column, (name, _))| layout.key.as_ref() == Some(name) || keeps_or_adds(column)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SCHEMA: &str = "
+        PRAGMA foreign_keys = ON;
+        CREATE TABLE a(id INTEGER PRIMARY KEY, k UNIQUE, n REAL CHECK (n >= 0), x);
+        CREATE INDEX a_n ON a(n);
+        CREATE TABLE o(id INTEGER PRIMARY KEY AUTOINCREMENT, a REFERENCES a);
+        CREATE TABLE i(o REFERENCES o DEFERRABLE INITIALLY DEFERRED, n);
+        CREATE TABLE w(k PRIMARY KEY, n) WITHOUT ROWID;
+        CREATE TABLE t(n);
+        CREATE VIEW newest AS SELECT max(id) FROM o;
+        CREATE TRIGGER g AFTER INSERT ON t BEGIN UPDATE i SET n = (SELECT * FROM newest); END";
+
+    /// Returns the tables that are written, scanned and inspected, and a `!` for hidden effects.
+    fn describe(raw: &rusqlite::Connection, sql: &str) -> Option<String> {
+        let footprint = Footprint::read(raw, &Roots::read(raw).unwrap(), sql).unwrap()?;
+        let names = |tables: &BTreeSet<TableId>| -> String {
+            let all = ["a", "i", "o", "sqlite_sequence", "t", "w"].into_iter();
+            all.filter(|it| tables.contains(&TableId::of(it))).map(|it| &it[..1]).collect()
+        };
+        let lists = [&footprint.written, &footprint.scanned, &footprint.inspected].map(names);
+        Some(lists.join("/") + if footprint.has_hidden_effects { "!" } else { "" })
+    }
+
+    /// Another version of SQLite may compile other programs. This test then shows what has changed.
+    #[test]
+    fn programs_tell_how_tables_are_used() {
+        let raw = rusqlite::Connection::open_in_memory().unwrap();
+        raw.execute_batch(SCHEMA).unwrap();
+        for (sql, expected) in [
+            ("SELECT n FROM a WHERE id = ?", "//a"),
+            ("SELECT n FROM a WHERE k = 'ORDER BY'", "//a"),
+            ("SELECT n FROM a WHERE id = last_insert_rowid()", "//"),
+            ("SELECT n FROM a WHERE id IN (1, 2)", "//a"),
+            ("SELECT x FROM a WHERE n = 1 LIMIT 1", "/a/a"),
+            ("SELECT n FROM a WHERE id > ? LIMIT 1", "/a/a"),
+            ("SELECT * FROM newest", "/o/"),
+            ("SELECT count(*) FROM o", "/o/"),
+            ("SELECT seq FROM sqlite_sequence", "/s/s"),
+            ("SELECT value FROM json_each(?)", "//"),
+            ("INSERT INTO o(a) VALUES(?) RETURNING id", "os//"),
+            ("INSERT INTO w VALUES(1, 2)", "w//"),
+            ("INSERT INTO i(n) VALUES((SELECT n FROM a WHERE id = 1))", "i//a!"),
+            ("INSERT INTO t VALUES(1)", "it/io/i!"),
+            ("UPDATE a SET n = n - ? WHERE k = ?", "a//"),
+            ("UPDATE a SET n = n + 1.5, x = x - 1 WHERE id = 1", "a//"),
+            ("UPDATE a SET n = n + 1 WHERE id = 1 RETURNING n", "a//a"),
+            ("UPDATE a SET n = n + 1, x = NULL WHERE id = 1", "a//a"),
+            ("UPDATE a SET n = n * 2 + 1 WHERE id = 1 AND n > 0", "a//a"),
+            ("UPDATE a SET n = n + n WHERE id = 1", "a//a"),
+            ("UPDATE a SET n = x + 1 WHERE id = 1", "a//a"),
+            ("UPDATE a SET x = coalesce(x, 1) WHERE id = 1", "a//a"),
+            ("UPDATE a SET x = iif(x, 0, x + 1) WHERE id = 1", "a//a"),
+            ("UPDATE t SET n = 1 WHERE rowid = 1", "t//t"),
+            ("UPDATE w SET n = n + 1 WHERE k = 1", "w//w!"),
+            ("DELETE FROM t WHERE rowid = 1", "t//t"),
+            ("DELETE FROM t WHERE rowid < 5", "t/t/t"),
+            ("REPLACE INTO a(k) VALUES(1)", "a/o/ao!"),
+        ] {
+            assert_eq!(describe(&raw, sql).as_deref(), Some(expected), "{sql}");
+        }
+
+        raw.execute_batch("CREATE VIRTUAL TABLE f USING fts5(x, content = 'a')").unwrap();
+        assert_eq!(describe(&raw, "SELECT max(rowid) FROM f"), None);
+    }
+}

@@ -1,0 +1,140 @@
+//! Reports what one connection writes and reads to its database's [`Rowids`], while concurrent
+//! transactions are open. SQLite's update hook calls this for each changed row.
+//!
+//! *Invariant*: a transaction that adds a row beside reserved rowids has reported all of its
+//! statements, or else that they are unknown.
+#![allow(unsafe_code)]
+
+use std::collections::BTreeMap;
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rusqlite::ffi;
+
+use super::footprint::Footprint;
+use super::link::Link;
+use super::rowids::{Period, Rowids, Write};
+
+pub(super) struct Reporter {
+    pub rowids: Arc<Rowids>,
+    link: Arc<Link>,
+    transaction: Mutex<Transaction>,
+}
+
+/// What is known about the connection's open transaction.
+#[derive(Default)]
+struct Transaction {
+    reported: Reported,
+    /// The largest rowid that it has inserted into each table.
+    inserted: BTreeMap<Box<str>, i64>,
+    /// Set once some of its statements were rolled back. Any of those rows may be gone.
+    has_undone: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Reported {
+    #[default]
+    NoStatement,
+    AllStatements(Period),
+    NotAll,
+}
+
+impl Reporter {
+    /// Sets the update hook. The result must outlive the connection.
+    pub(super) fn hook(
+        connection: &rusqlite::Connection,
+        link: Arc<Link>,
+        rowids: Arc<Rowids>,
+    ) -> Arc<Reporter> {
+        let reporter = Arc::new(Reporter { rowids, link, transaction: Mutex::default() });
+        let context = Arc::as_ptr(&reporter).cast_mut().cast();
+        // SAFETY: the connection is open. `Connection` drops the reporter after it is closed.
+        unsafe { ffi::sqlite3_update_hook(connection.handle(), Some(report), context) };
+        reporter
+    }
+
+    /// True when the connection holds the write slot, and concurrent transactions are open.
+    #[inline]
+    pub(super) fn is_reporting(&self) -> bool {
+        self.rowids.users() > 0 && self.link.may_write()
+    }
+
+    /// Returns the version that the holder of the write slot will make.
+    pub(super) fn next_version(&self) -> u64 {
+        self.link.store().head().version + 1
+    }
+
+    /// Notes a statement of the open transaction. `None` if its footprint is not known.
+    pub(super) fn note_statement(&self, footprint: Option<&Footprint>) {
+        let period = footprint.map(|it| self.rowids.note_statement(it, self.next_version()));
+        let reported = &mut self.transaction.lock().reported;
+        *reported = match period.map(Reported::AllStatements) {
+            Some(all) if *reported == all || *reported == Reported::NoStatement => all,
+            _ => Reported::NotAll,
+        };
+    }
+
+    /// Returns the largest rowid that the open transaction has inserted into `table`.
+    pub(super) fn largest_inserted(&self, table: &str) -> Option<i64> {
+        self.transaction.lock().inserted.get(table).copied()
+    }
+
+    pub(super) fn note_undone(&self) {
+        self.transaction.lock().has_undone = true;
+    }
+
+    pub(super) fn note_commit(&self) {
+        let transaction = self.transaction.lock();
+        if transaction.has_undone {
+            return;
+        }
+        for (table, rowid) in &transaction.inserted {
+            self.rowids.note_committed(table, *rowid);
+        }
+    }
+
+    pub(super) fn end_transaction(&self) {
+        *self.transaction.lock() = Transaction::default();
+    }
+
+    fn note_row(&self, operation: c_int, table: &str, rowid: i64) {
+        let mut transaction = self.transaction.lock();
+        if operation == ffi::SQLITE_INSERT {
+            match transaction.inserted.get_mut(table) {
+                Some(largest) => *largest = rowid.max(*largest),
+                None => drop(transaction.inserted.insert(table.into(), rowid)),
+            }
+        }
+        if self.link.may_write() {
+            let reported_in = match transaction.reported {
+                Reported::AllStatements(period) => Some(period),
+                Reported::NoStatement | Reported::NotAll => None,
+            };
+            let is_delete = operation == ffi::SQLITE_DELETE;
+            let version = self.next_version();
+            self.rowids.note_write(&Write { table, rowid, is_delete, version, reported_in });
+        }
+    }
+}
+
+/// # Safety
+/// Only SQLite may call this, as the hook that [`Reporter::hook`] has set.
+unsafe extern "C" fn report(
+    context: *mut c_void,
+    operation: c_int,
+    database: *const c_char,
+    table: *const c_char,
+    rowid: i64,
+) {
+    // SAFETY: `context` is the reporter.
+    let reporter = unsafe { &*context.cast::<Reporter>() };
+    if reporter.rowids.users() == 0 {
+        return;
+    }
+    // SAFETY: SQLite passes two C strings that outlive this call.
+    let (database, table) = unsafe { (CStr::from_ptr(database), CStr::from_ptr(table)) };
+    if let Some(table) = table.to_str().ok().filter(|_| database == c"main") {
+        reporter.note_row(operation, table, rowid);
+    }
+}

@@ -1,0 +1,123 @@
+//! Reserved rowids: the leader's rewriting of an INSERT, its counters, and commits out of order.
+
+use super::{SETTING, TABLE, users};
+
+/// After many conflicts the leader begins plain transactions, which still get rowids from it.
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_falls_back_to_the_slot_can_insert() {
+    let schema = format!("{TABLE}; CREATE TABLE hot(n); INSERT INTO hot VALUES(0); {SETTING}");
+    let (_node, [mut ada, mut bob, mut crowd @ ..]) = users::<14>(&schema).await;
+    assert_eq!(ada.run("BEGIN; INSERT INTO t(v) VALUES('ada')").await, 3);
+    for user in &mut crowd {
+        user.run("BEGIN").await;
+        user.read("UPDATE hot SET n = n + 1 RETURNING n").await;
+    }
+    for user in &mut crowd {
+        let _ = user.try_run("COMMIT").await;
+    }
+
+    assert_eq!(bob.run("BEGIN; INSERT INTO t(v) VALUES('bob')").await, 4);
+    assert!(bob.0.holds_write_slot());
+    bob.run("COMMIT").await;
+    ada.run("COMMIT").await;
+    assert_eq!(bob.read("SELECT * FROM t WHERE id > 2").await, "3:ada 4:bob");
+}
+
+/// With a rowid added, each statement would pass a limit of SQLite.
+#[tokio::test(start_paused = true)]
+async fn a_statement_at_a_limit_of_sqlite_runs_as_it_was_written() {
+    let columns: Vec<String> = (0..2000).map(|number| format!("c{number}")).collect();
+    let schema = format!("CREATE TABLE wide({})", columns.join(", "));
+    let row = format!("({})", ["0"; 2000].join(", "));
+    let (_node, [mut ada]) = users(&schema).await;
+    ada.run("BEGIN CONCURRENT").await;
+    assert_eq!(ada.run(&format!("INSERT INTO wide VALUES{row}")).await, 1);
+    assert_eq!(ada.run(&format!("INSERT INTO wide VALUES{row}, {row}")).await, 3);
+    ada.run("COMMIT").await;
+    assert_eq!(ada.read("SELECT count(*) FROM wide").await, "3");
+}
+
+/// JavaScript cannot count beyond this id, and AUTOINCREMENT would never come back from it.
+#[tokio::test(start_paused = true)]
+async fn a_huge_rowid_that_is_rolled_back_leaves_no_trace() {
+    let huge = "INSERT INTO t VALUES(9007199254740993, 0)";
+    let next = "INSERT INTO t(v) VALUES(0)";
+    for undone in [
+        format!("BEGIN IMMEDIATE; {huge}; ROLLBACK"),
+        format!("BEGIN IMMEDIATE; {huge}; {next}; ROLLBACK"),
+        format!("BEGIN; {huge}; {next}; ROLLBACK"),
+        format!("BEGIN IMMEDIATE; SAVEPOINT a; {huge}; ROLLBACK TO a; DELETE FROM u; COMMIT"),
+        format!("{huge}, (9007199254740993, 0)"),
+    ] {
+        let schema = "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT, v); CREATE TABLE u(v)";
+        let (_node, [mut ada, mut bob, mut eve]) = users(&format!("{schema}; {SETTING}")).await;
+        assert_eq!(ada.run(&format!("BEGIN; {next}")).await, 1);
+        let _ = bob.try_run(&undone).await;
+        assert_eq!(eve.run(&format!("BEGIN; {next}")).await, 2, "{undone}");
+        assert_eq!(bob.run(next).await, 3, "{undone}");
+    }
+}
+
+/// The leader cannot choose the rowids of these inserts, so they take a reserved one.
+#[tokio::test(start_paused = true)]
+async fn an_insert_by_a_query_or_a_trigger_makes_an_open_insert_conflict() {
+    let trigger = "CREATE TABLE u(v);
+        CREATE TRIGGER g AFTER INSERT ON u BEGIN INSERT INTO t(v) VALUES(new.v); END";
+    for other in ["INSERT INTO t(v) SELECT 'bob'", "INSERT INTO u VALUES('bob')"] {
+        let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {trigger}; {SETTING}")).await;
+        ada.run("BEGIN; INSERT INTO t(v) VALUES('ada')").await;
+        bob.run(other).await;
+        ada.conflicts("COMMIT").await;
+        assert_eq!(bob.read("SELECT * FROM t WHERE id > 2").await, "3:bob");
+    }
+}
+
+/// Ada's transfer gets the lower id, and commits after Bob's.
+#[tokio::test(start_paused = true)]
+async fn an_overtaken_transfer_conflicts_only_if_the_order_shows() {
+    let record = "INSERT INTO transfer(amount) VALUES(1)";
+    let add = |id| format!("UPDATE t SET v = v + 1 WHERE id = {id}");
+    let read_and_add = |id| format!("SELECT 1 FROM t WHERE id = {id} AND v < 0; {}", add(id));
+    let overwrite = "UPDATE t SET v = 0 WHERE id = 1";
+    let sum_up = "UPDATE t SET v = (SELECT sum(amount) FROM transfer) WHERE id = 2";
+    for (of_ada, of_bob, conflicts) in [
+        (add(1), add(1), false),
+        (read_and_add(1), read_and_add(2), false),
+        (read_and_add(1), add(1), true),
+        (add(1), read_and_add(1), true),
+        (overwrite.to_owned(), overwrite.to_owned(), true),
+        (add(1), overwrite.to_owned(), true),
+        (add(1), sum_up.to_owned(), true),
+    ] {
+        for begin in ["BEGIN", "BEGIN IMMEDIATE"] {
+            let transfer = "CREATE TABLE transfer(id INTEGER PRIMARY KEY, amount)";
+            let (_node, [mut ada, mut bob]) =
+                users(&format!("{TABLE}; {transfer}; {SETTING}")).await;
+            ada.run(&format!("BEGIN; {of_ada}; {record}")).await;
+            bob.run(&format!("{begin}; {of_bob}; {record}")).await;
+            bob.run("COMMIT").await;
+            assert_eq!(ada.try_run("COMMIT").await.is_err(), conflicts, "{of_ada}; {of_bob}");
+        }
+    }
+}
+
+/// Bob's work before Ada's BEGIN is in no record, because no concurrent transaction was open then.
+#[tokio::test(start_paused = true)]
+async fn a_writer_that_began_earlier_may_have_seen_anything() {
+    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {SETTING}")).await;
+    bob.run("BEGIN IMMEDIATE").await;
+    assert_eq!(bob.read("SELECT sum(v) FROM t").await, "30");
+    ada.run("BEGIN; INSERT INTO t(v) VALUES(5)").await;
+    bob.run("INSERT INTO t(v) VALUES('30 so far'); COMMIT").await;
+    ada.conflicts("COMMIT").await;
+}
+
+/// The leader asks SQLite for the program of each write, which must not change any counter.
+#[tokio::test(start_paused = true)]
+async fn a_writer_beside_a_concurrent_transaction_keeps_its_counters() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    ada.run("BEGIN CONCURRENT").await;
+    bob.run("BEGIN IMMEDIATE; UPDATE t SET v = 0; INSERT INTO t(v) VALUES(changes()); COMMIT")
+        .await;
+    assert_eq!(bob.read("SELECT v FROM t").await, "0 0 2");
+}
