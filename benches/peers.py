@@ -75,10 +75,14 @@ def print_table(names: list[str], rates: Rates) -> None:
         print("|", " | ".join([WORKLOADS[workload], *cells, *ratios]), "|")
 
 
+def has_concurrent_transactions(quire: Path) -> bool:
+    return subprocess.run([quire, "concurrent", "--help"], check=False, capture_output=True).returncode == 0
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("quire", type=Path, help="the program to measure")
-    parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build, without `quire concurrent on`")
+    parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build to compare with")
     parser.add_argument("--peers", nargs="*", choices=PEERS, default=list(PEERS))
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
     parser.add_argument("--rounds", type=int, default=5)
@@ -89,7 +93,7 @@ def main() -> None:
 
     contestants = {"Quire": stores.quire(args.quire, is_concurrent=True)} | {name: PEERS[name] for name in args.peers}
     if args.earlier:
-        contestants[EARLIER] = stores.quire(args.earlier, is_concurrent=False)
+        contestants[EARLIER] = stores.quire(args.earlier, is_concurrent=has_concurrent_transactions(args.earlier))
     if len(contestants) < 2 or args.rounds < 1:
         parser.error("a comparison needs a round, and a peer or --earlier")
     names = list(contestants)
