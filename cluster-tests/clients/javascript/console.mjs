@@ -106,6 +106,40 @@ async function backups() {
   await page.getByRole("link", { name: "item" }).waitFor();
 }
 
+/** A bookmark names a database that was renamed or dropped. No page may use another one instead. */
+async function missingNames() {
+  const asked = [];
+  const note = (request) => request.url().includes("/db/") && asked.push(request.url());
+  await page.goto("about:blank");
+  page.on("request", note);
+  for (const name of ["SQL", "Data", "Changes", "Backups", "History"]) {
+    await page.goto(`${node}/console#page=${name}&database=staging`);
+    await page.locator("header [aria-current]", { hasText: name }).waitFor();
+    await sees("There is no database staging");
+    assert.equal(await page.locator("main").locator("button, textarea, table").count(), 0);
+    assert.equal(await page.getByLabel("Database").inputValue(), "staging");
+  }
+  await open("Cluster");
+  await open("SQL");
+  await sees("There is no database staging");
+  page.off("request", note);
+  assert.deepEqual(asked, []);
+
+  await page.getByLabel("Database").selectOption("shop");
+  await page.getByLabel("SQL").waitFor();
+  await page.goto(`${node}/console#page=Data&database=shop&table=gone`);
+  await sees("There is no table gone in shop");
+  await page.goto(`${node}/console#page=Gone&database=shop`);
+  await sees("There is no page Gone");
+
+  // A URL without a database keeps its choice, even if another one becomes the first.
+  await page.goto(`${node}/console#page=SQL`);
+  await page.waitForURL(/database=shop/);
+  await call("PUT", "/db/archive");
+  await page.reload();
+  assert.equal(await page.getByLabel("Database").inputValue(), "shop");
+}
+
 async function history() {
   await page.getByLabel("Database").selectOption("shop");
   await open("History");
@@ -179,7 +213,7 @@ try {
   await sql(`CREATE TABLE ${NAME}(${NAME}, b, c, d); INSERT INTO ${NAME} VALUES(?, ~(1 << 63), x'00ff', NULL)`, HTML);
   await sql("CREATE TABLE item(id INTEGER PRIMARY KEY, name); INSERT INTO item SELECT value, 'a' FROM generate_series(1, 120)");
   await page.goto(`${node}/console`);
-  for (const part of [cluster, data, editor, changes, backups, history, anotherOrigin]) {
+  for (const part of [cluster, data, editor, changes, backups, missingNames, history, anotherOrigin]) {
     await part();
     assert.deepEqual([await page.title(), await page.locator("img").count(), faults], ["Quire", 0, []], part.name);
   }

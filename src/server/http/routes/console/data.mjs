@@ -1,7 +1,7 @@
 // The tables and views of a database, with their schema and their rows.
 
 import { query, quoted } from "./api.mjs";
-import { element, link, note, resultTable } from "./dom.mjs";
+import { element, failure, link, note, resultTable } from "./dom.mjs";
 
 const PAGE_ROWS = 50;
 
@@ -14,11 +14,12 @@ const SCHEMA = "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = ? AND sql 
 export async function data(page) {
   const { main, database, place } = page;
   const names = (await query(page, TABLES)).rows.map(([name]) => String(name));
-  const table = names.find((name) => name === place.get("table")) ?? names.at(0);
+  const table = place.get("table") ?? names.at(0);
   if (table === undefined) return main.append(note(`The database ${database} has no tables.`));
   const links = names.map((name) => link(name, { page: "Data", database, table: name }, name === table));
   const section = element("section", {}, element("h2", {}, table));
   main.append(element("div", { className: "split" }, element("nav", {}, element("h2", {}, "Tables"), ...links), section));
+  if (!names.includes(table)) return section.append(failure(`There is no table ${table} in ${database}.`));
 
   const schema = element("pre", {}, (await query(page, SCHEMA, [table])).rows.join("\n"));
   section.append(schema);

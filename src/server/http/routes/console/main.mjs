@@ -47,7 +47,9 @@ function signIn(main, ...before) {
 function menu(page, database, caller) {
   const links = [...PAGES.keys()].map((name) => link(name, { page: name, database }, name === page));
   const names = Object.keys(caller.roles).map((name) => new Option(name, name, false, name === database));
-  const select = element("select", {}, ...names);
+  // A browser would show the first name, which the page does not use.
+  const missing = Object.hasOwn(caller.roles, database) ? [] : [new Option("", database, false, true)];
+  const select = element("select", {}, ...missing, ...names);
   select.onchange = () => (location.hash = `${new URLSearchParams({ page, database: select.value })}`);
   const signOut = element("button", { hidden: !token.get() }, "Sign out");
   signOut.onclick = () => {
@@ -69,9 +71,18 @@ async function show() {
     /** @type {import("./api.mjs").Caller} */
     const caller = await json("/caller", { signal });
     const [place, names] = [new URLSearchParams(location.hash.slice(1)), Object.keys(caller.roles)];
-    const page = [...PAGES.keys()].find((name) => name === place.get("page")) ?? "Cluster";
-    const database = names.find((name) => name === place.get("database")) ?? names[0] ?? "";
+    const page = place.get("page") || "Cluster";
+    const database = place.get("database") || (names[0] ?? "");
+    if (database && !place.get("database")) {
+      // After a reload, another database may be the first one.
+      place.set("database", database);
+      window.history.replaceState(null, "", `#${place}`);
+    }
     header.append(...menu(page, database, caller));
+    if (!PAGES.has(page)) throw new Error(`There is no page ${page}. Choose one above.`);
+    if (database && !names.includes(database) && page !== "Cluster") {
+      throw new Error(`There is no database ${database} that you may read. Choose one above.`);
+    }
     if (!database && !["Cluster", "Backups"].includes(page)) {
       return main.append(note("There is no database that you may read. `quire database create NAME` makes one."));
     }
