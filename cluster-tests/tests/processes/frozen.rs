@@ -51,7 +51,7 @@ async fn clients_leave_a_frozen_leader() -> Result<()> {
     cluster.pause(leader)?;
 
     let id = client.request_id();
-    let (read, once, statement, watch, got, repeated, unknown) = tokio::try_join!(
+    let (read, once, statement, watch, got, repeated, unkeyed) = tokio::try_join!(
         timed("a read", db.query("SELECT count(*) FROM t", ())),
         timed("a write with an id", db.execute_once(&id, "INSERT INTO t VALUES(1)", ())),
         timed("a transaction", open.execute("INSERT INTO t VALUES(2)", ())),
@@ -64,19 +64,13 @@ async fn clients_leave_a_frozen_leader() -> Result<()> {
     once?;
     ensure!(matches!(statement, Err(DriverError::TransactionLost { .. })), "{statement:?}");
     ensure!(watch? != seen);
-    for reply in [got?, repeated?] {
+    for reply in [got?, repeated?, unkeyed?] {
         ensure!(reply.status == 200, "{} {}", reply.status, reply.text());
-    }
-    // After a stall of this test, the follower may know the new leader before the request arrives.
-    let unknown = unknown?;
-    if unknown.status != 200 {
-        unknown.refuses(504, "OUTCOME_UNKNOWN")?;
     }
 
     // The old leader now reads the first attempts. It must not execute them.
     cluster.resume(leader)?;
     cluster.wait_for_leader().await?;
-    let expected = if unknown.status == 200 { json!([[1], [3], [4]]) } else { json!([[1], [3]]) };
-    assert_eq!(plain.rows("shop", "SELECT n FROM t ORDER BY n").await?, expected);
+    assert_eq!(plain.rows("shop", "SELECT n FROM t ORDER BY n").await?, json!([[1], [3], [4]]));
     Ok(())
 }

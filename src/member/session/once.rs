@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::sqlite::{Request, Retention, Stored};
+use crate::sqlite::{Ran, Request, Retention, Stored};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, RequestId, limits};
 
@@ -65,6 +65,15 @@ impl Session {
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
         once.outcome = fits.then(|| outcome.to_vec());
         Ok(())
+    }
+
+    /// Sets the counters, such as `last_insert_rowid()`, as if `sql` had run in this session. `ran`
+    /// is its stored result.
+    pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
+        self.count(sql, Some(ran));
+        if let Some(own) = &self.own {
+            own.borrowed.connection.seed(&self.counters);
+        }
     }
 
     /// Checks that the statement may carry its request id. Drops the id if not.

@@ -379,6 +379,10 @@ impl ClientSession {
         self.session.set_outcome(outcome)
     }
 
+    pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
+        self.session.count_stored(sql, ran);
+    }
+
     pub(crate) fn watched(&mut self) -> Result<Arc<Database>, Failure> {
         self.session.watched()
     }

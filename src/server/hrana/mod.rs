@@ -8,12 +8,14 @@
 //! | `carried` | the state in a baton, with which a new stream replaces one that is gone |
 //! | `dialect` | libSQL's own SQL |
 //! | `run` | executes the requests, and writes the answers |
+//! | `repeat` | which requests a follower may send again |
 //! | `requests` | the routes over HTTP |
 //! | `socket` | the WebSocket |
 
 mod carried;
 mod dialect;
 mod messages;
+mod repeat;
 mod requests;
 mod run;
 mod socket;

@@ -9,6 +9,7 @@ use axum_core::response::Response;
 use futures::FutureExt as _;
 
 use super::messages::{Cursor, Pipeline, RequestKind, Single};
+use super::repeat;
 use super::run::{self, Run};
 use super::streams::{Baton, Stream, StreamEnd, Streams};
 use crate::server::http::forward::Unanswered;
@@ -16,6 +17,7 @@ use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{
     Answer, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST, typed,
 };
+use crate::server::http::repeat::Repeat;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
 use quire_base::sql::{self, Control};
@@ -30,7 +32,8 @@ pub(in crate::server) async fn pipeline(streams: Arc<Streams>, call: HttpRequest
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
     let closes = pipeline.requests.iter().any(|request| request.kind == RequestKind::Close);
     let only_closes = closes && pipeline.requests.len() == 1;
-    let wanted = Wanted { baton: baton.as_ref(), only_closes, closes };
+    let judge = || repeat::of_pipeline(&pipeline);
+    let wanted = Wanted { baton: baton.as_ref(), only_closes, closes, judge: &judge };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let pipeline = pipeline.clone();
         async move { run.pipeline(&pipeline, out).await }
@@ -76,7 +79,8 @@ pub(in crate::server) async fn cursor(streams: Arc<Streams>, call: HttpRequest) 
     call.admit().await?;
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
-    let wanted = Wanted { baton: baton.as_ref(), only_closes: false, closes: false };
+    let judge = || repeat::of_cursor(&cursor);
+    let wanted = Wanted { baton: baton.as_ref(), only_closes: false, closes: false, judge: &judge };
     let answer = with_stream(&streams, &call, wanted, "text/plain", |run, out| {
         let cursor = cursor.clone();
         async move { run.cursor(&cursor.batch, out).await }
@@ -88,7 +92,8 @@ pub(in crate::server) async fn cursor(streams: Arc<Streams>, call: HttpRequest) 
 pub(in crate::server) async fn single(streams: Arc<Streams>, call: HttpRequest) -> Answer {
     call.admit().await?;
     let single: Arc<Single> = Arc::new(call.read_json().await?);
-    let wanted = Wanted { baton: None, only_closes: false, closes: true };
+    let judge = || repeat::of_single(&single);
+    let wanted = Wanted { baton: None, only_closes: false, closes: true, judge: &judge };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }
@@ -103,6 +108,8 @@ struct Wanted<'a> {
     only_closes: bool,
     /// True when the stream ends with this request.
     closes: bool,
+    /// Says whether the request may be sent again, if it runs on a new stream.
+    judge: &'a (dyn Fn() -> Repeat + Sync),
 }
 
 /// Answers with `work` on the wanted stream, or has the stream's member answer. If the stream is
@@ -123,7 +130,10 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
     if let Some(baton) = wanted.baton {
         let end = if baton.node == call.member().id() {
             match Box::pin(streams.take(&call.client, baton, wanted.only_closes)).await? {
-                Ok(stream) => return answer(Run::new(stream, false)).await,
+                Ok(mut stream) => {
+                    stream.session.serve(call);
+                    return answer(Run::new(stream, false)).await;
+                }
                 Err(end) => end,
             }
         } else {
@@ -147,7 +157,10 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         if let Some((carried, end)) = gone {
             Box::pin(stream.replace(carried, end)).await?;
         }
+        stream.session.serve(call);
         answer(Run::new(stream, true)).await
     };
-    if call.is_local() { here().await } else { call.at_leader(here).await }
+    // A baton works once, and its stream has state that the request does not show.
+    let judge = || if wanted.baton.is_some() { Repeat::Never } else { (wanted.judge)() };
+    if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
 }

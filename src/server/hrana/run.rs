@@ -269,7 +269,7 @@ impl Run {
             _ => false,
         };
         if !is_lost {
-            let mut problem = Problem::from(failure);
+            let mut problem = self.stream.session.problem(failure);
             if problem.code == "SQLITE_AUTH" && self.stream.session.session.is_read_only() {
                 problem.message += " (a READONLY transaction has only the role read)";
             }

@@ -23,6 +23,8 @@ use tokio::time::{sleep, timeout};
 use crate::server::context::ConnectionContext;
 use quire_base::NodeId;
 
+use super::attempt::HONOURS_HEADER;
+
 /// Window of a connection between members: the largest possible. So one slow client cannot hold up
 /// the others. The window of each request is the real limit.
 pub(crate) const WINDOW_BYTES: u32 = (1 << 31) - 1;
@@ -41,11 +43,19 @@ const REPLACED_WAIT: Duration = Duration::from_millis(100);
 const LIVE_MAX: Duration = Duration::from_millis(500);
 const LIVE_PAUSE: Duration = Duration::from_secs(1);
 
-type Sender = SendRequest<Full<Bytes>>;
+/// An open connection to a member.
+#[derive(Clone)]
+pub(crate) struct Link {
+    pub to: Recipient,
+    sender: SendRequest<Full<Bytes>>,
+    /// True when the member has said, on this connection, that it honours the request ids of
+    /// followers. A member that restarts with another release gets a new connection.
+    pub honours_ids: bool,
+}
 
 #[derive(Default)]
 pub(crate) struct Forwarder {
-    senders: Mutex<BTreeMap<NodeId, Sender>>,
+    links: Mutex<BTreeMap<NodeId, Link>>,
     /// Held while a connection is made, so that waiting requests share that connection.
     connecting: tokio::sync::Mutex<()>,
 }
@@ -74,29 +84,42 @@ async fn replaced(context: &ConnectionContext, to: Recipient) {
     }
 }
 
+fn livez() -> Request<Full<Bytes>> {
+    let mut request = Request::new(Full::default());
+    *request.uri_mut() = Uri::from_static("http://member/livez");
+    request
+}
+
 impl Forwarder {
-    pub(crate) async fn send(
+    /// Returns the connection to a member. Makes one if none is open.
+    pub(crate) async fn link(
         &self,
         context: &ConnectionContext,
         to: Recipient,
+    ) -> Result<Link, Unanswered> {
+        if let Some(link) = self.open_link(to) {
+            return Ok(link);
+        }
+        let connect = timeout(PING_EVERY, Box::pin(self.connect(context, to)));
+        let too_late = async {
+            replaced(context, to).await;
+            sleep(LIVE_MAX).await;
+        };
+        let connected = tokio::select! {
+            biased;
+            connected = connect => connected.ok().flatten(),
+            () = too_late => None,
+        };
+        connected.ok_or(Unanswered::NotExecuted)
+    }
+
+    pub(crate) async fn send(
+        &self,
+        context: &ConnectionContext,
+        link: Link,
         request: Request<Full<Bytes>>,
     ) -> Result<Response<Incoming>, Unanswered> {
-        let mut sender = match self.open_sender(to.id) {
-            Some(sender) => sender,
-            None => {
-                let connect = timeout(PING_EVERY, Box::pin(self.connect(context, to.id)));
-                let too_late = async {
-                    replaced(context, to).await;
-                    sleep(LIVE_MAX).await;
-                };
-                let connected = tokio::select! {
-                    biased;
-                    connected = connect => connected.ok().flatten(),
-                    () = too_late => None,
-                };
-                connected.ok_or(Unanswered::NotExecuted)?
-            }
-        };
+        let Link { to, mut sender, .. } = link;
         context.member.metrics().forwarded.inc();
         let answer = tokio::select! {
             biased;
@@ -115,28 +138,27 @@ impl Forwarder {
             replaced(context, to).await;
             sleep(REPLACED_WAIT).await;
             // A connection that is closing ends its requests by itself.
-            if let Some(mut sender) = self.open_sender(to.id) {
-                let mut live = Request::new(Full::<Bytes>::default());
-                *live.uri_mut() = Uri::from_static("http://member/livez");
-                if timeout(LIVE_MAX, sender.send_request(live)).await.is_err() {
-                    return;
-                }
+            if let Some(mut link) = self.open_link(to)
+                && timeout(LIVE_MAX, link.sender.send_request(livez())).await.is_err()
+            {
+                return;
             }
             sleep(LIVE_PAUSE).await;
         }
     }
 
-    fn open_sender(&self, to: NodeId) -> Option<Sender> {
-        self.senders.lock().get(&to).filter(|sender| !sender.is_closed()).cloned()
+    fn open_link(&self, to: Recipient) -> Option<Link> {
+        let link = self.links.lock().get(&to.id).filter(|it| !it.sender.is_closed())?.clone();
+        Some(Link { to, ..link })
     }
 
-    async fn connect(&self, context: &ConnectionContext, to: NodeId) -> Option<Sender> {
+    async fn connect(&self, context: &ConnectionContext, to: Recipient) -> Option<Link> {
         let _one_at_a_time = self.connecting.lock().await;
-        if let Some(sender) = self.open_sender(to) {
-            return Some(sender);
+        if let Some(link) = self.open_link(to) {
+            return Some(link);
         }
-        let listed = context.member.leadership().members.into_iter().find(|it| it.id == to)?;
-        let address = context.member.network().address_of(to).unwrap_or(listed.address);
+        let listed = context.member.leadership().members.into_iter().find(|it| it.id == to.id)?;
+        let address = context.member.network().address_of(to.id).unwrap_or(listed.address);
         let stream = context.members.dial(&address).await.ok()?;
         let mut builder = Builder::new(TokioExecutor::new());
         builder
@@ -145,11 +167,17 @@ impl Forwarder {
             .keep_alive_timeout(PING_MAX);
         builder.initial_connection_window_size(WINDOW_BYTES);
         builder.initial_stream_window_size(ANSWER_WINDOW_BYTES);
-        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
+        let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
         quire_base::spawn(connection);
-        let mut senders = self.senders.lock();
-        senders.retain(|_, sender| !sender.is_closed());
-        senders.insert(to, sender.clone());
-        Some(sender)
+
+        // The answer to a write may be lost, so the follower must know this before it sends one.
+        let live = sender.send_request(livez()).await.ok()?;
+        let honours_ids = live.headers().get(HONOURS_HEADER).is_some_and(|it| it == "1");
+
+        let link = Link { to, sender, honours_ids };
+        let mut links = self.links.lock();
+        links.retain(|_, link| !link.sender.is_closed());
+        links.insert(to.id, link.clone());
+        Some(link)
     }
 }

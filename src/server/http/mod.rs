@@ -9,6 +9,8 @@
 //! | `origins` | requests of web pages |
 //! | `generations` | which pages a replica of libSQL lacks |
 //! | `forward` | a follower passes a request on to the leader |
+//! | `repeat`, `attempt` | which requests a follower may send again, and how they run only once |
+//! | `listing` | leaves the table of request ids out of lists of tables |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
@@ -20,14 +22,17 @@
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
 //! statement writes, or it is one page of events.
 
+mod attempt;
 mod database;
 pub(super) mod forward;
 mod generations;
+mod listing;
 mod once;
 mod options;
 mod origins;
 pub(super) mod output;
 pub(super) mod problem;
+pub(super) mod repeat;
 pub(super) mod request;
 mod router;
 mod routes;
@@ -146,7 +151,11 @@ impl Http {
         let is_sql = routes::runs_sql(request.uri().path());
         let (head, body) = request.into_parts();
         let (version, body) = (head.version, UnreadBody::new(Body::new(body)));
-        let response = self.router.answer(connection, head, body.clone()).await;
+        let is_probe = connection.origin == Origin::Member && head.uri.path() == "/livez";
+        let mut response = self.router.answer(connection, head, body.clone()).await;
+        if is_probe {
+            response.headers_mut().insert(attempt::HONOURS_HEADER, 1.into());
+        }
         body.discard(&self.services.context.access, version).await;
         let took = clock.monotonic().saturating_sub(began);
         self.durations[usize::from(!is_sql)].observe(took.as_secs_f64());

@@ -28,7 +28,7 @@ const END: &str =
     "SELECT position + ? + length(result) FROM _quire_requests ORDER BY position DESC LIMIT 1";
 
 /// A place in a table that only grows at its end. As text: `HISTORY-OFFSET`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     /// Changes when offsets begin again: after a restore, an import or a recovery.
     pub history: u64,
@@ -72,12 +72,32 @@ pub(super) fn reused() -> Problem {
     Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID", why)
 }
 
+#[derive(Clone, Copy)]
 pub(super) struct Key {
     id: RequestId,
     after: Option<Position>,
 }
 
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:032x}", self.after.unwrap_or_default(), u128::from_be_bytes(self.id.0))
+    }
+}
+
 impl Key {
+    /// Makes the key of a follower. No client can guess it.
+    pub(super) fn random(after: Position) -> Key {
+        Key { id: RequestId(rand::random()), after: Some(after) }
+    }
+
+    /// Reads the key of a follower: `POSITION.ID`.
+    pub(super) fn parse(text: &str) -> Option<Key> {
+        let (position, id) = text.split_once('.')?;
+        let id = RequestId(u128::from_str_radix(id, 16).ok()?.to_be_bytes());
+        Some(Key { id, after: Some(Position::parse(position)?) })
+    }
+
+    /// Returns the key of a client.
     pub(super) fn of(call: &HttpRequest) -> Result<Option<Key>, Problem> {
         let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
         let key = key.to_str().unwrap_or_default().trim_matches('"');

@@ -23,6 +23,7 @@ pub(crate) const CODE_HEADER: &str = "quire-error";
 pub(crate) const NOT_LEADER: &str = "NOT_LEADER";
 pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 pub(crate) const TRANSACTION_LOST: &str = "TRANSACTION_LOST";
+pub(crate) const KEY_FORGOTTEN: &str = "KEY_FORGOTTEN";
 pub(crate) const STREAM_EXPIRED: &str = "STREAM_EXPIRED";
 
 /// Names of SQLite's primary codes, from 1 on.
@@ -84,7 +85,7 @@ impl Problem {
 impl From<SqlError> for Problem {
     fn from(error: SqlError) -> Problem {
         if error.code == Request::FORGOTTEN {
-            return Problem::new(StatusCode::GONE, "KEY_FORGOTTEN", error);
+            return Problem::new(StatusCode::GONE, KEY_FORGOTTEN, error);
         }
         let status = match error.primary() {
             ffi::SQLITE_AUTH => StatusCode::FORBIDDEN,

@@ -1,9 +1,11 @@
-//! One HTTP request: who makes it, its body, and its way to the member that must serve it.
+//! One HTTP request: who makes it, what its path asks for, and its body. `leader` has its way to
+//! the member that must serve it.
 //!
-//! *Invariant*: only a member can name the caller of a request. A request is forwarded once at
-//! most, and is repeated only if it only reads, has a key, or was certainly not executed. A request
-//! that waits while it counts as a client is in the list of sessions, and an operator can end it.
+//! *Invariant*: only a member can name the caller of a request. A forwarded request is not
+//! forwarded again. A request that waits while it counts as a client is in the list of sessions,
+//! and an operator can end it.
 
+mod leader;
 mod upgraded;
 
 use std::borrow::Cow;
@@ -11,16 +13,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum_core::body::Body;
-use axum_core::response::Response;
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
-use hyper::http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
+use hyper::http::header::{AUTHORIZATION, CONTENT_ENCODING};
 use hyper::http::request::Parts;
-use hyper::http::{HeaderValue, Method, Request, StatusCode, Version, header::AsHeaderName};
+use hyper::http::{StatusCode, Version, header::AsHeaderName};
 use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
@@ -36,12 +37,12 @@ use crate::server::context::ConnectionContext;
 use crate::server::net::accepted::Origin;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_base::memory::Held;
-use quire_base::{DatabaseName, Freshness, NodeId, Permission, ReadLevel, limits};
+use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
 
-use super::forward::{Forwarder, Recipient, Unanswered};
+use super::attempt::RunningAttempt;
+use super::forward::Forwarder;
 use super::generations::Generations;
-use super::output::{Output, PIECE_BYTES, respond};
-use super::problem::{Answer, CODE_HEADER, JSON, NOT_LEADER, Problem};
+use super::problem::Problem;
 use super::{options, origins};
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
@@ -51,6 +52,10 @@ pub(crate) const KEY_HEADER: &str = "idempotency-key";
 
 /// Database of a URL without one.
 const MAIN: &str = "main";
+
+/// Endings of a database's name in a path. libSQL's clients permit no options in a URL's query.
+const LOCAL: &str = "@local";
+const EXTENDED_CODES: &str = "@extended_codes";
 
 /// Pause between two attempts to reach a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(25);
@@ -106,6 +111,8 @@ pub(crate) struct RequestParts {
     permit: OnceLock<Option<ConnectionPermit>>,
     /// Entry in the list of sessions. A request that runs SQL here has the entry of its session.
     record: Mutex<Option<Arc<SessionRecord>>>,
+    /// Set while the request runs here with the request id of a follower.
+    attempt: Mutex<Option<Arc<RunningAttempt>>>,
 }
 
 impl std::ops::Deref for HttpRequest {
@@ -186,6 +193,7 @@ impl HttpRequest {
             held: Mutex::default(),
             permit: OnceLock::new(),
             record: Mutex::default(),
+            attempt: Mutex::default(),
         }))
     }
 }
@@ -323,13 +331,23 @@ impl RequestParts {
 
     /// True when the path asks for this member's own copy: `/db/NAME@local/`.
     pub(crate) fn is_local(&self) -> bool {
-        self.name.as_ref().is_some_and(|name| name.ends_with("@local"))
+        self.name_without_codes().ends_with(LOCAL)
+    }
+
+    /// True when the path asks for SQLite's extended codes: `/db/NAME@extended_codes/`.
+    pub(super) fn wants_extended_codes(&self) -> bool {
+        self.name.as_ref().is_some_and(|name| name.ends_with(EXTENDED_CODES))
+    }
+
+    fn name_without_codes(&self) -> &str {
+        let name = self.name.as_deref().unwrap_or(MAIN);
+        name.strip_suffix(EXTENDED_CODES).unwrap_or(name)
     }
 
     /// Returns the database of the path, which may be no valid name.
     pub(crate) fn database_text(&self) -> &str {
-        let name = self.name.as_deref().unwrap_or(MAIN);
-        name.strip_suffix("@local").unwrap_or(name)
+        let name = self.name_without_codes();
+        name.strip_suffix(LOCAL).unwrap_or(name)
     }
 
     pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
@@ -342,7 +360,7 @@ impl RequestParts {
             true => (Replica::ReadOnly, ReadLevel::Local.into()),
             false => (Replica::Leader, ReadLevel::Linearizable.into()),
         };
-        let creates = self.name.as_ref().is_none_or(|name| name == MAIN);
+        let creates = self.name_without_codes() == MAIN;
         SessionOptions { replica, level, creates, is_single_request: false }
     }
 
@@ -519,127 +537,6 @@ impl RequestParts {
         &self,
     ) -> Result<T, Problem> {
         self.parse(&*self.unmark(self.read_body().await?).await?).await
-    }
-}
-
-impl HttpRequest {
-    /// Answers with `here` if this node leads, and else with the leader's answer. Waits a few
-    /// seconds for a leader. `here` must fail with [`NOT_LEADER`] only if it has done nothing.
-    pub(crate) async fn at_leader<F: Future<Output = Answer>>(
-        &self,
-        here: impl Fn() -> F,
-    ) -> Answer {
-        let (member, mut deadline) = (self.member(), None);
-        let unknown = || Problem::unknown("the leader did not answer");
-        // Set after an attempt that may have been executed. A later error does not rule that out.
-        let mut is_in_doubt = false;
-        let answer = loop {
-            let mut problem = Problem::not_leader();
-            if member.leading_term().is_ok() {
-                self.unlist();
-                match here().await {
-                    Err(refused) if refused.code == NOT_LEADER => problem = refused,
-                    answer => break answer,
-                }
-            } else if let Some((leader, _)) = member.leadership().leader {
-                match Box::pin(self.forward(leader)).await {
-                    Ok(answer) => break Ok(answer),
-                    Err(Unanswered::NotExecuted) => {}
-                    Err(Unanswered::Lost) if self.only_reads() => {}
-                    Err(Unanswered::Lost) if self.is_executed_once() => is_in_doubt = true,
-                    Err(Unanswered::Lost) => break Err(unknown()),
-                }
-            }
-            let deadline =
-                *deadline.get_or_insert_with(|| Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
-            // The member that has forwarded a request looks for the leader itself.
-            if self.is_forwarded || Instant::now() >= deadline {
-                break Err(problem);
-            }
-            let pause = Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE)));
-            if let Err(ended) = pause.await {
-                break Err(ended);
-            }
-        };
-        if is_in_doubt && !answer.as_ref().is_ok_and(|it| it.status().is_success()) {
-            return Err(unknown());
-        }
-        answer
-    }
-
-    fn only_reads(&self) -> bool {
-        self.head.method == Method::GET || self.head.uri.path().ends_with("/pull-updates")
-    }
-
-    /// True when the request has an `Idempotency-Key`, and its route takes keys.
-    fn is_executed_once(&self) -> bool {
-        let path: Vec<&str> = self.head.uri.path().split('/').skip(1).collect();
-        let takes_keys = matches!(
-            (self.head.method.as_str(), &path[..]),
-            ("POST", ["db", _, "query"] | ["db", _, "logs" | "leases", _])
-                | ("PUT", ["db", _, "checkpoints", _])
-        );
-        takes_keys && self.head.headers.contains_key(KEY_HEADER)
-    }
-
-    /// Passes the request, with the body that was read, on to the member `to`.
-    pub(crate) async fn forward(&self, to: NodeId) -> Result<Response, Unanswered> {
-        if self.is_forwarded {
-            return Err(Unanswered::NotExecuted);
-        }
-        let path = self.head.uri.path_and_query().map_or("/", |path| path.as_str());
-        let mut request =
-            Request::builder().method(&self.head.method).uri(format!("http://member{path}"));
-        for name in [ACCEPT.as_str(), CONTENT_TYPE.as_str(), KEY_HEADER] {
-            if let Some(value) = self.head.headers.get(name) {
-                request = request.header(name, value);
-            }
-        }
-        let caller = serde_json::to_vec(&self.client.caller).unwrap_or_default();
-        let caller = HeaderValue::from_maybe_shared(Bytes::from(caller))
-            .map_err(|_| Unanswered::NotExecuted)?;
-        let body = Full::new(self.body.get().cloned().unwrap_or_default());
-        let request = request
-            .header(CALLER_HEADER, caller)
-            .body(body)
-            .map_err(|_| Unanswered::NotExecuted)?;
-        let services = &self.connection.services;
-        let to = Recipient { id: to, is_leader: !self.is_local() };
-        let sent = self.unless_ended(services.forwarder.send(&services.context, to, request));
-        let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
-        if head.headers.get(CODE_HEADER).is_some_and(|code| code == NOT_LEADER) {
-            return Err(Unanswered::NotExecuted);
-        }
-        // The request keeps its permit until the answer has passed.
-        let call = self.clone();
-        let mut response = if body.size_hint().upper().is_some_and(|it| it <= PIECE_BYTES as u64) {
-            Response::new(Body::new(body.map_err(move |error| (error, &call).0)))
-        } else {
-            // A task passes a long answer on. So the request can end while its client does not
-            // read.
-            let pass = |mut out: Output| async move {
-                let Services { forwarder, context, .. } = &*call.connection.services;
-                let mut frozen = Box::pin(forwarder.wait_until_frozen(context, to));
-                loop {
-                    let next = async {
-                        tokio::select! {
-                            biased;
-                            () = out.closed() => Err(Problem::not_read()),
-                            frame = body.frame() => Ok(frame),
-                            () = &mut frozen => Err(Problem::unknown("the leader did not answer")),
-                        }
-                    };
-                    let Some(frame) = call.unless_ended(next).await?? else { break };
-                    let piece = frame.map_err(Problem::unknown)?.into_data();
-                    out.bytes = piece.unwrap_or_default().into();
-                    call.unless_ended(out.flush()).await??;
-                }
-                Ok(out)
-            };
-            respond(JSON, pass).await.map_err(|_| Unanswered::Lost)?
-        };
-        (*response.status_mut(), *response.headers_mut()) = (head.status, head.headers);
-        Ok(response)
     }
 }
 

@@ -44,6 +44,8 @@ pub(crate) struct JsonSink {
     values_bytes: usize,
     /// The sink is full at this size of `values`, and refuses a further row.
     pub bytes_max: usize,
+    /// See [`RowSink::needs_stored_rows`].
+    pub needs_stored_rows: bool,
     has_rows: bool,
     delivery: Delivery,
     held: Held,
@@ -59,6 +61,7 @@ impl JsonSink {
             values: Vec::new(),
             values_bytes: 0,
             bytes_max: usize::MAX,
+            needs_stored_rows: true,
             has_rows: false,
             delivery: Delivery::Hold,
             held: account.hold_nothing(),
@@ -218,6 +221,10 @@ impl RowSink for JsonSink {
         self.values.clear();
         (self.values_bytes, self.has_rows, self.delivery) = (0, false, delivery);
         true
+    }
+
+    fn needs_stored_rows(&self) -> bool {
+        self.needs_stored_rows
     }
 
     fn is_full(&self) -> bool {

@@ -15,8 +15,11 @@ use crate::sqlite::{BatchStatement, Cancel, Ran, SqlError, Value};
 use quire_base::DatabaseName;
 use quire_base::sql::{self, Verb};
 
+use super::attempt::AttemptRunner;
+use super::listing::without_request_ids;
 use super::output::Output;
 use super::problem::Problem;
+use super::request::HttpRequest;
 use super::sink::{JsonSink, RowForm};
 
 /// The next rows of a statement.
@@ -28,6 +31,9 @@ pub(crate) struct JsonSession {
     pub once: Option<Once>,
     /// Stops the running statement.
     cancel: Option<Cancel>,
+    /// Set while the session serves a request with the request id of a follower.
+    attempt: Option<Box<AttemptRunner>>,
+    wants_extended_codes: bool,
 }
 
 impl Drop for JsonSession {
@@ -91,7 +97,28 @@ impl JsonSession {
         options: SessionOptions,
     ) -> Result<JsonSession, ClientError> {
         let session = ClientSession::open(client.clone(), client.register(), name, options).await?;
-        Ok(JsonSession { session, once: None, cancel: None })
+        Ok(JsonSession {
+            session,
+            once: None,
+            cancel: None,
+            attempt: None,
+            wants_extended_codes: false,
+        })
+    }
+
+    /// Prepares the session for the statements of `call`.
+    pub(crate) fn serve(&mut self, call: &HttpRequest) {
+        self.attempt = AttemptRunner::of(call, self);
+        self.wants_extended_codes = call.wants_extended_codes();
+    }
+
+    /// Returns a statement's failure with the code that the client has asked for.
+    pub(crate) fn problem(&self, failure: Failure) -> Problem {
+        let mut problem = Problem::from(failure);
+        if self.wants_extended_codes {
+            problem.code = problem.extended_code.unwrap_or(problem.code);
+        }
+        problem
     }
 
     pub(crate) fn sink(&self, form: RowForm) -> JsonSink {
@@ -99,14 +126,15 @@ impl JsonSession {
     }
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.
-    pub(crate) fn start(
-        &mut self,
-        sql: &str,
-        params: Vec<Value>,
-        form: RowForm,
-    ) -> impl Future<Output = Slice> {
+    pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> Slice {
+        let sql = without_request_ids(sql);
         let sink = self.sink(form);
-        self.start_into(sql, params, sink)
+        let Some(mut attempt) = self.attempt.take() else {
+            return self.start_into(&sql, params, sink).await;
+        };
+        let answer = Box::pin(attempt.start(self, &sql, params, sink)).await;
+        self.attempt = Some(attempt);
+        answer
     }
 
     pub(super) async fn start_into(

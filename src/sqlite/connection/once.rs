@@ -29,9 +29,9 @@ use quire_base::{DatabaseId, RequestId, limits};
 use quire_store::pages::Store;
 
 use super::super::stored::{Recorder, Stored, from_malformed, replay};
-use super::super::{MARK, heap};
+use super::super::{MARK, ValueRef, heap};
 use super::rows::hash_value;
-use super::{Cancel, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value};
+use super::{Cancel, Columns, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value};
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
 const COMMIT: &str = "/* quire */ COMMIT";
@@ -49,6 +49,9 @@ const FORGET: &str = "/* quire */ DELETE FROM main._quire_requests WHERE positio
 /// Maximum number of expired rows that one request deletes. Each request also adds a row, so the
 /// table can shrink only if this number exceeds 1.
 const AGED_AT_ONCE: usize = 4;
+
+/// Size of rows that certainly fit into a stored result, with its head.
+const OPTIONAL_ROWS_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
@@ -163,6 +166,67 @@ fn reused() -> SqlError {
     SqlError::new(ffi::SQLITE_MISUSE, text)
 }
 
+/// Takes rows, and keeps none.
+struct Discard;
+
+impl RowSink for Discard {
+    fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
+        Ok(())
+    }
+
+    fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        Ok(())
+    }
+}
+
+/// Passes rows on, and records them as long as they can be stored.
+struct Recording<'a> {
+    sink: &'a mut dyn RowSink,
+    /// `None` once the rows are too large, if the sink does not need them stored.
+    recorder: Option<Recorder<'a>>,
+}
+
+impl Recording<'_> {
+    fn record(
+        &mut self,
+        put: impl FnOnce(&mut dyn RowSink) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
+        match self.recorder.as_mut().map(|recorder| put(recorder)) {
+            Some(Err(too_large)) if self.sink.needs_stored_rows() => return Err(too_large),
+            Some(Err(_)) => self.recorder = None,
+            Some(Ok(())) | None => {}
+        }
+        Ok(())
+    }
+
+    /// Returns what to store for a statement that has succeeded.
+    fn finish(self, fingerprint: u64, ran: &Ran) -> Stored {
+        let needs_rows = self.sink.needs_stored_rows();
+        match self.recorder.map(Recorder::finish) {
+            Some(rows) if needs_rows || rows.len() <= OPTIONAL_ROWS_BYTES_MAX => {
+                Stored::statement(fingerprint, ran, rows)
+            }
+            // The row still prevents a second execution.
+            _ => {
+                let message = "this request was executed, but its answer was too large to store";
+                Stored::Failure { fingerprint, code: Request::FORGOTTEN, message: message.into() }
+            }
+        }
+    }
+}
+
+impl RowSink for Recording<'_> {
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        self.sink.columns(columns)?;
+        self.record(|recorder| recorder.columns(columns))
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        self.sink.row(values)?;
+        self.record(|recorder| recorder.row(values))
+    }
+}
+
 enum Execution {
     Fresh(Result<Ran, SqlError>),
     Before(Stored),
@@ -259,10 +323,11 @@ impl Connection {
         work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
     ) -> Result<Result<Ran, SqlError>, SqlError> {
         let before = self.raw.total_changes();
-        let mut recorder = Recorder::new(sink);
-        let result = work(&mut recorder);
+        let mut discard = Discard;
+        let mut recording = Recording { sink, recorder: Some(Recorder::new(&mut discard)) };
+        let result = work(&mut recording);
         let stored = match &result {
-            Ok(ran) => Stored::statement(fingerprint, ran, recorder.finish()),
+            Ok(ran) => recording.finish(fingerprint, ran),
             // A statement with `OR FAIL` keeps the changes that it made before the error. These
             // changes are committed, so the error is stored as the result.
             Err(error)

@@ -70,6 +70,13 @@ pub trait RowSink {
     fn is_full(&self) -> bool {
         false
     }
+
+    /// False if a statement with a request id may succeed although its rows are too large to be
+    /// stored. A repeat of that statement then fails.
+    #[doc(hidden)]
+    fn needs_stored_rows(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,6 +1,8 @@
 //! Clients repeat POSTs with keys until they are answered, and a consumer follows the changes,
 //! while the leader is killed every 3 s. They send 6,000 rows, or with `QUIRE_LONG=1` 100,000.
 
+mod repeats;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 

@@ -203,7 +203,8 @@ impl Lane {
         {
             let (permit, name) = (call.permit_for_stream()?, call.database()?);
             match JsonSession::open(&call.client, &name, call.session_options()).await {
-                Ok(session) => {
+                Ok(mut session) => {
+                    session.serve(call);
                     let run = Box::new(Run::new(Stream::new(session, None), true));
                     self.state = State::Here { run, _permit: permit };
                 }

@@ -14,6 +14,7 @@ use crate::server::client::{ClientError, SessionOptions};
 use crate::server::http::once::{self, Key, POSITION_HEADER, reused};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, JSON, Problem};
+use crate::server::http::repeat::Repeat;
 use crate::server::http::request::{HttpRequest, as_text};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, bind, changes, check_all_bound, check_script};
@@ -50,7 +51,8 @@ pub(super) async fn query(call: HttpRequest) -> Answer {
     let here = || async {
         let (call, query) = (call.clone(), query.clone());
         let options = SessionOptions { is_single_request: true, ..call.session_options() };
-        let session = JsonSession::open(&call.client, &name, options).await?;
+        let mut session = JsonSession::open(&call.client, &name, options).await?;
+        session.serve(&call);
         let position = Box::pin(once::position(&call, &name)).await;
         let content_type = if query.form == RowForm::Objects { NDJSON } else { JSON };
         let work = |out| async move { query.run(&call, session, out).await };
@@ -60,7 +62,8 @@ pub(super) async fn query(call: HttpRequest) -> Answer {
         }
         Ok(response)
     };
-    if call.is_local() { here().await } else { call.at_leader(here).await }
+    let judge = || Repeat::of_transaction(query.texts());
+    if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
 }
 
 fn value(json: serde_json::Value) -> Result<Value, Problem> {

@@ -1,0 +1,137 @@
+//! libSQL's JavaScript client and plain HTTP write through a follower, and the leader's answers get
+//! lost. The program is `clients/javascript/failover.mjs`. It asks for each fault by a line.
+
+use std::process::Stdio;
+use std::sync::Arc;
+
+use anyhow::{Context, Result, bail, ensure};
+use cluster_tests::chaos::relay::{Link, Relay};
+use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use crate::doors::{Http, follower};
+
+struct Faults {
+    cluster: Cluster,
+    relay: Arc<Relay>,
+    leader: usize,
+    follower: usize,
+}
+
+impl Faults {
+    async fn start(options: Options) -> Result<Faults> {
+        let relay = Arc::new(Relay::new(1));
+        let cluster = Cluster::start_with(options.relay(&relay)).await?;
+        Ok(Faults { cluster, relay, leader: 0, follower: 0 })
+    }
+
+    async fn cause(&mut self, fault: &str) -> Result<()> {
+        match fault {
+            "choose the nodes" => {
+                self.leader = self.cluster.wait_for_leader().await?;
+                self.follower = follower(&self.cluster).await?;
+            }
+            "hold the answers" => self.relay.set(self.leader, self.follower, Link::CUT),
+            "hold the requests" => self.relay.set(self.follower, self.leader, Link::CUT),
+            "break the connection" => {
+                self.relay.reset(self.leader, self.follower);
+                self.relay.heal();
+            }
+            "kill the leader" => {
+                self.cluster.kill(self.leader)?;
+                self.relay.reset(self.leader, self.follower);
+                self.relay.heal();
+                self.cluster.wait_for_leader().await?;
+                self.cluster.restart(self.leader)?;
+                let mut http = Http::plain(self.cluster.direct(self.leader));
+                let is_ready = async || Ok(http.ok("GET /readyz", "").await.ok());
+                wait_for("the old leader", is_ready).await?;
+            }
+            "let the follower lead" => self.cluster.transfer(Some(self.follower)).await?,
+            other => bail!("the program printed: {other}"),
+        }
+        Ok(())
+    }
+
+    /// Runs a scenario. Answers each line with the addresses of the two chosen nodes.
+    async fn run(mut self, scenario: &str) -> Result<()> {
+        let mut child = Command::new("node")
+            .args(["failover.mjs", scenario])
+            .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/javascript"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        let mut input = child.stdin.take().context("its input")?;
+        let mut lines = BufReader::new(child.stdout.take().context("its output")?).lines();
+
+        let mut has_passed = false;
+        while let Some(line) =
+            timeout(2 * PATIENCE, lines.next_line()).await.context("silence")??
+        {
+            has_passed = line == "passed";
+            if !has_passed {
+                self.cause(&line).await?;
+                let nodes = [self.leader, self.follower].map(|id| self.cluster.direct(id));
+                input.write_all(format!("{}\n", json!(nodes)).as_bytes()).await?;
+            }
+        }
+        ensure!(timeout(PATIENCE, child.wait()).await??.success() && has_passed, "{scenario}");
+        Ok(())
+    }
+}
+
+/// Runs a scenario in a cluster where a follower outlasts a silent leader for a while.
+async fn run_patiently(scenario: &str) -> Result<()> {
+    let options =
+        Options::new(3).set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
+    Faults::start(options).await?.run(scenario).await
+}
+
+/// The leader commits each kind of request, and the connection breaks before the answers arrive.
+/// The client must get the answers of that one execution.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn a_lost_answer_is_fetched_again() -> Result<()> {
+    run_patiently("broken").await
+}
+
+/// The same, but the leader dies after the commits.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn the_next_leader_gives_the_lost_answer() -> Result<()> {
+    run_patiently("killed").await
+}
+
+/// A request has two transactions, its answer is too large to store, its database is replaced, or
+/// its repeat fails. The client must hear that the outcome is unknown, and nothing may run twice.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn an_answer_that_cannot_be_fetched_is_unknown() -> Result<()> {
+    run_patiently("unknown").await
+}
+
+/// Without any fault, a client must not notice that a follower gives ids to its requests.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn the_ids_of_a_follower_change_no_answer() -> Result<()> {
+    run_patiently("unnoticed").await
+}
+
+/// Payload reports a duplicate only if the error's code is `SQLITE_CONSTRAINT_UNIQUE`.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn a_url_can_ask_for_extended_codes() -> Result<()> {
+    run_patiently("codes").await
+}
+
+/// Writers use a follower while leaders are killed or replaced. They must see no error, and each of
+/// their rows must be stored once, under the id that they were told.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn writers_at_a_follower_outlast_the_leader() -> Result<()> {
+    Faults::start(Options::new(3)).await?.run("writers").await
+}

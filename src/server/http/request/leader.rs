@@ -1,0 +1,297 @@
+//! The way of a request to the leader, and to the next leader if the answer is lost.
+//!
+//! *Invariant*: a request that may have been executed is sent again only if it commits nothing, has
+//! the client's key, or has the request id of its first attempt. In the last case, both attempts go
+//! to members that honour the id. After such an attempt, the client gets a success or
+//! `OUTCOME_UNKNOWN`.
+
+use std::sync::Arc;
+
+use axum_core::body::Body;
+use axum_core::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Body as _;
+use hyper::http::header::{ACCEPT, CONTENT_TYPE};
+use hyper::http::{HeaderValue, Method, Request};
+use tokio::time::Instant;
+
+use crate::server::http::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
+use crate::server::http::forward::{Link, Recipient, Unanswered};
+use crate::server::http::once::{self, Key, POSITION_HEADER, Position};
+use crate::server::http::output::{Output, PIECE_BYTES, respond};
+use crate::server::http::problem::{
+    Answer, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
+};
+use crate::server::http::repeat::Repeat;
+use quire_base::{NodeId, limits};
+
+use super::{CALLER_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Services};
+
+/// Number of first attempts that leaders may decline. The next one goes without a request id.
+const DECLINED_MAX: usize = 2;
+
+fn unknown() -> Problem {
+    Problem::unknown("the leader did not answer")
+}
+
+fn has_code(answer: &Response, code: &str) -> bool {
+    answer.headers().get(CODE_HEADER).is_some_and(|found| found == code)
+}
+
+/// What a follower knows about the earlier attempts of a request.
+#[derive(Default)]
+struct Attempts {
+    /// Set after an attempt that may have been executed. A later error does not rule that out.
+    is_in_doubt: bool,
+    /// The follower's request id, if that attempt had one.
+    key_in_doubt: Option<Key>,
+}
+
+impl Attempts {
+    fn repeat(&self) -> Option<Attempt> {
+        self.key_in_doubt.map(|key| Attempt { key, is_repeat: true })
+    }
+
+    /// Sends the request to `leader`. Returns `None` if the request may be sent again.
+    async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: Repeat) -> Option<Answer> {
+        let link = call.link(leader).await.ok()?;
+        let (sent, key) = match self.repeat() {
+            // This leader would execute the request a second time.
+            Some(_) if !link.honours_ids => return Some(Err(unknown())),
+            Some(attempt) => (call.send(link, Some(attempt)).await, Some(attempt.key)),
+            None if repeat == Repeat::WithId && link.honours_ids => call.send_with_id(link).await,
+            None => (call.send(link, None).await, None),
+        };
+
+        // A leader that loses its office during a commit does not know the outcome either.
+        let can_find_out = key.is_some() || repeat == Repeat::Freely;
+        match sent {
+            Ok(answer) if can_find_out && has_code(&answer, OUTCOME_UNKNOWN) => {}
+            Ok(answer) => return Some(Ok(answer)),
+            Err(Unanswered::NotExecuted) => return None,
+            Err(Unanswered::Lost) => {}
+        }
+
+        if key.is_some() || repeat == Repeat::WithKey {
+            self.is_in_doubt = true;
+            self.key_in_doubt = key;
+        } else if repeat != Repeat::Freely {
+            return Some(Err(unknown()));
+        }
+        None
+    }
+}
+
+impl HttpRequest {
+    /// Answers with `here` if this node leads, and else with the leader's answer. Waits a few
+    /// seconds for a leader. `here` must fail with [`NOT_LEADER`] only if it has done nothing.
+    pub(crate) async fn at_leader<F: Future<Output = Answer>>(
+        &self,
+        here: impl Fn() -> F,
+    ) -> Answer {
+        self.at_leader_repeating(|| Repeat::Never, here).await
+    }
+
+    /// Like [`HttpRequest::at_leader`], for a request with SQL. `judge` says whether that SQL may
+    /// be sent again. The session of `here` must call [`JsonSession::serve`].
+    ///
+    /// [`JsonSession::serve`]: crate::server::http::statement::JsonSession::serve
+    pub(crate) async fn at_leader_repeating<F: Future<Output = Answer>>(
+        &self,
+        judge: impl Fn() -> Repeat,
+        here: impl Fn() -> F,
+    ) -> Answer {
+        let member = self.member();
+        let received = self.received_attempt()?;
+        let mut attempts = Attempts::default();
+        let mut repeat = None;
+        let mut deadline = None;
+
+        let answer = loop {
+            let mut problem = Problem::not_leader();
+            if member.leading_term().is_ok() {
+                // The follower that has sent the first attempt may be the next leader itself.
+                let running = received.or(attempts.repeat()).map(RunningAttempt::new);
+                self.attempt.lock().clone_from(&running);
+                self.unlist();
+                match here().await {
+                    Err(refused) if refused.code == NOT_LEADER => problem = refused,
+                    Err(lost) if lost.code == OUTCOME_UNKNOWN => break Err(lost),
+                    _ if running.is_some_and(|it| it.is_declined()) => {
+                        break Ok(Box::pin(self.decline()).await);
+                    }
+                    answer => break answer,
+                }
+            } else if let Some((leader, _)) = member.leadership().leader {
+                let repeat =
+                    *repeat.get_or_insert_with(|| self.repeat_of_route().unwrap_or_else(&judge));
+                if let Some(answer) = Box::pin(attempts.send(self, leader, repeat)).await {
+                    break answer;
+                }
+            }
+
+            let deadline =
+                *deadline.get_or_insert_with(|| Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
+            // The member that has forwarded a request looks for the leader itself.
+            if self.is_forwarded || Instant::now() >= deadline {
+                break Err(problem);
+            }
+            let pause = Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE)));
+            if let Err(ended) = pause.await {
+                break Err(ended);
+            }
+        };
+
+        if attempts.is_in_doubt && !answer.as_ref().is_ok_and(|it| it.status().is_success()) {
+            return Err(unknown());
+        }
+        answer
+    }
+
+    /// Returns `None` if only the request's SQL can tell whether the request may be sent again.
+    fn repeat_of_route(&self) -> Option<Repeat> {
+        if self.head.method == Method::GET || self.head.uri.path().ends_with("/pull-updates") {
+            return Some(Repeat::Freely);
+        }
+        let path: Vec<&str> = self.head.uri.path().split('/').skip(1).collect();
+        let takes_keys = matches!(
+            (self.head.method.as_str(), &path[..]),
+            ("POST", ["db", _, "query"] | ["db", _, "logs" | "leases", _])
+                | ("PUT", ["db", _, "checkpoints", _])
+        );
+        (takes_keys && self.head.headers.contains_key(KEY_HEADER)).then_some(Repeat::WithKey)
+    }
+
+    // ---- the leader's side of a request id
+
+    /// Returns the attempt that a member has sent. A client cannot name one: it would get the
+    /// stored answer of another user.
+    fn received_attempt(&self) -> Result<Option<Attempt>, Problem> {
+        if !self.is_forwarded {
+            return Ok(None);
+        }
+        let wrong = || Problem::bad("BAD_REQUEST", "the request id of a member cannot be read");
+        self.header(ATTEMPT_HEADER).map(|text| Attempt::parse(text).ok_or_else(wrong)).transpose()
+    }
+
+    pub(in crate::server::http) fn running_attempt(&self) -> Option<Arc<RunningAttempt>> {
+        self.attempt.lock().clone()
+    }
+
+    /// Tells the follower that its attempt has no answer, and names a position for a new id.
+    async fn decline(&self) -> Response {
+        let mut response = Problem::from(crate::sqlite::Request::forgotten()).into_response();
+        let position = self.position().await.map(|it| HeaderValue::try_from(it.to_string()));
+        if let Some(Ok(position)) = position {
+            response.headers_mut().insert(POSITION_HEADER, position);
+        }
+        response
+    }
+
+    async fn position(&self) -> Option<Position> {
+        once::position(self, &self.database().ok()?).await
+    }
+
+    // ---- the follower's side
+
+    /// Passes the request, with the body that was read, on to the member `to`.
+    pub(crate) async fn forward(&self, to: NodeId) -> Result<Response, Unanswered> {
+        self.send(self.link(to).await?, None).await
+    }
+
+    async fn link(&self, to: NodeId) -> Result<Link, Unanswered> {
+        if self.is_forwarded {
+            return Err(Unanswered::NotExecuted);
+        }
+        let Services { forwarder, context, .. } = &*self.connection.services;
+        let to = Recipient { id: to, is_leader: !self.is_local() };
+        let link = self.unless_ended(forwarder.link(context, to)).await;
+        link.unwrap_or(Err(Unanswered::NotExecuted))
+    }
+
+    /// Sends the request with a new request id. Returns the outcome, and the id that it had.
+    async fn send_with_id(&self, link: Link) -> (Result<Response, Unanswered>, Option<Key>) {
+        // A member that lags, or has no copy of the database, learns a position from the leader.
+        let mut position = self.position().await;
+        for _ in 0..DECLINED_MAX {
+            let key = Key::random(position.unwrap_or_default());
+            match self.send(link.clone(), Some(Attempt { key, is_repeat: false })).await {
+                Ok(declined) if has_code(&declined, KEY_FORGOTTEN) => {
+                    let named = declined.headers().get(POSITION_HEADER);
+                    position = named.and_then(|it| Position::parse(it.to_str().ok()?));
+                }
+                sent => return (sent, Some(key)),
+            }
+        }
+        (self.send(link, None).await, None)
+    }
+
+    fn to_member(&self, attempt: Option<Attempt>) -> Option<Request<Full<Bytes>>> {
+        let path = self.head.uri.path_and_query().map_or("/", |path| path.as_str());
+        let mut request =
+            Request::builder().method(&self.head.method).uri(format!("http://member{path}"));
+        for name in [ACCEPT.as_str(), CONTENT_TYPE.as_str(), KEY_HEADER] {
+            if let Some(value) = self.head.headers.get(name) {
+                request = request.header(name, value);
+            }
+        }
+        if let Some(attempt) = attempt {
+            request = request.header(ATTEMPT_HEADER, attempt.to_string());
+        }
+        let caller = serde_json::to_vec(&self.client.caller).unwrap_or_default();
+        let caller = HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()?;
+        let body = Full::new(self.body.get().cloned().unwrap_or_default());
+        request.header(CALLER_HEADER, caller).body(body).ok()
+    }
+
+    async fn send(&self, link: Link, attempt: Option<Attempt>) -> Result<Response, Unanswered> {
+        let request = self.to_member(attempt).ok_or(Unanswered::NotExecuted)?;
+        let Services { forwarder, context, .. } = &*self.connection.services;
+        let to = link.to;
+        let sent = self.unless_ended(forwarder.send(context, link, request));
+        let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
+        if head.headers.get(CODE_HEADER).is_some_and(|code| code == NOT_LEADER) {
+            return Err(Unanswered::NotExecuted);
+        }
+
+        let mut response = if body.size_hint().upper().is_some_and(|it| it <= PIECE_BYTES as u64) {
+            // A short answer is read whole. If it breaks off, the request can still be repeated.
+            let whole = async {
+                tokio::select! {
+                    biased;
+                    whole = body.collect() => whole.ok(),
+                    () = forwarder.wait_until_frozen(context, to) => None,
+                }
+            };
+            let whole = self.unless_ended(whole).await.ok().flatten().ok_or(Unanswered::Lost)?;
+            Response::new(Body::from(whole.to_bytes()))
+        } else {
+            // A task passes a long answer on. So the request can end while its client does not
+            // read. The request keeps its permit until the answer has passed.
+            let call = self.clone();
+            let pass = |mut out: Output| async move {
+                let Services { forwarder, context, .. } = &*call.connection.services;
+                let mut frozen = Box::pin(forwarder.wait_until_frozen(context, to));
+                loop {
+                    let next = async {
+                        tokio::select! {
+                            biased;
+                            () = out.closed() => Err(Problem::not_read()),
+                            frame = body.frame() => Ok(frame),
+                            () = &mut frozen => Err(unknown()),
+                        }
+                    };
+                    let Some(frame) = call.unless_ended(next).await?? else { break };
+                    let piece = frame.map_err(Problem::unknown)?.into_data();
+                    out.bytes = piece.unwrap_or_default().into();
+                    call.unless_ended(out.flush()).await??;
+                }
+                Ok(out)
+            };
+            respond(JSON, pass).await.map_err(|_| Unanswered::Lost)?
+        };
+        (*response.status_mut(), *response.headers_mut()) = (head.status, head.headers);
+        Ok(response)
+    }
+}
