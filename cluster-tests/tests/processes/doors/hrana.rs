@@ -247,7 +247,11 @@ async fn a_new_leader_replaces_a_stream_unless_a_result_would_be_wrong() -> Resu
         (&["SELECT 1"], &["SELECT 1", insert], "ok error"),
         (&[off, insert], &[rowid, insert, rowid], "error ok ok"),
         (&[off, "BEGIN"], &[insert, "ROLLBACK", insert], "error ok ok"),
-        (&["BEGIN", "SELECT 1", off], &["COMMIT", "SELECT 1", insert], "error ok error"),
+        (
+            &["BEGIN", "SELECT 1", off],
+            &["COMMIT", "SELECT 1", "ROLLBACK", insert],
+            "error error ok error",
+        ),
         (
             &["CREATE TEMP TABLE t(n)"],
             &["DELETE FROM t", "ROLLBACK", "DELETE FROM t"],
