@@ -108,7 +108,7 @@ async fn libsqls_javascript_client_by_websocket() -> Result<()> {
 }
 
 /// Runs a program with an admin's token, which may keep a replica and replace the database.
-async fn run_as_admin(command: &mut Command, scenario: &str) -> Result<()> {
+pub(super) async fn run_as_admin(command: &mut Command, scenario: &str) -> Result<()> {
     let (secure, _) = start().await?;
     let token = secure.admin.trim().to_owned();
     run_hrana_on((secure, token), command, scenario).await
