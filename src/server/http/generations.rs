@@ -1,66 +1,70 @@
-//! Tells which pages a replica of libSQL lacks. It knows only its *generation*, and its number of
-//! frames in that generation. When the leader names a later generation, it goes on with the next
-//! one, at frame 1. docs/decisions/0063 has the reasons.
+//! The generations of libSQL's replicas. A replica knows only its *generation*, and its number of
+//! frames in that generation. When the leader names a later generation, the replica empties its
+//! write-ahead log, and goes on with the next number, at frame 1. docs/decisions/0068 has the reasons.
 //!
-//! Each answer brings a replica to the present version, and ends at a frame where no other answer
-//! has ended. The leader remembers the version of each such end. A new leader has no ends, so it
-//! begins a new generation, two numbers later. The number in between is a *bridge*, with one answer:
+//! Only the leader that began a generation has its [`Log`]. A leader that cannot repeat a frame
+//! begins a new generation, three numbers later. On its way there, a replica passes *bridges*:
 //!
-//! | Generation | Answer at frame 1 |
+//! | Number | Frames |
 //! |---|---|
-//! | current | the pages that changed since it began |
-//! | current - 1 | the pages that changed since the generation before began |
-//! | current - 3 | all pages |
+//! | current | the pages that changed since the generation began |
+//! | current - 1 | none yet: it is reserved for the full bridge of the next generation |
+//! | current - 2 | the bridge: the pages that changed since the generation before began |
+//! | current - 3 | none any more: the generation before |
+//! | current - 4 | the full bridge, for replicas that are older than that: all pages |
 //! | any other | none: go on |
 //!
-//! *Invariant*: a replica that is in a generation has at least the version at which it began.
+//! *Invariant*: each number has frames from one log only. A replica that is in a generation has at
+//! least the version at which it began.
+
+mod log;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use crate::member::replicas::{self, Issued};
 use crate::member::{Failure, Member};
 use quire_base::DatabaseName;
 use quire_client::wire::pull::Revision;
+use quire_store::pages::Store;
 
-/// A generation ends after this many frames more than the database has pages. That bounds the
+pub(super) use self::log::{Content, Lack, Log, Part};
+
+/// Distances from the current generation.
+const BRIDGE: u32 = 2;
+const GENERATION_BEFORE: u32 = 3;
+const FULL_BRIDGE: u32 = 4;
+
+/// A generation ends when a log has this many frames more than two whole answers. That bounds the
 /// replicas' write-ahead logs, and the leader's ends.
 const FRAMES_EXTRA: u32 = 4096;
 
-/// Time in which a request that follows an answer ends the sync, even if there are newer versions.
-const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
+/// Limit of the copied pages of all logs of a node. Further parts keep snapshots.
+const COPIED_PAGES_MAX: usize = 32_768;
 
-type Slot = Arc<tokio::sync::Mutex<Option<Generation>>>;
+/// A repair sends all pages to every replica. So the next one waits this long for each page.
+const REPAIR_PAUSE_PER_PAGE: Duration = Duration::from_millis(100);
 
-#[derive(Default)]
-pub(crate) struct Generations(Mutex<BTreeMap<DatabaseName, Slot>>);
+/// The leader looks this often for pages that it need not keep.
+const SWEEP: Duration = Duration::from_secs(10);
 
-pub(super) struct Generation {
-    term: u64,
-    first: u32,
-    pub current: u32,
-    history: u64,
-    /// Revision at which the generation before began.
-    before: Option<Revision>,
-    /// By number of frames: the version of a replica, and when its last frame was sent.
-    ends: BTreeMap<u32, (u64, Option<Instant>)>,
+type Slot = tokio::sync::Mutex<Option<Generation>>;
+
+pub(crate) struct Generations {
+    slots: Mutex<BTreeMap<DatabaseName, Arc<Slot>>>,
+    /// One permit for each copied page.
+    room: Arc<Semaphore>,
 }
 
-/// What a replica lacks.
-pub(super) enum Lack {
-    /// Nothing of its generation.
-    Nothing,
-    /// The pages that changed after this version of the current generation.
-    After(u64),
-    /// The pages that changed after this revision, or all.
-    Bridge(Option<Revision>),
-    /// The replica is not one of this database.
-    Unknown,
+impl Default for Generations {
+    fn default() -> Generations {
+        Generations { slots: Mutex::default(), room: Arc::new(Semaphore::new(COPIED_PAGES_MAX)) }
+    }
 }
 
 impl Generations {
@@ -71,83 +75,185 @@ impl Generations {
         name: &DatabaseName,
     ) -> OwnedMutexGuard<Option<Generation>> {
         let slot = {
-            let mut slots = self.0.lock();
+            let mut slots = self.slots.lock();
             if !slots.contains_key(name) {
-                let exists = |name| member.catalog().by_name(name).is_some();
-                let unused =
-                    slots.iter().filter(|it| Arc::strong_count(it.1) == 1 && !exists(it.0));
-                let unused: Vec<_> = unused.map(|(name, _)| name.clone()).collect();
-                unused.iter().for_each(|name| drop(slots.remove(name)));
+                slots.retain(|name, slot| {
+                    Arc::strong_count(slot) > 1 || member.catalog().by_name(name).is_some()
+                });
             }
             slots.entry(name.clone()).or_default().clone()
         };
         slot.lock_owned().await
     }
+
+    /// Reserves memory for copies of `pages` pages, if the node has room for them.
+    pub(super) fn room_for(&self, pages: u32) -> Option<OwnedSemaphorePermit> {
+        self.room.clone().try_acquire_many_owned(pages).ok()
+    }
+}
+
+/// The applied version of a database.
+pub(super) struct Present<'a> {
+    pub member: &'a Arc<Member>,
+    pub name: &'a DatabaseName,
+    pub store: &'a Arc<Store>,
+    pub revision: Revision,
+    pub page_count: u32,
+}
+
+impl Present<'_> {
+    /// Returns the version of `revision`, if this member knows that the database has had it.
+    pub(super) fn version_of(&self, revision: Option<Revision>) -> Option<u64> {
+        let revision = revision.filter(|it| it.history == self.revision.history)?;
+        let has_had = revision.version <= self.revision.version
+            && self.store.had(revision.version, revision.digest);
+        has_had.then_some(revision.version)
+    }
+}
+
+/// Why a generation ends before its time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// A replica lacks frames that the leader cannot repeat.
+    Forgotten,
+    /// A replica's file has other frames than the log. It may also have other pages.
+    Repair,
+}
+
+pub(super) struct Generation {
+    term: u64,
+    first: u32,
+    pub current: u32,
+    history: u64,
+    store: Weak<Store>,
+    /// By their numbers.
+    logs: BTreeMap<u32, Log>,
+    ending: Option<Ending>,
+    /// When the last repair began, also in an earlier generation.
+    repaired: Option<Instant>,
 }
 
 impl Generation {
-    /// On the leader: returns the current generation. Begins one at `now` if the known one is over.
+    /// On the leader: returns the current generation. Begins one if the known one is over.
     pub(super) async fn current<'a>(
-        known: &'a mut Option<Generation>,
-        member: &Arc<Member>,
-        name: &DatabaseName,
-        (now, page_count): (Revision, u32),
+        known: &'a mut OwnedMutexGuard<Option<Generation>>,
+        now: &Present<'_>,
     ) -> Result<&'a mut Generation, Failure> {
-        let term = member.leading_term()?;
-        let lasts = |it: &Generation| {
-            let frames = it.ends.keys().next_back().copied().unwrap_or(0);
-            (it.term, it.history) == (term, now.history)
-                && frames <= page_count.saturating_add(FRAMES_EXTRA)
-        };
-        if let Some(generation) = known.take().filter(lasts) {
-            return Ok(known.insert(generation));
+        let term = now.member.leading_term()?;
+        if !known.as_ref().is_some_and(|it| it.lasts(term, now)) {
+            // The next number may get stored even if this request fails. Then the old generation
+            // must not go on.
+            let before = known.take();
+            let generation = Generation::begin(before, term, now).await?;
+            let slot = Arc::downgrade(OwnedMutexGuard::mutex(known));
+            let member = Arc::downgrade(now.member);
+            quire_base::spawn(sweep(slot, member, now.name.clone(), generation.current));
+            **known = Some(generation);
         }
-        let last = replicas::issued(member, name).await?;
+        known.as_mut().ok_or(Failure::NotLeader)
+    }
+
+    fn lasts(&self, term: u64, now: &Present<'_>) -> bool {
+        let frames_max = now.page_count.saturating_mul(2).saturating_add(FRAMES_EXTRA);
+        self.term == term
+            && self.history == now.revision.history
+            && self.ending.is_none()
+            && self.logs.values().all(|log| log.frames() <= frames_max)
+    }
+
+    async fn begin(
+        before: Option<Generation>,
+        term: u64,
+        now: &Present<'_>,
+    ) -> Result<Generation, Failure> {
+        let last = replicas::issued(now.member, now.name).await?;
         // A replica of another cluster must not find its number here.
         let first = last.as_ref().map_or_else(|| rand::random_range(1..1 << 30), |it| it.first);
-        let current = last.as_ref().map_or(first, |it| it.current.saturating_add(2));
-        replicas::issue(member, name, &Issued { first, current, start: now.to_string() }).await?;
-        if member.leading_term()? != term {
+        let current =
+            last.as_ref().map_or(first, |it| it.current.saturating_add(GENERATION_BEFORE));
+        let issued = Issued { first, current, start: now.revision.to_string() };
+        replicas::issue(now.member, now.name, &issued).await?;
+        if now.member.leading_term()? != term {
             return Err(Failure::NotLeader);
         }
-        let before = last.and_then(|last| Revision::parse(&last.start));
-        let ends = BTreeMap::from([(0, (now.version, None))]);
-        Ok(known.insert(Generation { term, first, current, history: now.history, before, ends }))
+
+        let is_repair = before.as_ref().is_some_and(|it| it.ending == Some(Ending::Repair));
+        let start_before = last.and_then(|last| Revision::parse(&last.start));
+        let base = now.version_of(start_before).filter(|_| !is_repair);
+        let mut logs = BTreeMap::from([(current, Log::new(Some(now.revision.version)))]);
+        if current > first {
+            logs.insert(current - BRIDGE, Log::new(base));
+        }
+        // A bridge without a base has all pages, so nobody needs the full one.
+        if base.is_some() && current - first >= FULL_BRIDGE {
+            logs.insert(current - FULL_BRIDGE, Log::new(None));
+        }
+
+        Ok(Generation {
+            term,
+            first,
+            current,
+            history: now.revision.history,
+            store: Arc::downgrade(now.store),
+            logs,
+            ending: None,
+            repaired: if is_repair {
+                Some(Instant::now())
+            } else {
+                before.and_then(|it| it.repaired)
+            },
+        })
     }
 
-    pub(super) fn has_issued(&self, generation: u32) -> bool {
-        (self.first..=self.current).contains(&generation)
+    pub(super) fn has_issued(&self, number: u32) -> bool {
+        (self.first..=self.current).contains(&number)
     }
 
-    /// Returns what a replica with this many frames of `generation` lacks of the version `now`.
-    pub(super) fn lack(&mut self, generation: u32, frames: u32, now: u64) -> Lack {
-        if !self.has_issued(generation) {
+    /// Returns what a replica lacks that has `has` frames of the generation `number`. After
+    /// [`Lack::Forgotten`] this generation is over.
+    pub(super) fn lack(&mut self, number: u32, has: u32, now: &Present<'_>) -> Lack {
+        if !self.has_issued(number) {
             return Lack::Unknown;
         }
-        match (self.current - generation, frames) {
-            (0, _) => self.ends.get_mut(&frames).map_or(Lack::Unknown, |(version, sent)| {
-                let follows = sent.take().is_some_and(|sent| sent.elapsed() < FOLLOWS_WITHIN);
-                if follows || *version == now { Lack::Nothing } else { Lack::After(*version) }
-            }),
-            (1, 0) => Lack::Bridge(self.before),
-            (3, 0) => Lack::Bridge(None),
-            _ => Lack::Nothing,
+        let Some(log) = self.logs.get_mut(&number) else { return Lack::Nothing };
+        if number != self.current && has > 0 {
+            // One answer is enough to cross a bridge.
+            log.note_stored(has);
+            return Lack::Nothing;
         }
+
+        let lack = log.lack(has, now.revision.version);
+        let pause = REPAIR_PAUSE_PER_PAGE * now.page_count;
+        let may_repair = self.repaired.is_none_or(|at| at.elapsed() >= pause);
+        self.ending = match lack {
+            Lack::Frames(_) if may_repair && log.is_stuck(has) => Some(Ending::Repair),
+            Lack::Forgotten => Some(Ending::Forgotten),
+            _ => return lack,
+        };
+        Lack::Forgotten
     }
 
-    /// Notes an answer that brings a replica to `version`, and to at least `frames` frames. Returns
-    /// the number of frames at which it must end.
-    pub(super) fn add_end(&mut self, frames: u32, version: u64) -> u32 {
-        let taken = self.ends.range(frames..).zip(frames..).take_while(|((end, _), at)| *end == at);
-        let end = taken.last().map_or(frames, |(_, at)| at + 1);
-        self.ends.insert(end, (version, None));
-        end
+    pub(super) fn log(&mut self, number: u32) -> Option<&mut Log> {
+        self.logs.get_mut(&number)
     }
+}
 
-    /// Notes that the last frame of an answer leaves.
-    pub(super) fn note_sent(&mut self, generation: u32, end: u32) {
-        if let Some((_, sent)) = self.ends.get_mut(&end).filter(|_| generation == self.current) {
-            *sent = Some(Instant::now());
+/// Frees the pages of the generation `number` as they get old, even if no replica asks again.
+async fn sweep(slot: Weak<Slot>, member: Weak<Member>, name: DatabaseName, number: u32) {
+    loop {
+        tokio::time::sleep(SWEEP).await;
+        let Some(slot) = slot.upgrade() else { return };
+        let mut known = slot.lock().await;
+        let Some(generation) = known.as_mut().filter(|it| it.current == number) else { return };
+        let Some(member) = member.upgrade() else { return };
+
+        let store = member.catalog().by_name(&name);
+        let has_store = store.is_some_and(|it| Arc::as_ptr(&it) == generation.store.as_ptr());
+        if !has_store || member.leading_term().ok() != Some(generation.term) {
+            // A snapshot would keep the files of a dropped database.
+            *known = None;
+            return;
         }
+        generation.logs.values_mut().for_each(Log::forget_old_parts);
     }
 }

@@ -1,13 +1,15 @@
 //! The protocol of libSQL's embedded replicas: `info`, `export` and `sync`. The leader answers. A
 //! replica appends *frames* to its write-ahead log: pages with a header.
 //!
-//! *Invariant*: each answer with frames is one transaction. Status 400 is no error to a replica:
-//! it ends a sync, or a generation.
+//! *Invariant*: each answer with frames is one transaction, which leaves the present version. Status
+//! 400 is no error to a replica: it ends a sync, or a generation.
+
+use std::sync::Arc;
 
 use hyper::http::StatusCode;
 use serde_json::json;
 
-use crate::server::http::generations::{Generation, Lack};
+use crate::server::http::generations::{Generation, Lack, Part};
 use crate::server::http::output::respond;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
@@ -35,18 +37,19 @@ fn unknown() -> Problem {
     Problem::new(StatusCode::GONE, "REPLICA_UNKNOWN", why)
 }
 
-/// Runs `plan` on the present version and its generation, while no other request does.
-async fn with_generation<T>(
+/// Returns the present version and the current generation. Fails unless `number` was issued.
+async fn locate(
     call: &HttpRequest,
     name: &DatabaseName,
-    plan: impl AsyncFnOnce(&Source, &mut Generation) -> Result<T, Problem>,
-) -> Result<(Source, T), Problem> {
+    number: Option<u32>,
+) -> Result<(Source, u32), Problem> {
     let mut known = call.generations().lock(call.member(), name).await;
     let source = Source::now(call, name)?;
-    let now = (source.revision, source.page_count);
-    let generation = Generation::current(&mut known, call.member(), name, now).await?;
-    let planned = plan(&source, generation).await?;
-    Ok((source, planned))
+    let generation = Generation::current(&mut known, &source.present()).await?;
+    if number.is_some_and(|number| !generation.has_issued(number)) {
+        return Err(unknown());
+    }
+    Ok((source, generation.current))
 }
 
 /// Fails unless libSQL can store the pages.
@@ -69,7 +72,7 @@ pub(in crate::server::http) async fn info(call: HttpRequest) -> Answer {
     call.admit().await?;
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
-        let (_, current) = with_generation(&call, &name, async |_, it| Ok(it.current)).await?;
+        let (_, current) = locate(&call, &name, None).await?;
         Ok(json(&json!({ "current_generation": current })))
     })
     .await
@@ -80,8 +83,7 @@ pub(in crate::server::http) async fn export(call: HttpRequest) -> Answer {
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
         let (role, [wanted]) = (role_for_pages(&call, &name).await?, numbers(&call, "export")?);
-        let is_issued = with_generation(&call, &name, async |_, it| Ok(it.has_issued(wanted)));
-        let (source, true) = is_issued.await? else { return Err(unknown()) };
+        let (source, _) = locate(&call, &name, Some(wanted)).await?;
         check_page_size(&source)?;
         let pages = Pages::All(source.page_count);
         source.audit(&pages);
@@ -97,59 +99,111 @@ pub(in crate::server::http) async fn export(call: HttpRequest) -> Answer {
     .await
 }
 
-/// The frames of one answer: the pages, and page 1 again until there are `count`.
-struct Frames {
-    pages: Pages,
-    count: u32,
-}
-
 pub(in crate::server::http) async fn sync(call: HttpRequest) -> Answer {
     call.admit().await?;
     call.at_leader(|| Box::pin(send_frames(call.clone()))).await
 }
 
+/// The answer to one request of a sync.
+enum Plan {
+    /// No frames: the replica goes on until it is in this generation.
+    GoOn {
+        current: u32,
+    },
+    Frames {
+        source: Source,
+        parts: Vec<Arc<Part>>,
+        end: u32,
+    },
+}
+
+/// Plans the answer for a replica with `has` frames of the generation `number`.
+async fn plan(
+    call: &HttpRequest,
+    name: &DatabaseName,
+    number: u32,
+    has: u32,
+) -> Result<Plan, Problem> {
+    let mut known = call.generations().lock(call.member(), name).await;
+    let source = Source::now(call, name)?;
+    check_page_size(&source)?;
+    let now = source.present();
+    let generation = Generation::current(&mut known, &now).await?;
+
+    let round = match generation.lack(number, has, &now) {
+        Lack::Unknown => return Err(unknown()),
+        Lack::Nothing => return Ok(Plan::GoOn { current: generation.current }),
+        Lack::Forgotten => {
+            let next = Generation::current(&mut known, &now).await?;
+            return Ok(Plan::GoOn { current: next.current });
+        }
+        Lack::Frames(round) => round,
+    };
+
+    let log = generation.log(number).ok_or_else(unknown)?;
+    let part = source.part_after(log.version()).await?;
+    let (parts, end) = log.append(part, has, round);
+    Ok(Plan::Frames { source, parts, end })
+}
+
+/// Returns the page number for the header of each frame, so that all frames are one transaction.
+///
+/// The replica's file may be newer than the first parts: after an export, or when another client
+/// of the file has gone ahead. A commit after each part would then mix versions. But SQLite stores a
+/// page only once in a transaction, and its frames would get other numbers than ours. So a frame
+/// that a later one overrides names a page beyond the end of the database, which SQLite ignores.
+fn page_numbers(parts: &[Arc<Part>], page_count: u32) -> Vec<PageNo> {
+    let mut numbers: Vec<PageNo> = parts.iter().flat_map(|part| &part.pages).copied().collect();
+    let mut is_taken = vec![false; page_count as usize + 1];
+    let mut beyond = page_count;
+    for number in numbers.iter_mut().rev() {
+        match is_taken.get_mut(*number as usize) {
+            Some(is_taken) if !*is_taken => *is_taken = true,
+            _ => {
+                beyond += 1;
+                *number = beyond;
+            }
+        }
+    }
+    numbers
+}
+
 async fn send_frames(call: HttpRequest) -> Answer {
     let name = catch_up(&call).await?;
     let role = role_for_pages(&call, &name).await?;
-    let [wanted, next, _] = numbers(&call, "sync")?;
+    let [number, next, _] = numbers(&call, "sync")?;
     let has = next.checked_sub(1).ok_or_else(unknown)?;
-    let plan = async move |source: &Source, generation: &mut Generation| {
-        check_page_size(source)?;
-        let (version, has_end) = match generation.lack(wanted, has, source.revision.version) {
-            Lack::Unknown => return Err(unknown()),
-            Lack::Nothing => return Ok(Err(generation.current)),
-            Lack::After(version) => (Some(version), true),
-            Lack::Bridge(before) => (source.version_of(before), false),
-        };
-        let pages = source.pages_after(version).await?;
-        let mut count = pages.count();
-        if has_end {
-            count = generation.add_end(has.saturating_add(count), source.revision.version) - has;
-        }
-        Ok(Ok(Frames { pages, count }))
-    };
-    let (source, Frames { pages, count }) = match with_generation(&call, &name, plan).await? {
-        (source, Ok(frames)) => (source, frames),
-        (_, Err(current)) => {
+    let (source, parts, end) = match plan(&call, &name, number, has).await? {
+        Plan::Frames { source, parts, end } => (source, parts, end),
+        Plan::GoOn { current } => {
             let mut response = json(&json!({ "generation": current }));
             *response.status_mut() = StatusCode::BAD_REQUEST;
             return Ok(response);
         }
     };
-    source.audit(&pages);
+
+    if parts.iter().any(|part| part.is_whole) {
+        source.audit(&Pages::All(source.page_count));
+    }
+
     respond(BYTES, |mut out| async move {
-        let (padding, mut left) = (std::iter::repeat_n(1, (count - pages.count()) as usize), count);
-        let put = |page: PageNo, content: &mut [u8], out: &mut Vec<u8>| {
-            left -= 1;
-            let commits = if left == 0 { source.page_count } else { 0 };
+        let mut numbers = page_numbers(&parts, source.page_count).into_iter();
+        let mut put = |page: PageNo, content: &mut [u8], out: &mut Vec<u8>| {
+            let named = numbers.next().unwrap_or(page);
+            let commits = if numbers.as_slice().is_empty() { source.page_count } else { 0 };
             mark(page, content, source.revision.history);
-            for part in [&page.to_be_bytes()[..], &commits.to_be_bytes(), &[0; 16], content] {
-                out.extend_from_slice(part);
+            for field in [&named.to_be_bytes()[..], &commits.to_be_bytes(), &[0; 16], content] {
+                out.extend_from_slice(field);
             }
         };
-        source.send(role, padding.chain(pages.numbers()), &mut out, put).await?;
+        for part in parts {
+            source.send_part(role, &part, &mut out, &mut put).await?;
+        }
+
         let mut known = call.generations().lock(call.member(), &name).await;
-        known.iter_mut().for_each(|it| it.note_sent(wanted, has.saturating_add(count)));
+        if let Some(log) = known.as_mut().and_then(|generation| generation.log(number)) {
+            log.note_sent(end);
+        }
         Ok(out)
     })
     .await

@@ -46,7 +46,7 @@ async fn answer(call: &HttpRequest, known: Option<Revision>, deadline: Instant) 
         call.unless_ended(wait_for_change(call, &name, known, deadline)).await??;
         (source, role) = (Source::now(call, &name)?, role_for_pages(call, &name).await?);
     }
-    let version = source.version_of(known);
+    let version = source.present().version_of(known);
     if known.is_some() && version.is_none() && call.member().leading_term().is_err() {
         // The leader may have run for longer, and know that revision.
         return Err(Problem::not_leader());

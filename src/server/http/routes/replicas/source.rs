@@ -5,10 +5,12 @@
 use std::sync::Arc;
 
 use hyper::http::StatusCode;
+use tokio::time::Instant;
 
 use crate::access::Need;
 use crate::member::{Failure, replicas};
 use crate::server::admin::Operation;
+use crate::server::http::generations::{Content, Part, Present};
 use crate::server::http::once::Position;
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
@@ -20,6 +22,9 @@ use quire_store::pages::{PAGE_SIZE, PageNo, PagesError, Snapshot};
 
 /// Bytes of pages that are read at a time.
 const GROUP_BYTES: usize = 256 << 10;
+
+/// A larger part of a log keeps a snapshot instead of copies.
+const COPIED_PAGES_MAX: u32 = 256;
 
 /// Bytes of SQLite's header that are 2 in a file with a write-ahead log. Replicas use one.
 const VERSIONS: std::ops::Range<usize> = 18..20;
@@ -74,6 +79,7 @@ impl Pages {
 
 pub(super) struct Source {
     call: HttpRequest,
+    name: DatabaseName,
     snapshot: Arc<Snapshot>,
     pub revision: Revision,
     /// At least 1, because the protocols cannot say that a database has no pages.
@@ -91,20 +97,23 @@ impl Source {
         let revision = Revision { history, version: point.version, digest: point.digest };
         let page_size = if point.page_count == 0 { PAGE_SIZE } else { store.page_size() };
         let (call, page_count) = (call.clone(), point.page_count.max(1));
-        Ok(Source { call, snapshot, revision, page_count, page_size })
+        Ok(Source { call, name: name.clone(), snapshot, revision, page_count, page_size })
     }
 
-    /// Returns the version of `revision`, if this member knows that the database has had it.
-    pub(super) fn version_of(&self, revision: Option<Revision>) -> Option<u64> {
-        let revision = revision.filter(|it| it.history == self.revision.history)?;
-        let has_had = revision.version <= self.revision.version
-            && self.snapshot.store().had(revision.version, revision.digest);
-        has_had.then_some(revision.version)
+    pub(super) fn present(&self) -> Present<'_> {
+        Present {
+            member: self.call.member(),
+            name: &self.name,
+            store: self.snapshot.store(),
+            revision: self.revision,
+            page_count: self.page_count,
+        }
     }
 
     /// Returns the pages that a replica with `version` lacks. Page 1 is always among them.
     pub(super) async fn pages_after(&self, version: Option<u64>) -> Result<Pages, Problem> {
-        let changed = self.blocking(move |it| Ok(version.and_then(|at| it.changed_since(at))));
+        let find = move |snapshot: &Snapshot| Ok(version.and_then(|at| snapshot.changed_since(at)));
+        let changed = self.blocking(&self.snapshot, find);
         Ok(match changed.await? {
             Some(pages) if pages.first() == Some(&1) => Pages::Changed(pages),
             Some(pages) => Pages::Changed([1].into_iter().chain(pages).collect()),
@@ -119,50 +128,117 @@ impl Source {
         }
     }
 
+    /// Returns the pages that changed after `version`, so that later commits do not change them.
+    pub(super) async fn part_after(&self, version: Option<u64>) -> Result<Part, Problem> {
+        let pages = self.pages_after(version).await?;
+        let is_small = pages.count() <= COPIED_PAGES_MAX;
+        let room = if is_small { self.call.generations().room_for(pages.count()) } else { None };
+
+        let is_whole = matches!(pages, Pages::All(_));
+        let pages: Vec<PageNo> = pages.numbers().collect();
+        let content = match room {
+            Some(room) => {
+                let bytes = self.read(&self.snapshot, pages.clone()).await?;
+                Content::Copied { bytes, _room: room }
+            }
+            None => Content::Snapshot(self.snapshot.clone()),
+        };
+        Ok(Part { pages, is_whole, content, version: self.revision.version, made: Instant::now() })
+    }
+
     /// Gives each page to `put`, which writes it to the output. Leaves the last pages unsent.
     pub(super) async fn send(
         &self,
+        role: Permission,
+        pages: impl Iterator<Item = PageNo>,
+        out: &mut Output,
+        put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
+    ) -> Result<(), Problem> {
+        self.send_of(&self.snapshot, role, pages, out, put).await
+    }
+
+    /// Like [`Source::send`], for pages that may be of an earlier version.
+    pub(super) async fn send_part(
+        &self,
+        role: Permission,
+        part: &Part,
+        out: &mut Output,
+        mut put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
+    ) -> Result<(), Problem> {
+        let bytes = match &part.content {
+            Content::Copied { bytes, .. } => bytes,
+            Content::Snapshot(snapshot) => {
+                return self.send_of(snapshot, role, part.pages.iter().copied(), out, put).await;
+            }
+        };
+
+        let mut content = vec![0; self.page_size];
+        for (page, copy) in part.pages.iter().zip(bytes.chunks(self.page_size)) {
+            self.make_room(role, out).await?;
+            content.copy_from_slice(copy);
+            put(*page, &mut content, &mut out.bytes);
+        }
+        Ok(())
+    }
+
+    async fn send_of(
+        &self,
+        snapshot: &Arc<Snapshot>,
         role: Permission,
         mut pages: impl Iterator<Item = PageNo>,
         out: &mut Output,
         mut put: impl FnMut(PageNo, &mut [u8], &mut Vec<u8>),
     ) -> Result<(), Problem> {
-        let (call, page_size) = (&self.call, self.page_size);
-        let mut held = call.member().memory().open_account().hold_nothing();
+        let page_size = self.page_size;
+        let mut held = self.call.member().memory().open_account().hold_nothing();
         loop {
             let group: Vec<PageNo> = pages.by_ref().take(GROUP_BYTES / page_size).collect();
             if group.is_empty() {
                 return Ok(());
             }
-            call.client.check(Need::On(call.database_text(), role))?;
             held.resize(held.bytes().max((3 * group.len() * page_size) as u64))?;
-            if out.is_full() {
-                call.unless_ended(out.flush()).await??;
-            }
-            let read = self.blocking(move |snapshot| {
-                let mut bytes = vec![0; group.len() * page_size];
-                for (page, content) in group.iter().zip(bytes.chunks_mut(page_size)) {
-                    if !snapshot.read(*page, 0, content)? {
-                        write_empty_database(content);
-                    }
-                }
-                Ok((group, bytes))
-            });
-            let (group, mut bytes) = read.await?;
+            self.make_room(role, out).await?;
+
+            let mut bytes = self.read(snapshot, group.clone()).await?;
             for (page, content) in group.into_iter().zip(bytes.chunks_mut(page_size)) {
-                if page == 1 {
-                    content[VERSIONS].fill(2);
-                }
                 put(page, content, &mut out.bytes);
             }
         }
     }
 
+    /// Sends the output if it is large. Fails if the caller has lost its role.
+    async fn make_room(&self, role: Permission, out: &mut Output) -> Result<(), Problem> {
+        self.call.client.check(Need::On(self.call.database_text(), role))?;
+        if out.is_full() {
+            self.call.unless_ended(out.flush()).await??;
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes of `pages`, as a replica stores them.
+    async fn read(&self, snapshot: &Arc<Snapshot>, pages: Vec<PageNo>) -> Result<Vec<u8>, Problem> {
+        let page_size = self.page_size;
+        let read = self.blocking(snapshot, move |snapshot| {
+            let mut bytes = vec![0; pages.len() * page_size];
+            for (page, content) in pages.into_iter().zip(bytes.chunks_mut(page_size)) {
+                if !snapshot.read(page, 0, content)? {
+                    write_empty_database(content);
+                }
+                if page == 1 {
+                    content[VERSIONS].fill(2);
+                }
+            }
+            Ok(bytes)
+        });
+        read.await
+    }
+
     async fn blocking<T: Send + 'static>(
         &self,
+        snapshot: &Arc<Snapshot>,
         work: impl FnOnce(&Snapshot) -> Result<T, PagesError> + Send + 'static,
     ) -> Result<T, Problem> {
-        let snapshot = self.snapshot.clone();
+        let snapshot = snapshot.clone();
         let done = self.call.member().env().executor.blocking(move || work(&snapshot)).await;
         Ok(done.ok_or(Failure::NotLeader)?.map_err(Failure::from)?)
     }

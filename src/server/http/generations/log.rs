@@ -1,0 +1,240 @@
+//! The frames of one generation of libSQL's replicas.
+//!
+//! A replica asks again for frames that its file has, after a kill or when two clients share the
+//! file. It then compares their pages with its own. So the leader only appends to a log, and keeps
+//! the pages that it has sent. Each answer appends one *part*: the pages that changed since the part
+//! before, and at least page 1. The answer has all parts that the replica lacks.
+//!
+//! *Invariant*: the page of a frame has the same bytes in each answer. No two answers end at the
+//! same frame.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
+
+use quire_store::pages::{PageNo, Snapshot};
+
+/// Limit of the copied pages of one log.
+const COPIED_PAGES_MAX: usize = 4096;
+
+/// Limit of the snapshots of one log. Each one makes every commit a little slower.
+const SNAPSHOTS_MAX: usize = 8;
+
+/// Limit of a part's age. Its pages may hold content that was deleted since.
+const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// Time in which a request counts as the sequel of the answer that ended at its frame.
+const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
+
+/// A replica is stuck after this many answers in a row that it has not stored.
+const UNSTORED_MAX: u32 = 3;
+
+/// Time that a replica may need to store an answer, and what each frame adds to that.
+const STORING: Duration = Duration::from_secs(10);
+const STORING_PER_FRAME: Duration = Duration::from_millis(5);
+
+/// Within this time after an answer, its replica may still hold the lock of its file.
+const LOCKED: Duration = Duration::from_secs(1);
+
+/// Some pages of one version, in ascending order.
+pub(in crate::server::http) struct Part {
+    pub pages: Vec<PageNo>,
+    /// True when these are all pages, because the replica may lack any.
+    pub is_whole: bool,
+    pub content: Content,
+    pub version: u64,
+    pub made: Instant,
+}
+
+pub(in crate::server::http) enum Content {
+    /// The bytes of the pages, with their share of the node's room for copies.
+    Copied {
+        bytes: Vec<u8>,
+        _room: OwnedSemaphorePermit,
+    },
+    Snapshot(Arc<Snapshot>),
+}
+
+impl Part {
+    fn frames(&self) -> u32 {
+        self.pages.len().try_into().unwrap_or(u32::MAX)
+    }
+
+    fn is_readable(&self) -> bool {
+        match &self.content {
+            Content::Copied { .. } => true,
+            Content::Snapshot(snapshot) => snapshot.check().is_ok(),
+        }
+    }
+}
+
+/// The last frame of an answer.
+struct End {
+    version: u64,
+    /// Number of frames that the replica had before the answer.
+    from: u32,
+    round: Round,
+    /// When the frame was sent. `None` before that, and once the replica has asked for more.
+    sent: Option<Instant>,
+}
+
+/// A replica asks until it gets no frames, which would never happen while others write. So a sync
+/// ends after its second answer. It goes on after the first one, because the next request may come
+/// from a restarted program, which must see all commits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::server::http) enum Round {
+    First,
+    Second,
+}
+
+/// Answers from one frame on, after which no replica has asked for more.
+struct Unstored {
+    count: u32,
+    /// When the replica should have stored the last one that was counted.
+    due: Instant,
+}
+
+/// What a replica lacks of a log.
+pub(in crate::server::http) enum Lack {
+    Nothing,
+    Frames(Round),
+    /// Frames whose pages the log no longer has.
+    Forgotten,
+    /// No answer has ended at its frame.
+    Unknown,
+}
+
+pub(in crate::server::http) struct Log {
+    /// Version that a replica without frames has at least. `None` if it may lack any page.
+    base: Option<u64>,
+    /// By number of frames.
+    ends: BTreeMap<u32, End>,
+    /// The newest parts, without a gap.
+    parts: VecDeque<Arc<Part>>,
+    /// Number of frames before `parts`.
+    forgotten: u32,
+    /// By the number of frames that the replica had.
+    unstored: BTreeMap<u32, Unstored>,
+    /// When a replica has last shown that it stored an answer.
+    stored: Option<Instant>,
+}
+
+impl Log {
+    pub(super) fn new(base: Option<u64>) -> Log {
+        Log {
+            base,
+            ends: BTreeMap::new(),
+            parts: VecDeque::new(),
+            forgotten: 0,
+            unstored: BTreeMap::new(),
+            stored: None,
+        }
+    }
+
+    pub(super) fn frames(&self) -> u32 {
+        self.ends.last_key_value().map_or(0, |(end, _)| *end)
+    }
+
+    /// The next part must have the pages that changed after this version, or else all pages.
+    pub(in crate::server::http) fn version(&self) -> Option<u64> {
+        self.ends.last_key_value().map_or(self.base, |(_, end)| Some(end.version))
+    }
+
+    /// Returns what a replica with `has` frames lacks of the version `now`.
+    pub(super) fn lack(&mut self, has: u32, now: u64) -> Lack {
+        let followed = self.note_stored(has);
+        let version = match self.ends.get(&has) {
+            Some(end) => Some(end.version),
+            None if has == 0 => self.base,
+            None => return Lack::Unknown,
+        };
+        if version == Some(now) || followed == Some(Round::Second) {
+            return Lack::Nothing;
+        }
+
+        if has < self.forgotten || !self.parts_after(has).all(|part| part.is_readable()) {
+            return Lack::Forgotten;
+        }
+        Lack::Frames(if followed.is_some() { Round::Second } else { Round::First })
+    }
+
+    /// Notes that a replica has stored `has` frames. Returns the round of the answer that brought
+    /// them, if it has only just been sent.
+    pub(super) fn note_stored(&mut self, has: u32) -> Option<Round> {
+        let end = self.ends.get_mut(&has)?;
+        let sent = end.sent.take()?;
+        self.unstored.remove(&end.from);
+        self.stored = Some(Instant::now());
+        (sent.elapsed() < FOLLOWS_WITHIN).then_some(end.round)
+    }
+
+    /// True when a replica with `has` frames fails to store one answer after the other.
+    pub(super) fn is_stuck(&self, has: u32) -> bool {
+        let unstored = self.unstored.get(&has);
+        unstored.is_some_and(|it| it.count == UNSTORED_MAX && it.due <= Instant::now())
+    }
+
+    /// Appends `part` for a replica with `has` frames. Returns the parts of its answer, and the
+    /// frame at which that ends.
+    pub(in crate::server::http) fn append(
+        &mut self,
+        part: Part,
+        has: u32,
+        round: Round,
+    ) -> (Vec<Arc<Part>>, u32) {
+        let end = self.frames().saturating_add(part.frames());
+        self.ends.insert(end, End { version: part.version, from: has, round, sent: None });
+        self.parts.push_back(Arc::new(part));
+
+        let mut answer: Vec<_> = self.parts_after(has).cloned().collect();
+        answer.reverse();
+        self.forget_old_parts();
+        (answer, end)
+    }
+
+    /// Notes that the last frame of an answer leaves.
+    pub(in crate::server::http) fn note_sent(&mut self, frame: u32) {
+        let Some(end) = self.ends.get_mut(&frame) else { return };
+        let now = Instant::now();
+        end.sent = Some(now);
+
+        // A client also fails while another one stores frames in the same file. That passes by
+        // itself, and a repair would harm both: each must lock the file for a new generation.
+        if self.stored.is_some_and(|at| at.elapsed() < LOCKED) {
+            return;
+        }
+        let unstored = self.unstored.entry(end.from).or_insert(Unstored { count: 0, due: now });
+        if unstored.count < UNSTORED_MAX {
+            unstored.count += 1;
+            unstored.due = now + STORING + STORING_PER_FRAME * (frame - end.from);
+        }
+    }
+
+    /// Drops the oldest parts until the log is within its limits.
+    pub(super) fn forget_old_parts(&mut self) {
+        let mut copied = 0;
+        let mut snapshots = 0;
+        let fits = |part: &&Arc<Part>| {
+            match part.content {
+                Content::Copied { .. } => copied += part.pages.len(),
+                Content::Snapshot(_) => snapshots += 1,
+            }
+            copied <= COPIED_PAGES_MAX
+                && snapshots <= SNAPSHOTS_MAX
+                && part.made.elapsed() < AGE_MAX
+        };
+        let kept = self.parts.iter().rev().take_while(fits).count();
+
+        let surplus = self.parts.len() - kept;
+        self.forgotten += self.parts.drain(..surplus).map(|part| part.frames()).sum::<u32>();
+    }
+
+    /// Returns the parts after the first `has` frames, the newest first.
+    fn parts_after(&self, has: u32) -> impl Iterator<Item = &Arc<Part>> {
+        let count = self.ends.range(has.saturating_add(1)..).count();
+        self.parts.iter().rev().take(count)
+    }
+}
