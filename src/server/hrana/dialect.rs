@@ -9,8 +9,6 @@ use crate::server::http::statement::{JsonSession, sql_error};
 use crate::sqlite::tokens::{offset, quoted, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
 
-use super::messages::{Batch, Step};
-
 /// Condition with which drizzle-kit leaves out the tables of libSQL's server.
 const WITHOUT_SERVER_TABLES: &str = r"NOT LIKE 'libsql\_%' ESCAPE";
 
@@ -30,21 +28,6 @@ pub(super) fn for_sqlite(sql: &str) -> Cow<'_, str> {
         && sql::words(sql).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("READONLY"))
         && sql::pieces(sql).nth(1).is_none();
     if is_read_only { "BEGIN TRANSACTION READONLY" } else { sql }.into()
-}
-
-/// True if a failure of `sql` must end the transaction of its batch.
-///
-/// A push of Turso's sync SDK runs each step while its transaction is open. It would commit the
-/// other rows with the note that all were pushed. Only a column that exists already is harmless.
-pub(super) fn spoils_push(batch: &Batch, sql: &str) -> bool {
-    let notes_push = |step: &Step| {
-        step.stmt
-            .sql
-            .as_ref()
-            .is_some_and(|it| it.starts_with("INSERT INTO turso_sync_last_change_id"))
-    };
-    let adds_column = is(tokens(sql).next(), "ALTER") && tokens(sql).any(|it| is(Some(it), "ADD"));
-    batch.steps.iter().rev().take(2).any(notes_push) && !adds_column
 }
 
 /// libSQL's `ALTER TABLE table ALTER COLUMN column TO definition`.

@@ -1,8 +1,12 @@
-//! Our own replica, and libSQL's protocol frame by frame. `clients` has the programs of others.
+//! Embedded replicas. This file has our own, and `clients` the ordinary work of those of others.
+
+mod frames;
+mod programs;
+mod pushes;
 
 use std::os::unix::fs::FileExt as _;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, Options, PATIENCE};
 use quire_client::{Client, Replica};
 use serde_json::json;
@@ -117,86 +121,6 @@ async fn a_reader_keeps_a_replica_only_after_quire_replicas_on() -> Result<()> {
     control(dir, "database create store")?;
     ensure!(!may_sync("store").await?);
     Ok(())
-}
-
-/// A replica of libSQL: its file, its generation and its number of frames.
-struct Frames {
-    file: Vec<u8>,
-    generation: u64,
-    frames: usize,
-}
-
-impl Frames {
-    async fn export(http: &mut Http) -> Result<Frames> {
-        let generation = http.ok("GET /db/shop/info", "").await?["current_generation"].as_u64();
-        let generation = generation.context("a generation")?;
-        let file = http.send(&format!("GET /db/shop/export/{generation}"), "").await?.body.into();
-        Ok(Frames { file, generation, frames: 0 })
-    }
-
-    /// Syncs as libSQL does, and compares the result with the database. Returns the number of frames.
-    async fn sync(&mut self, http: &mut Http) -> Result<usize> {
-        let mut received = 0;
-        loop {
-            let line = format!("GET /db/shop/sync/{}/{}/0", self.generation, self.frames + 1);
-            let reply = http.send(&line, "").await?;
-            if reply.status != 200 {
-                if reply.json()["generation"].as_u64().context(reply.text())? == self.generation {
-                    break;
-                }
-                (self.generation, self.frames) = (self.generation + 1, 0);
-                continue;
-            }
-            for frame in reply.body.chunks(24 + 4096) {
-                let [page, count] = [0, 4].map(|at| {
-                    frame[at..at + 4].iter().fold(0, |all, it| all << 8 | usize::from(*it))
-                });
-                self.file.resize(self.file.len().max(page * 4096), 0);
-                self.file[(page - 1) * 4096..][..4096].copy_from_slice(&frame[24..]);
-                self.file.truncate(if count > 0 { count * 4096 } else { usize::MAX });
-                (self.frames, received) = (self.frames + 1, received + 1);
-            }
-        }
-        ensure!(self.file[44..] == http.send("GET /db/shop/file", "").await?.body[44..]);
-        Ok(received)
-    }
-}
-
-/// Replicas share the numbers of frames, and sync at different times, also across several leaders.
-#[tokio::test(flavor = "multi_thread")]
-async fn each_replica_of_libsql_gets_all_that_it_lacks() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    let mut http = Http::plain(cluster.address(1));
-    http.create("shop", FILL).await?;
-    let mut all = Vec::new();
-    for turn in 1..=60_usize {
-        if turn % 7 == 1 {
-            all.push(Frames::export(&mut http).await?);
-        }
-        http.rows("shop", &format!("UPDATE t SET n = {turn} WHERE id % 900 = {}", turn * 13))
-            .await?;
-        if turn % 12 == 0 {
-            cluster.checkpoint("shop").await?;
-            cluster.transfer(None).await?;
-        }
-        for (at, replica) in all.iter_mut().enumerate().filter(|(at, _)| turn % (at * at + 1) == 0)
-        {
-            let frames = replica.sync(&mut http).await?;
-            ensure!(at > 0 || frames < 100, "turn {turn}: {frames} frames");
-        }
-    }
-    for replica in &mut all {
-        replica.sync(&mut http).await?;
-    }
-    let Frames { generation, frames, .. } = all[0];
-    for foreign in
-        [format!("{}/1/2", generation + 1), format!("{generation}/{}/0", frames + 99_999)]
-    {
-        http.send(&format!("GET /db/shop/sync/{foreign}"), "")
-            .await?
-            .refuses(410, "REPLICA_UNKNOWN")?;
-    }
-    http.send(&format!("POST /db/shop/sync/{generation}/1/2"), "").await?.refuses(409, "REFUSED")
 }
 
 /// Turso's SDK leaves two streams open at each push.

@@ -1,10 +1,12 @@
 //! Runs the steps of a batch, each under its condition.
 
+mod push;
+mod references;
+
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;
-use crate::server::http::sink::RowForm;
 
-use super::super::dialect::spoils_push;
+use self::push::Push;
 use super::super::messages::Batch;
 use super::{Run, Shown, wrong};
 
@@ -39,6 +41,12 @@ impl Run {
         if !conditions.all(|(at, step)| step.condition.iter().all(|it| it.looks_back_from(at))) {
             return Err(self.fail(wrong("a condition names a step that does not come before it")));
         }
+        // The SDK sends a push outside of a transaction, and never as a cursor.
+        let may_push = !as_entries && !self.stream.session.session.client_has_transaction();
+        if may_push && let Some(push) = Push::recognize(batch) {
+            return Box::pin(push.run(self, out)).await;
+        }
+
         let (mut succeeded, mut errors) = (Vec::new(), Vec::new());
         let mut held = self.stream.session.session.record.account().hold_nothing();
         for (at, step) in batch.steps.iter().enumerate() {
@@ -52,14 +60,6 @@ impl Run {
             };
             self.broken.clone().map_or(Ok(()), Err)?;
             succeeded.push(done.as_ref().map(Result::is_ok));
-            if succeeded[at] == Some(false)
-                && self.stream.session.session.client_has_transaction()
-                && spoils_push(batch, step.stmt.sql.as_deref().unwrap_or_default())
-            {
-                let rolled_back =
-                    Box::pin(self.start("ROLLBACK", Vec::new(), RowForm::None, out)).await;
-                rolled_back.map_err(|problem| self.fail(problem))?;
-            }
             let mut error = done.and_then(Result::err);
             if let Some(Problem { message, .. }) = &mut error {
                 *message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
