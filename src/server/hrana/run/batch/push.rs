@@ -148,8 +148,7 @@ impl Attempt<'_> {
         if !push.changes_tables() {
             match self.commit_with_keys(push).await {
                 Ok(true) => return Ok(()),
-                // An action can break any kind of constraint.
-                Err(problem) if problem.code != "SQLITE_CONSTRAINT" => return Err(problem),
+                Err(problem) if !may_be_of_keys(&problem) => return Err(problem),
                 Ok(false) | Err(_) => self.undo().await?,
             }
         }
@@ -264,6 +263,12 @@ impl Attempt<'_> {
     fn explain<T>(&mut self, result: Result<T, ClientError>) -> Result<T, Problem> {
         result.map_err(|error| self.run.explain(error, self.out))
     }
+}
+
+/// True when the step might succeed without foreign keys. An action can break any constraint, and
+/// the node refuses actions while another client has put the keys in doubt.
+fn may_be_of_keys(problem: &Problem) -> bool {
+    matches!(problem.code, "SQLITE_CONSTRAINT" | "SQLITE_ERROR")
 }
 
 /// True when an ADD COLUMN has failed only because the table has that column. A RENAME COLUMN with
