@@ -184,7 +184,7 @@ impl Generation {
         if current > first {
             logs.insert(current - BRIDGE, Log::new(base));
         }
-        // A bridge without a base has all pages, so nobody needs the full one.
+        // A bridge without a base has all pages, so no replica needs the full one.
         if base.is_some() && current - first >= FULL_BRIDGE {
             logs.insert(current - FULL_BRIDGE, Log::new(None));
         }

@@ -101,7 +101,7 @@ struct Unstored {
 pub(in crate::server::http) enum Lack {
     Nothing,
     Frames(Round),
-    /// Frames whose pages the log no longer has.
+    /// Frames that the log no longer has.
     Forgotten,
     /// No answer has ended at its frame.
     Unknown,

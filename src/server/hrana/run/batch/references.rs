@@ -1,4 +1,4 @@
-//! Finds the rows whose foreign keys name no parent.
+//! Finds the rows that refer to a missing parent.
 //!
 //! `PRAGMA foreign_key_check` names such rows by their rowid. Some tables have none, and a new row
 //! can take the rowid of a deleted one. So this module counts rows by the value that they name.
