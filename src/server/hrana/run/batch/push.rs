@@ -268,7 +268,7 @@ impl Attempt<'_> {
 /// True when the step might succeed without foreign keys. An action can break any constraint, and
 /// the node refuses actions while another client has put the keys in doubt.
 fn may_be_of_keys(problem: &Problem) -> bool {
-    matches!(problem.code, "SQLITE_CONSTRAINT" | "SQLITE_ERROR")
+    problem.code.starts_with("SQLITE_CONSTRAINT") || problem.code == "SQLITE_ERROR"
 }
 
 /// True when an ADD COLUMN has failed only because the table has that column. A RENAME COLUMN with
