@@ -3,9 +3,11 @@
 //!
 //! *Invariant*: between two slices a query holds its connection, but no thread.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rusqlite::ffi;
+use tokio::sync::Notify;
 
 use crate::sqlite::{Cancel, Ran, RowSink, SqlError};
 
@@ -24,6 +26,27 @@ struct Slice<S> {
     took: Duration,
 }
 
+/// Wakes the proposer if nobody takes the result of a write.
+///
+/// The session's future is dropped when its client disconnects, but the write runs on, and may
+/// publish a version. Until the proposer appends that version, all that depend on it wait.
+struct UnclaimedWrite(Option<Arc<Notify>>);
+
+impl UnclaimedWrite {
+    /// Leaves it to the session to wake the proposer.
+    fn claim(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for UnclaimedWrite {
+    fn drop(&mut self) {
+        if let Some(proposer) = &self.0 {
+            proposer.notify_one();
+        }
+    }
+}
+
 impl Session {
     /// Runs `write` on a thread for SQL. Besides its result, `write` returns the values that were
     /// moved into it and that the caller needs back.
@@ -32,9 +55,13 @@ impl Session {
         cancel: &Cancel,
         write: impl FnOnce() -> (Done, T) + Send + 'static,
     ) -> Result<(Done, T), Failure> {
+        let unclaimed = UnclaimedWrite(Some(self.database.proposer()));
+        let write = move || (write(), unclaimed);
         // The box keeps the caller's future small for short statements, which never get here.
         let running = Box::pin(self.member.executor.run(Job::Write, None, cancel, write));
-        let ((mut done, rest), is_displaced) = running.await?;
+        let (((mut done, rest), unclaimed), is_displaced) = running.await?;
+        unclaimed.claim();
+
         if is_displaced {
             done.result = done.result.map_err(|error| explain_displaced(error, cancel));
         }
