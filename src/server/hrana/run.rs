@@ -439,7 +439,10 @@ impl Run {
         let (lost, stream) = (self.stream.lost, &mut self.stream);
         let in_transaction = stream.session.session.client_has_transaction();
         // After a failed COMMIT, the session itself decides what may follow.
-        let awaits_end = in_transaction && sql::control(sql) != Some(Control::Commit);
+        // But the session would speak of a rollback, which is not certain after a lost answer.
+        let is_in_doubt = lost == Some(StreamEnd::AnswerLost);
+        let awaits_end =
+            in_transaction && (is_in_doubt || sql::control(sql) != Some(Control::Commit));
         stream.lost = lost.filter(|_| awaits_end || stream.carried.is_irreplaceable);
         if answer.is_ok() {
             stream.carried.follow(sql, in_transaction);

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::member::Member;
 use crate::metrics::{Counter, Gauge, Series, series};
 use crate::server::client::Client;
-use crate::server::http::problem::{Problem, STREAM_EXPIRED, TRANSACTION_LOST};
+use crate::server::http::problem::{OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST};
 use crate::server::http::statement::JsonSession;
 use crate::tls::random_text;
 use quire_base::memory::Held;
@@ -46,8 +46,16 @@ pub(crate) struct Streams {
 struct Table {
     last_id: u64,
     open: BTreeMap<u64, Entry>,
-    /// Id, last sequence number and reason of the streams that ended last.
-    ended: VecDeque<(u64, u64, StreamEnd)>,
+    /// The streams that ended last.
+    ended: VecDeque<Ended>,
+}
+
+struct Ended {
+    id: u64,
+    /// As in [`Entry`].
+    sequence: u64,
+    used_below: u64,
+    end: StreamEnd,
 }
 
 impl Table {
@@ -65,6 +73,8 @@ struct Entry {
     user: String,
     /// Number in the baton that the next request must show.
     sequence: u64,
+    /// Each baton with a lower number came with a request that may have run statements.
+    used_below: u64,
     ask: mpsc::Sender<oneshot::Sender<Stream>>,
     /// Set while the stream waits, and a new one would behave like it.
     is_blank: bool,
@@ -105,6 +115,8 @@ pub(super) enum StreamEnd {
     ByOperator,
     LeaderChanged,
     MemberGone,
+    /// The client has lost the answer to a request in a transaction, and shows its baton again.
+    AnswerLost,
 }
 
 impl StreamEnd {
@@ -116,10 +128,17 @@ impl StreamEnd {
             StreamEnd::ByOperator => ("operator", "an operator ended it"),
             StreamEnd::LeaderChanged => ("leader", "the leader has changed"),
             StreamEnd::MemberGone => ("gone", "its member has stopped or restarted"),
+            StreamEnd::AnswerLost => ("broken", "its baton was used before"),
         }
     }
 
     pub(super) fn problem(self) -> Problem {
+        // A program that hears of a rollback would run the transaction a second time.
+        if self == StreamEnd::AnswerLost {
+            let text = "the stream has ended after an earlier request with this baton, which may \
+                        have committed the transaction: check the data";
+            return Problem::bad(OUTCOME_UNKNOWN, text);
+        }
         let code = if self == StreamEnd::LeaderChanged { TRANSACTION_LOST } else { STREAM_EXPIRED };
         let why = self.label_and_reason().1;
         let what = "the stream has ended, and any open transaction was rolled back";
@@ -188,7 +207,9 @@ impl Streams {
         }
         let ((ask, asked), id) = (mpsc::channel(1), table.last_id + 1);
         table.last_id = id;
-        table.open.insert(id, Entry { user, sequence: 0, ask, is_blank: false, is_ending: false });
+        let entry =
+            Entry { user, sequence: 0, used_below: 0, ask, is_blank: false, is_ending: false };
+        table.open.insert(id, entry);
         self.count.inc();
         Ok(Ticket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
     }
@@ -221,17 +242,21 @@ impl Streams {
             }
             (entry.sequence, entry.is_blank) = (entry.sequence + 1, false);
             last_sequence = entry.sequence;
+            if !only_closes {
+                entry.used_below = entry.sequence;
+            }
         } else {
             drop(give);
         }
         let Ok(Ok(mut stream)) = tokio::time::timeout(limits::STREAM_IDLE_MAX, given).await else {
             let table = self.table.lock();
-            return match table.ended.iter().rev().find(|(id, ..)| *id == baton.id) {
+            return match table.ended.iter().rev().find(|ended| ended.id == baton.id) {
                 // The baton was used before, so this request may be a repeat.
-                Some((_, last, end)) if *last != last_sequence && !baton.carried.in_transaction => {
-                    Err(end.problem())
+                Some(ended) if ended.sequence != last_sequence && !baton.carried.in_transaction => {
+                    Err(ended.end.problem())
                 }
-                found => Ok(Err(found.map_or(StreamEnd::Idle, |(.., end)| *end))),
+                Some(ended) if last_sequence < ended.used_below => Ok(Err(StreamEnd::AnswerLost)),
+                found => Ok(Err(found.map_or(StreamEnd::Idle, |ended| ended.end))),
             };
         };
         if stream.session.session.has_lost_leader() {
@@ -256,11 +281,12 @@ impl Drop for Ticket {
         self.streams.count.dec();
         series(&self.streams.ends, &[("reason", self.end.label_and_reason().0)]).inc();
         let mut table = self.streams.table.lock();
-        let sequence = table.open.remove(&self.id).map_or(0, |entry| entry.sequence);
+        let entry = table.open.remove(&self.id);
+        let (sequence, used_below) = entry.map_or((0, 0), |it| (it.sequence, it.used_below));
         if table.ended.len() == ENDED_MAX {
             table.ended.pop_front();
         }
-        table.ended.push_back((self.id, sequence, self.end));
+        table.ended.push_back(Ended { id: self.id, sequence, used_below, end: self.end });
     }
 }
 
