@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"strings"
 )
 
 // Runs of a function before it takes the write lock at its BEGIN, and all its runs.
@@ -11,6 +12,15 @@ const concurrentRunsMax, runsMax = 2, 11
 
 // A context with this key makes BeginTx send BEGIN CONCURRENT.
 type concurrentKey struct{}
+
+// The node adds this to the error of a constraint that only another transaction's commit has broken.
+const conflictRemark = "the transaction was rolled back because another transaction"
+
+// IsConflict reports whether another transaction has caused the error, so that a new run of the
+// whole transaction may succeed. That is IsBusy, or a constraint that held until the commit.
+func IsConflict(err error) bool {
+	return IsBusy(err) || IsConstraint(err) && strings.Contains(err.Error(), conflictRemark)
+}
 
 // Concurrently runs work in a transaction that blocks no other writer before its commit. It commits
 // if work returns nil, and rolls back otherwise.
@@ -25,7 +35,7 @@ func Concurrently(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) err
 		}
 		err := runTransaction(begin, db, work)
 		runs++
-		mayRepeat := !errors.Is(err, ErrOutcomeUnknown) && (IsBusy(err) || errors.Is(err, ErrTransactionLost))
+		mayRepeat := !errors.Is(err, ErrOutcomeUnknown) && (IsConflict(err) || errors.Is(err, ErrTransactionLost))
 		if !mayRepeat || runs == runsMax || !pause.wait(ctx) {
 			return err
 		}

@@ -61,7 +61,8 @@ func (b *backoff) wait(ctx context.Context) bool {
 func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, error) {
 	var pause backoff
 	var cause error
-	inDoubt := false // An attempt may have been executed.
+	inDoubt := false  // An attempt may have been executed.
+	isStored := false // The node has stored the answer of an attempt.
 	for {
 		// Without its temporary table, a statement could change a real table of the same name.
 		if c.lostTemporary && !r.checks {
@@ -96,6 +97,14 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 			return nil, explainError(ctx, err)
 		case needsNewSocket(err), inDoubt && (!sent || mayPrecedeLookup(err)):
 			// The request has no final answer yet.
+		case inDoubt && !isStored:
+			// This attempt has failed, but an earlier one may still arrive and succeed.
+			var unknown error
+			if isStored, unknown = c.settle(ctx, r.id, err); unknown != nil {
+				return nil, unknown
+			} else if !isStored {
+				return nil, err
+			}
 		default:
 			return nil, err
 		}

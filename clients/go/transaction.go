@@ -23,6 +23,9 @@ var (
 	markLostFrame = newFrame(requestOutcome).putWord(0).putBlob([]byte("lost")).finish()
 )
 
+// Start of the node's answer to a BEGIN whose id a single write has stored.
+const usedByStatement = "this request id was used for a statement"
+
 type transaction struct {
 	conn *conn
 	ctx  context.Context // Context of BeginTx. It also applies to Commit.
@@ -144,32 +147,42 @@ func (t *transaction) Commit() error {
 }
 
 // resolveCommit finds out whether a COMMIT without an answer was executed.
+func (t *transaction) resolveCommit(ctx context.Context, cause error) error {
+	executed, err := t.conn.settle(ctx, t.id, cause)
+	if err == nil && !executed {
+		return newOutcomeError(ctx, ErrTransactionLost, cause)
+	}
+	return err
+}
+
+// settle finds out whether a request without an answer was executed. Its error is ErrOutcomeUnknown.
 //
 // It sends BEGIN with the same id. The node answers AlreadyExecuted if the id is stored. Otherwise
 // this function commits an empty transaction that marks the id as lost. Then a delayed first
-// COMMIT cannot succeed, and a quorum has confirmed the result.
-func (t *transaction) resolveCommit(ctx context.Context, cause error) error {
-	c := t.conn
+// attempt cannot succeed, and a quorum has confirmed the result.
+func (c *conn) settle(ctx context.Context, id *requestID, cause error) (executed bool, _ error) {
 	for pause := backoff(0); ; {
-		check := request{frame: beginImmediateFrame, id: t.id, checks: true}
+		check := request{frame: beginImmediateFrame, id: id, checks: true}
 		frames, err := c.sendUntilAnswered(ctx, check)
 		if err == nil && frames[0].kind == answerAlreadyExecuted {
 			answer := frames[0]
 			answer.takePadded(2 * wordBytes) // Last insert rowid, rows affected.
 			outcome := answer.takeBlob()
 			if err = answer.err; err == nil && len(outcome) == 0 {
-				return nil
+				return true, nil
 			}
 		} else if err == nil {
 			err = c.useSocket(ctx, commitAsLost)
+		} else if strings.HasPrefix(describeCause(err), usedByStatement) {
+			return true, nil
 		}
 		if err == nil {
-			return newOutcomeError(ctx, ErrTransactionLost, cause)
+			return false, nil
 		}
 		c.closeSocket()
 		if codeOf(err) == codeRequestForgotten || IsUnauthorized(err) || !pause.wait(ctx) {
 			cause = fmt.Errorf("%s; the check failed: %s", describeCause(cause), describeCause(err))
-			return newOutcomeError(ctx, ErrOutcomeUnknown, cause)
+			return false, newOutcomeError(ctx, ErrOutcomeUnknown, cause)
 		}
 	}
 }

@@ -16,9 +16,8 @@ from collections.abc import Callable, Iterable
 from sqlite3 import NotSupportedError, ProgrammingError
 from typing import TypeVar
 
-from . import sql, wire
+from . import retry, sql, wire
 from .credentials import Credentials, Path, parse_url
-from .errors import TransactionRolledBack
 from .link import Cluster
 from .session import Session
 from .sql import Kind, Statement
@@ -27,8 +26,6 @@ from .transaction import LastRowid
 LEGACY_TRANSACTION_CONTROL = -1
 
 T = TypeVar("T")
-
-_CONCURRENT_BEGINS = ["BEGIN CONCURRENT"] * 2 + ["BEGIN IMMEDIATE"] * 9
 
 _connections = weakref.WeakSet()
 
@@ -166,20 +163,24 @@ class Connection:
         with self._lock:
             if self.in_transaction:
                 raise ProgrammingError("a transaction is open already: commit it first")
-            for begin in _CONCURRENT_BEGINS:
-                try:
-                    self._use(lambda session, begin=begin: session.begin(begin))
-                    result = work(self)
-                    self._use(Session.commit)
-                    return result
-                except sqlite3.OperationalError as error:
-                    is_busy = getattr(error, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY
-                    if not is_busy and not isinstance(error, TransactionRolledBack):
-                        raise
-                    last = error
-                finally:
-                    self._use(Session.rollback)
-            raise last
+            return retry.repeat(lambda run: self._run_work(work, run))
+
+    def _run_work(self, work: Callable[["Connection"], T], run: retry.Run) -> T:
+        begin = "BEGIN IMMEDIATE" if run.takes_slot else "BEGIN CONCURRENT"
+        self._use(lambda session: session.begin(begin))
+        # `work` itself may commit, for example with `executescript`.
+        run.is_committed = self._watch_commit()
+        try:
+            result = work(self)
+            self._use(Session.commit)
+            return result
+        finally:
+            self._use(Session.rollback)
+
+    def _watch_commit(self) -> Callable[[], bool]:
+        """Returns a function that tells if the transaction which is open now has been committed."""
+        transaction = self._use(Session.get_transaction)
+        return lambda: transaction.is_committed
 
     def close(self) -> None:
         with self._lock:

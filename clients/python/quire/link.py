@@ -184,7 +184,12 @@ class Link:
             return errors.make_error(code, message)
         if kind == wire.RESULT:
             return wire.Answer(rowid=reader.read_i64(), changes=reader.read_u64())
-        return wire.Answer(already_committed=kind == wire.ALREADY_EXECUTED)
+        if kind == wire.ALREADY_EXECUTED:
+            # Skips the rowid and the row count.
+            reader.read_bytes(2 * wire.WORD)
+            outcome = bytes(reader.read_bytes(reader.read_u64()))
+            return wire.Answer(already_committed=True, outcome=outcome)
+        return wire.Answer()
 
     def _check_still_usable(self, code: int, message: str) -> None:
         """Raises `LinkLost` if a Failure means that the node stops or no longer leads."""

@@ -5,10 +5,11 @@ After a lost link, the session connects to the leader and sends its settings aga
 - A read is repeated.
 - A write outside a transaction is repeated with its request id. The node executes it once.
 - An open transaction is replayed. It continues only if all results equal the first ones.
-- After an unanswered COMMIT, the session sends BEGIN IMMEDIATE with the transaction's id. The node
-  answers that the transaction is committed, or begins it again for a replay.
+- After an unanswered COMMIT, the session asks by the transaction's id if it was committed. If not,
+  the session marks that id as lost, and replays the transaction with a new id.
 
-Invariant: a statement of a transaction never runs outside that transaction.
+Invariants: a statement of a transaction never runs outside that transaction. No error but
+`OutcomeUnknown` is raised while an attempt that is still on its way can succeed.
 """
 
 import contextlib
@@ -18,7 +19,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from . import errors, sql, wire
+from . import doubt, errors, sql, wire
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 from .link import Cluster, Link, LinkLost, TlsFailed
 from .sql import Kind, Statement
@@ -38,6 +39,9 @@ _EARLY_ERRORS = (
     sqlite3.SQLITE_CORRUPT,
     sqlite3.SQLITE_IOERR,
 )
+# After these errors the node cannot look up an id. CANTOPEN: the database was renamed or dropped,
+# and the ids with it. AUTH: the node checks access first.
+_BLIND_ERRORS = (sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_AUTH, errors.REQUEST_FORGOTTEN)
 
 
 class _RetryHere(Exception):
@@ -60,7 +64,7 @@ class Session:
         # `last_insert_rowid()` and `changes()` as a connection that never broke would have them.
         self._rowid = 0
         self._changes = 0
-        # Error of the last commit, until the next statement or rollback.
+        # Error of the last commit, until the application goes on with a write, BEGIN or ROLLBACK.
         self._commit_error: tuple[type, str] | None = None
         self._call_lock = threading.Lock()
         # Stays set after an interrupt. So the next call cleans up even after a second interrupt.
@@ -116,9 +120,14 @@ class Session:
     def run(self, statement: Statement, request: bytes) -> tuple[wire.Answer, LastRowid]:
         """Runs any one statement."""
         kind, transaction = statement.kind, self._transaction
-        answer, self._commit_error = wire.Answer(), None
+        answer = wire.Answer()
+        # A program may look at the data before it repeats a failed commit. That must fail again.
+        if transaction is not None or kind not in (Kind.READ, Kind.COMMIT):
+            self._commit_error = None
         if not statement.text:
             pass
+        elif kind is Kind.COMMIT and self._commit_error is not None:
+            self.commit()
         elif transaction is None and kind is Kind.BEGIN:
             self.begin(statement.text)
         elif transaction is None and kind is Kind.SAVEPOINT:
@@ -142,7 +151,10 @@ class Session:
     def begin(self, text: str, is_internal: bool = False) -> None:
         transaction = Transaction(text, (self._rowid, self._changes), is_internal=is_internal)
         self._repeat(lambda: self._resume(transaction))
-        self._transaction = transaction
+        self._transaction, self._commit_error = transaction, None
+
+    def get_transaction(self) -> Transaction | None:
+        return self._transaction
 
     def commit(self) -> None:
         """Commits the open transaction, if there is one. An error ends the transaction, too."""
@@ -163,6 +175,7 @@ class Session:
             self._commit_error = TransactionRolledBack, f"the commit has failed already: {error}"
             self._end_transaction()
             raise
+        self._transaction.is_committed = True
         self._end_transaction()
         self._commit_error = None
 
@@ -262,8 +275,16 @@ class Session:
 
     def _write_once(self, statement: Statement, request: bytes) -> wire.Answer:
         request_id = RequestId()
+        # Set when a repeat has failed, but an earlier attempt may still arrive and succeed.
+        must_settle = False
+        # Set when the node has stored the answer of an attempt. Each repeat gets that answer.
+        is_stored = False
 
         def attempt() -> wire.Answer:
+            nonlocal must_settle, is_stored
+            if must_settle:
+                is_stored = self._settle(request_id)
+                must_settle = False
             link = self._connect()
             self._check_counters(link, statement)
             try:
@@ -272,6 +293,14 @@ class Session:
             except LinkLost as lost:
                 request_id.in_doubt |= lost.maybe_executed
                 raise
+            except sqlite3.Error as error:
+                if is_stored and isinstance(error, sqlite3.IntegrityError):
+                    # With OR FAIL, the stored answer is an error.
+                    request_id.in_doubt = False
+                if is_stored or not request_id.in_doubt or error.sqlite_errorcode in _BLIND_ERRORS:
+                    raise
+                must_settle = True
+                raise _RetryHere(error) from error
 
         try:
             with _report_doubt(request_id, "the statement"):
@@ -351,8 +380,9 @@ class Session:
     def _try_commit(self, transaction: Transaction) -> None:
         if not transaction.is_on_link and not transaction.may_have_written:
             return
-        if not self._resume(transaction):
+        if transaction.request_id.in_doubt and self._was_committed(transaction):
             return
+        self._resume(transaction)
         # The node ends the transaction even if COMMIT fails.
         transaction.is_on_link = False
         try:
@@ -366,37 +396,54 @@ class Session:
                 self.close()
             raise
 
-    def _resume(self, transaction: Transaction) -> bool:
-        """Opens the transaction on the current link. Returns false if it is committed already."""
+    def _was_committed(self, transaction: Transaction) -> bool:
+        """Ends the doubt about a COMMIT. After false, that COMMIT can no longer succeed."""
+        if not self._settle(transaction.request_id):
+            return False
+        if transaction.settings:
+            # The next link gets the new settings.
+            self.close()
+        return True
+
+    def _settle(self, request_id: RequestId) -> bool:
+        """Returns true if an attempt with this id was executed. Otherwise renews the id."""
+        link = self._connect()
+        try:
+            was_executed = doubt.settle(link, request_id)
+        except sqlite3.Error as error:
+            # The transaction of the mark may still be open.
+            self.close()
+            if _primary_code(error) in _EARLY_ERRORS or isinstance(error, TransactionRolledBack):
+                raise _RetryHere(error) from error
+            raise
+        if not was_executed:
+            request_id.in_doubt = False
+            request_id.renew()
+        return was_executed
+
+    def _resume(self, transaction: Transaction) -> None:
+        """Opens the transaction on the current link, unless it is open there."""
         if transaction.is_on_link:
-            return True
+            return
         request_id = transaction.request_id
-        # BEGIN IMMEDIATE waits until the earlier attempt has committed or rolled back. After a
-        # plain BEGIN, a delayed COMMIT could still succeed, and the replay would see its changes.
+        # With the write slot, the replay cannot meet a conflict.
         text = "BEGIN IMMEDIATE" if transaction.may_have_written else transaction.begin_text
         try:
             link = self._connect()
-            with _judge_refusal(request_id, is_final=False):
-                answer = link.call(wire.encode_statement(text, [], False), request_id.encode())
+            with _judge_refusal(request_id):
+                link.call(wire.encode_statement(text, [], False), request_id.encode())
         except sqlite3.Error as error:
-            if not transaction.has_begun or request_id.in_doubt:
+            if not transaction.has_begun:
                 raise
             if _primary_code(error) == sqlite3.SQLITE_BUSY:
                 raise _RetryHere(error) from error
             raise TransactionRolledBack(_rolled_back(error)) from error
-        request_id.in_doubt = False
-        if answer.already_committed:
-            if transaction.settings:
-                # The next link gets the new settings.
-                self.close()
-            return False
         transaction.has_begun = transaction.is_on_link = True
         try:
             self._replay(link, transaction)
         except sqlite3.Error as error:
             self.close()
             raise TransactionRolledBack(_rolled_back(error)) from error
-        return True
 
     def _replay(self, link: Link, transaction: Transaction) -> None:
         lost = "the connection to the leader was lost"
@@ -418,11 +465,8 @@ class Session:
 
 
 @contextlib.contextmanager
-def _judge_refusal(request_id: RequestId, is_final: bool = True):
-    """Handles an error that the node sent for a request with an id.
-
-    `is_final`: an ordinary error shows that the node looked up the id and found no earlier attempt.
-    """
+def _judge_refusal(request_id: RequestId):
+    """Handles an error that the node sent for a request with an id."""
     try:
         yield
     except sqlite3.Error as error:
@@ -434,10 +478,6 @@ def _judge_refusal(request_id: RequestId, is_final: bool = True):
             raise _RetryHere(error) from error
         if request_id.in_doubt and _primary_code(error) in _EARLY_ERRORS:
             raise _RetryHere(error) from error
-        # CANTOPEN: the database was renamed or dropped, and the ids with it.
-        # AUTH: the node checks access before it looks up the id.
-        if is_final and _primary_code(error) not in (sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_AUTH):
-            request_id.in_doubt = False
         raise
 
 

@@ -28,7 +28,7 @@ class RequestId:
         self.renew()
 
     def renew(self) -> None:
-        """Replaces an id that is too old for the node."""
+        """Replaces an id that is too old for the node, or that is marked as lost."""
         assert not self.in_doubt
         self._bytes = os.urandom(16)
         self._first_sent_at: tuple[float, float] | None = None
@@ -75,6 +75,7 @@ class Transaction:
     # Set while the transaction is open on the current link.
     is_on_link: bool = False
     may_have_written: bool = False
+    is_committed: bool = False
     # Error text of a transaction that was rolled back. The application has not ended it yet.
     failure: str | None = None
     savepoints: list[str] = field(default_factory=list)

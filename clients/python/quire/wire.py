@@ -22,7 +22,7 @@ FAILURE, NODE, NODES, RESULT, ROWS, EMPTY, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3,
 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
-_AUTH = 146
+_OUTCOME, _AUTH = 135, 146
 
 # Flag of Hello: Open fails if the database is missing.
 _HELLO_NO_CREATE = 4
@@ -103,6 +103,10 @@ def encode_request_id(request_id: bytes, age_ms: int) -> bytes:
     return _encode_frame(_REQUEST_ID, _ZERO + request_id + _U64.pack(age_ms))
 
 
+def encode_outcome(outcome: bytes) -> bytes:
+    return _encode_frame(_OUTCOME, _ZERO + _encode_blob(outcome))
+
+
 def encode_auth(token: str) -> bytes:
     return _encode_frame(_AUTH, _encode_text(token.encode()))
 
@@ -180,6 +184,8 @@ class Answer:
     changes: int | None = None
     # Set if the request was a BEGIN, and a transaction with its id was committed before.
     already_committed: bool = False
+    # Bytes that the client stored with that transaction.
+    outcome: bytes = b""
 
 
 class RowsDecoder:

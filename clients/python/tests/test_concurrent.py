@@ -2,6 +2,8 @@
 
 import sqlite3
 
+import quire
+
 from .support import NodeTest
 
 INSERT = "INSERT INTO t VALUES (?)"
@@ -26,6 +28,25 @@ class Concurrent(NodeTest):
 
         self.assertEqual(self.connect().concurrently(work), 2)
         self.assertEqual(self.query("SELECT n FROM t"), [(0,), (1,), (12,)])
+
+    def test_work_that_has_committed_is_not_repeated(self):
+        def work(shop):
+            shop.execute("INSERT INTO t SELECT count(*) FROM t")
+            shop.commit()
+            raise quire.TransactionRolledBack
+
+        self.assertRaises(quire.TransactionRolledBack, self.connect().concurrently, work)
+        self.assertEqual(self.query("SELECT n FROM t"), [(0,)])
+
+    def test_a_failed_commit_fails_again_after_a_query(self):
+        shop = self.connect(isolation_level="CONCURRENT")
+        shop.execute(INSERT, [1])
+        shop.execute("SELECT count(*) FROM t")
+        self.other.execute(INSERT, [2])
+        self.assertRaises(sqlite3.OperationalError, shop.commit)
+        self.assertEqual(shop.execute("SELECT n FROM t").fetchall(), [(2,)])
+        self.assertRaises(quire.TransactionRolledBack, shop.execute, "COMMIT")
+        self.assertRaises(quire.TransactionRolledBack, shop.commit)
 
     def test_another_error_rolls_back(self):
         with self.assertRaises(sqlite3.IntegrityError):

@@ -59,6 +59,21 @@ class LostMessages(NodeTest):
         with self.assertRaisesRegex(quire.OutcomeUnknown, "there is no database"):
             self.shop.execute("INSERT INTO t VALUES (1)")
 
+    def test_a_repeated_write_gets_its_stored_error(self):
+        self.shop.isolation_level = None
+        self.proxy.lose_answer(b"INSERT")
+        with self.assertRaises(quire.IntegrityError):
+            self.shop.execute("INSERT OR FAIL INTO t VALUES (1), (13)")
+        self.assert_numbers(1)
+
+    def test_a_commit_whose_mark_is_lost_too_is_executed_once(self):
+        for lose in [self.proxy.lose_answer, self.proxy.lose_request]:
+            self.shop.execute("INSERT INTO t VALUES (1)")
+            self.proxy.lose_request(b"COMMIT")
+            lose(b"COMMIT")
+            self.shop.commit()
+        self.assert_numbers(1, 1)
+
     def test_a_repeated_write_gets_its_first_rows(self):
         self.shop.isolation_level = None
         self.proxy.lose_answer(b"INSERT")

@@ -14,6 +14,9 @@ use crate::wire::code;
 use quire_base::Fate;
 use quire_base::quorum::Reachability;
 
+/// The node adds this to the error of a constraint that only another transaction's commit has broken.
+const CONFLICT_REMARK: &str = "the transaction was rolled back because another transaction";
+
 /// Result of asking one address, in a search for the leader or in a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
@@ -218,6 +221,13 @@ impl DriverError {
     /// another one.
     pub fn is_constraint(&self) -> bool {
         matches!(self, DriverError::Sqlite { code, .. } if code & 0xFF == code::CONSTRAINT)
+    }
+
+    /// Returns true when another transaction has caused the error, so that a new run of the whole
+    /// transaction may succeed. That is SQLITE_BUSY, or a constraint that held until the COMMIT of
+    /// a concurrent transaction.
+    pub fn is_conflict(&self) -> bool {
+        self.is_busy() || (self.is_constraint() && self.to_string().contains(CONFLICT_REMARK))
     }
 
     /// Returns true when a row with this primary key or unique value exists already.

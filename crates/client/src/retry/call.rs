@@ -75,6 +75,10 @@ impl<'a> Call<'a> {
         Call { once, version_min: version_min.max(self.version_min), ..self }
     }
 
+    fn is_write_in_doubt(&self) -> bool {
+        !self.opens_transaction && self.once.is_some_and(RequestId::may_be_executed)
+    }
+
     /// Classifies the failure of an attempt that sent nothing. If an earlier attempt with the same
     /// id may have been executed, a final error becomes `OutcomeUnknown`.
     fn classify_unsent(&self, failure: AttemptError) -> AttemptError {
@@ -150,7 +154,13 @@ impl Inner {
         op.check()?;
         self.counters.calls.add();
         let attempts = std::pin::pin!(self.repeat(call, op, collect));
-        let answer = attempts.instrument(op.span(call.database, call.effect)).await;
+        let answer = match attempts.instrument(op.span(call.database, call.effect)).await {
+            // This error is the answer to one attempt. An earlier one may still arrive.
+            Err(error @ DriverError::Sqlite { .. }) if call.is_write_in_doubt() => {
+                Box::pin(self.settle(call, op, collect, error)).await
+            }
+            answer => answer,
+        };
         let answer = answer.map_err(|error| match error {
             DriverError::NoLeader { .. }
             | DriverError::TimedOut(_)
@@ -167,7 +177,7 @@ impl Inner {
         answer
     }
 
-    async fn repeat(
+    pub(super) async fn repeat(
         &self,
         call: Call<'_>,
         op: &Op,

@@ -25,14 +25,15 @@ pub struct TransactionOptions {
     /// Time at which the transaction takes its locks.
     pub begin: Begin,
     /// Maximum number of retries of the closure; the default is 0. The closure runs again after
-    /// SQLITE_BUSY and SQLITE_BUSY_SNAPSHOT, and when the leader is lost before the commit. A retry
+    /// a [conflict](DriverError::is_conflict), and when the leader is lost before the commit. A retry
     /// also repeats what the closure does outside the database.
     pub retries_max: u32,
 }
 
 impl Database {
     /// Runs a closure in a transaction. `Ok` commits. `Err` rolls back, and so does dropping the
-    /// future. The closure may also end the transaction itself.
+    /// future before the closure has returned. If it is dropped later, the outcome is unknown. The
+    /// closure may also end the transaction itself.
     ///
     /// ```no_run
     /// # async fn example(shop: quire_client::Database) -> Result<(), quire_client::DriverError> {

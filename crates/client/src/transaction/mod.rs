@@ -100,7 +100,8 @@ impl Database {
     }
 
     /// Begins a transaction that blocks no other writer before its commit. If another transaction
-    /// changes what it has read, it fails with SQLITE_BUSY_SNAPSHOT, and nothing of it is kept.
+    /// changes what it has read, it fails with a [conflict](DriverError::is_conflict), and nothing
+    /// of it is kept.
     /// [`Database::concurrent_transaction`] repeats it then.
     pub async fn begin_concurrent(&self) -> Result<Transaction, DriverError> {
         Transaction::begin(self.session(), BEGIN_CONCURRENT).await
@@ -250,7 +251,8 @@ impl Transaction {
     /// # Errors
     ///
     /// [`DriverError::OutcomeUnknown`]: the transaction may have been committed; begin again with
-    /// the same id to find out. After any other error it was not committed.
+    /// the same id to find out, as [`Database::begin_once`] describes. After any other error it was
+    /// not committed.
     pub async fn commit_with(mut self, outcome: &[u8]) -> Result<(), DriverError> {
         self.note_ended();
         self.end_with(outcome).await
@@ -325,7 +327,7 @@ impl Transaction {
 }
 
 fn is_worth_repeating(error: &DriverError) -> bool {
-    matches!(error.fate(), Fate::RetryHere | Fate::RetryElsewhere)
+    error.is_conflict() || matches!(error.fate(), Fate::RetryHere | Fate::RetryElsewhere)
 }
 
 impl Drop for Transaction {

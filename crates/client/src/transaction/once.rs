@@ -17,7 +17,7 @@ use crate::retry::op::Op;
 use crate::transport::leader::Backoff;
 use crate::types::params::{IntoParams, encode};
 use crate::{Client, DriverError, ExecResult, RequestId, Rows};
-use quire_base::Fate;
+use quire_base::{Fate, ReadLevel};
 
 /// Result of [`Database::begin_once`].
 #[derive(Debug)]
@@ -59,6 +59,9 @@ impl Database {
     /// id runs it again. The exception is a statement with `OR FAIL` that changed rows before the
     /// error. Those changes stay, and another call with the same id returns the same error. After
     /// [`DriverError::OutcomeUnknown`] at the deadline, call again with the same id.
+    ///
+    /// If an attempt had no answer and its repeat fails, the client closes the id, so that the
+    /// first attempt cannot succeed later. Another call with that id then fails with SQLITE_MISUSE.
     pub async fn execute_once(
         &self,
         id: &RequestId,
@@ -85,6 +88,11 @@ impl Database {
     }
 
     /// Begins a transaction, unless one with this id was committed before.
+    ///
+    /// To learn the outcome of a commit without an answer, run the transaction again and commit it.
+    /// The server commits only one of the two. [`BeginOnce::Begun`] alone proves that the earlier
+    /// commit has failed only if both began with [`Begin::Immediate`], and the read level is
+    /// linearizable. Otherwise that commit may still arrive.
     ///
     /// # Errors
     ///
@@ -117,7 +125,12 @@ impl Database {
         let mut backoff = Backoff::new(&self.client().inner.options);
         let mut doubt = None;
         loop {
-            let transaction = match self.begin_once(id, Begin::Immediate).await {
+            // Without a quorum's confirmation, a deposed leader could deny a commit of the new one.
+            let database = match doubt {
+                Some(_) => self.clone().read_level(ReadLevel::Linearizable),
+                None => self.clone(),
+            };
+            let transaction = match database.begin_once(id, Begin::Immediate).await {
                 Ok(BeginOnce::Begun(transaction)) => {
                     // The server began the transaction, so no earlier COMMIT was executed.
                     doubt = None;

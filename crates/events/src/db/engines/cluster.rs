@@ -99,7 +99,9 @@ impl Database for Cluster {
 
     async fn begin_once(&self, id: &WriteId) -> Result<Begun, DbError> {
         let id = RequestId::given(id.bytes(), id.age());
-        let begin = || async { Ok(self.database.begin_once(&id, Begin::Immediate).await?) };
+        // `Begun::Open` says that no earlier attempt was committed. A deposed leader cannot know.
+        let database = self.database.clone().read_level(ReadLevel::Linearizable);
+        let begin = || async { Ok(database.begin_once(&id, Begin::Immediate).await?) };
         Ok(match self.retries().run(begin).await? {
             BeginOnce::Begun(open) => Begun::Open(Tx::new(Box::new(open), Access::Write)),
             BeginOnce::AlreadyCommitted(outcome) => Begun::Before(outcome),

@@ -1,0 +1,99 @@
+"""Repeats a transaction after a conflict, for `concurrently` and the decorators `retrying`.
+
+Invariant: a transaction runs again only if nothing of its last run is kept, or can still be kept.
+"""
+
+import inspect
+import random
+import sqlite3
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import TypeVar
+
+from .errors import OutcomeUnknown, TransactionRolledBack
+
+T = TypeVar("T")
+
+RUNS_MAX = 11
+# Runs before the transaction takes the write slot at its BEGIN.
+_CONCURRENT_RUNS_MAX = 2
+_PAUSE_SECONDS_MIN = 0.002
+_PAUSE_SECONDS_MAX = 0.2
+# The node adds this to the error of a constraint that only another transaction's commit has broken.
+_CONFLICT_REMARK = "the transaction was rolled back because another transaction"
+# The application may have seeded the shared generator, so retries must not draw from it.
+_JITTER = random.SystemRandom()
+
+
+@dataclass
+class Run:
+    """One run of a transaction."""
+
+    # If set, the run must begin with BEGIN IMMEDIATE. Then it cannot conflict.
+    takes_slot: bool
+    # The run sets this. An error after the commit, such as a hook's, must not repeat the work.
+    is_committed: Callable[[], bool] = lambda: False
+    # The run sets this if a statement met a conflict. The application may hide that error.
+    conflict: BaseException | None = None
+
+    def may_repeat_after(self, error: BaseException) -> bool:
+        if self.is_committed() or any(isinstance(it, OutcomeUnknown) for it in _causes(error)):
+            return False
+        return self.conflict is not None or is_conflict(error)
+
+
+def repeat(transaction: Callable[[Run], T]) -> T:
+    """Calls `transaction` until it meets no conflict, at most `RUNS_MAX` times.
+
+    `transaction` must roll back before it raises an error.
+    """
+    runs = 0
+    pause = _PAUSE_SECONDS_MIN
+    while True:
+        run = Run(takes_slot=runs >= _CONCURRENT_RUNS_MAX)
+        runs += 1
+        try:
+            return transaction(run)
+        except Exception as error:
+            if runs == RUNS_MAX or not run.may_repeat_after(error):
+                raise
+
+        time.sleep(_JITTER.uniform(pause / 2, pause))
+        pause = min(pause * 2, _PAUSE_SECONDS_MAX)
+
+
+def is_conflict(error: BaseException) -> bool:
+    """Returns true if another writer or a lost leader has caused the error, also a wrapped one."""
+    for cause in _causes(error):
+        if isinstance(cause, TransactionRolledBack):
+            return True
+        if isinstance(cause, sqlite3.IntegrityError):
+            return _CONFLICT_REMARK in str(cause)
+        if isinstance(cause, sqlite3.Error):
+            return getattr(cause, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY
+    return False
+
+
+def check_function(function: Callable[..., object]) -> None:
+    """Refuses a function whose body would run only after the transaction has ended."""
+    is_lazy = (
+        inspect.iscoroutinefunction(function)
+        or inspect.isgeneratorfunction(function)
+        or inspect.isasyncgenfunction(function)
+    )
+    if is_lazy:
+        raise TypeError(
+            "retrying takes no coroutine and no generator, because its body would run outside of "
+            "the transaction: put the transaction into a plain function"
+        )
+
+
+def _causes(error: BaseException) -> Iterator[BaseException]:
+    """Yields the error, and those that it wraps. Django and SQLAlchemy wrap the driver's errors."""
+    seen: set[int] = set()
+    cause: BaseException | None = error
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
+        yield cause
+        cause = cause.__cause__

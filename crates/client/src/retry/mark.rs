@@ -1,0 +1,75 @@
+//! Ends the doubt about a write whose repeat has failed, while its first attempt had no answer.
+//!
+//! That attempt can still be on its way to the server, and succeed when the data has changed again.
+//! So the client commits an empty transaction with the write's id, the *mark*. The server stores
+//! each id once, and refuses the late attempt.
+//!
+//! *Invariant*: a write is reported as failed only if none of its attempts can succeed.
+
+use super::attempt::Effect;
+use super::call::{Call, CallAnswer, Inner};
+use super::op::Op;
+use crate::DriverError;
+use crate::transport::leader::Backoff;
+use crate::transport::pool::Lent;
+use crate::wire::{Params, Response};
+
+/// Start of the server's answer to a BEGIN whose id a statement or a batch has stored.
+const USED_BY_STATEMENT: &str = "this request id was used for a statement";
+
+impl Inner {
+    /// Returns the final result of a write whose last attempt failed with `error`.
+    pub(super) async fn settle(
+        &self,
+        call: Call<'_>,
+        op: &Op,
+        collect: Option<usize>,
+        error: DriverError,
+    ) -> Result<CallAnswer, DriverError> {
+        let begin = Op::Exec("BEGIN IMMEDIATE".into(), Params::default());
+        let check = Call { effect: Effect::Read, opens_transaction: true, ..call };
+        let unknown = |why: &str| DriverError::OutcomeUnknown {
+            cause: format!("an attempt had no answer, and its repeat failed ({error}); {why}"),
+        };
+
+        let mut backoff = Backoff::new(&self.options);
+        loop {
+            match self.repeat(check, &begin, None).await {
+                // An earlier round has committed the mark, and lost that answer.
+                Ok(CallAnswer::First(_, Response::AlreadyExecuted { .. })) => return Err(error),
+                Ok(CallAnswer::First(lent, _)) => {
+                    if commit_mark(lent, call).await {
+                        return Err(error);
+                    }
+                }
+                Ok(CallAnswer::Rows(_)) => return Err(unknown("the server answered with rows")),
+                // An attempt was executed. A repeat gets its stored answer.
+                Err(DriverError::Sqlite { message, .. })
+                    if message.starts_with(USED_BY_STATEMENT) =>
+                {
+                    return match self.repeat(call, op, collect).await {
+                        // With OR FAIL, the stored answer is a broken constraint.
+                        Err(stored) if stored == error || stored.is_constraint() => Err(stored),
+                        Err(other) => Err(unknown(&other.to_string())),
+                        Ok(answer) => Ok(answer),
+                    };
+                }
+                Err(other) => return Err(unknown(&other.to_string())),
+            }
+
+            if !backoff.wait(call.deadline).await {
+                return Err(unknown("the time ran out"));
+            }
+        }
+    }
+}
+
+/// Returns true if the server has confirmed the commit. Otherwise the connection is closed.
+async fn commit_mark(mut lent: Lent, call: Call<'_>) -> bool {
+    let Ok(connection) = lent.get() else { return false };
+    let commit = Op::Exec("COMMIT".into(), Params::default());
+    let answer = commit.perform(connection, None, call.deadline).await;
+    let is_committed = matches!(answer, Ok(Response::Result { .. }));
+    connection.set_in_transaction(!is_committed);
+    is_committed
+}
