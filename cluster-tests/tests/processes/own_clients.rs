@@ -33,6 +33,7 @@ fn the_python_client() -> Result<()> {
         "like_sqlite3",
         "lost_messages",
         "concurrent",
+        "retrying",
         "credentials",
         "events",
         "django",

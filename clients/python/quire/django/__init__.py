@@ -2,3 +2,7 @@
 
 Invariant: the vendor stays "sqlite". Django and its applications choose their SQL by this name.
 """
+
+from .transaction import retrying
+
+__all__ = ["retrying"]

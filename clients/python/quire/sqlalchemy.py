@@ -1,0 +1,108 @@
+"""The decorator `retrying`: a transaction of SQLAlchemy, repeated after a conflict.
+
+Invariant: only the outermost transaction is repeated. A savepoint cannot get a newer snapshot.
+"""
+
+import functools
+import threading
+from collections.abc import Callable
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+from sqlalchemy import Connection, Engine, exc
+from sqlalchemy.orm import Session, sessionmaker
+
+from . import retry
+from .connection import Connection as DriverConnection
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_Source = Engine | sessionmaker[Any]
+
+
+class _OpenTransactions(threading.local):
+    """Session or connection of each transaction that `retrying` has open in this thread."""
+
+    def __init__(self) -> None:
+        self.by_source: dict[_Source, Session | Connection] = {}
+
+
+_open = _OpenTransactions()
+
+
+def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Callable[P, T]]:
+    """Runs the function in `source.begin()`, and again after a conflict or a lost transaction.
+
+    The function gets a new session of the `sessionmaker`, or a connection of the engine, as its
+    first argument. It runs at most 11 times, and from the third run on other writers wait. It never
+    runs again after a commit, or after `OutcomeUnknown`. Within another `retrying` function of the
+    same source it is a savepoint, and the outer function repeats.
+    """
+    if not isinstance(source, (Engine, sessionmaker)):
+        raise TypeError(
+            "retrying needs a new transaction for each run: write @retrying(engine), or "
+            f"@retrying(Session) with a sessionmaker, and not with a {type(source).__name__}"
+        )
+
+    def decorate(function: Callable[Concatenate[Any, P], T]) -> Callable[P, T]:
+        retry.check_function(function)
+
+        @functools.wraps(function)
+        def wrapper(*arguments: P.args, **keywords: P.kwargs) -> T:
+            def work(handle: Session | Connection) -> T:
+                return function(handle, *arguments, **keywords)
+
+            outer = _open.by_source.get(source)
+            if outer is None:
+                return retry.repeat(lambda run: _run_once(source, work, run))
+            with outer.begin_nested():
+                return work(outer)
+
+        return wrapper
+
+    return decorate
+
+
+def _run_once(source: _Source, work: Callable[[Session | Connection], T], run: retry.Run) -> T:
+    handle = _open_handle(source)
+    with handle, handle.begin():
+        connection = handle if isinstance(handle, Connection) else handle.connection()
+        run.is_committed = _begin(connection, run)
+
+        _open.by_source[source] = handle
+        try:
+            return work(handle)
+        finally:
+            del _open.by_source[source]
+
+
+def _open_handle(source: _Source) -> Session | Connection:
+    if isinstance(source, Engine):
+        return source.connect()
+
+    # A connection can have an outer transaction. Of several engines, one can commit alone.
+    if not isinstance(source.kw.get("bind"), Engine) or source.kw.get("binds"):
+        raise exc.InvalidRequestError(
+            "retrying needs a transaction of its own: bind the sessionmaker to one engine, and not "
+            "to a connection"
+        )
+    session: Session = source()
+    return session
+
+
+def _begin(connection: Connection, run: retry.Run) -> Callable[[], bool]:
+    """Begins the transaction. Returns a function that tells if it has been committed."""
+    driver = connection.connection.dbapi_connection
+    if not isinstance(driver, DriverConnection) or driver.autocommit is True:
+        raise exc.InvalidRequestError(
+            "retrying needs an engine of sqlite+quire://, without autocommit=True in connect_args"
+        )
+
+    if driver.autocommit is False:
+        # In this mode the driver begins a transaction before any statement.
+        connection.exec_driver_sql("SELECT 1")
+    elif not driver.in_transaction:
+        # Like `sqlite3`, the driver would begin only at the first write, and leave the reads out.
+        level = "IMMEDIATE" if run.takes_slot else driver.isolation_level or ""
+        connection.exec_driver_sql(f"BEGIN {level}")
+    return driver._watch_commit()
