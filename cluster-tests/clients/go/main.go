@@ -3,8 +3,9 @@
 //
 //	clients ADDRESSES DIR SCENARIO...
 //	clients ADDRESSES workload ...
+//	clients commits
 //
-// The second form is in workload.go.
+// The second form is in workload.go, and the third in commits.go.
 //
 // It prints "ok SCENARIO" or "failed SCENARIO: why" for each, and exits with 1 if one failed. What
 // it cannot do itself it asks for on standard output ("kill ADDRESS") and waits for a line on
@@ -63,6 +64,13 @@ var scenarios = []scenario{
 }
 
 func main() {
+	if len(os.Args) == 2 && os.Args[1] == "commits" {
+		if err := commits(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(2)
+		}
+		return
+	}
 	if len(os.Args) > 2 && os.Args[2] == "workload" {
 		if err := workload(append(os.Args[1:2], os.Args[3:]...)); err != nil {
 			fmt.Fprintln(os.Stderr, err)

@@ -1,6 +1,9 @@
 //! The Rust client against real nodes: abandoned statements, reads that are spread over all
 //! members, transactions during a change of leader, and errors that say why there is no leader.
 
+mod commits;
+mod loops;
+
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -1,10 +1,12 @@
 //! The unmodified crate `libsql` does its ordinary work against a cluster with TLS and a token.
 //!
-//! Usage: `libsql-test URLS crate|replica`
+//! Usage: `libsql-test URLS crate|replica`, or `libsql-test commits` for [`commits`]
 //!
 //! URLS names an empty database on each node, with commas between them. The first node is a
 //! follower. `QUIRE_TEST_TOKEN` holds the token. After the line `kill the leader`, the program
 //! waits for the line `done`.
+
+mod commits;
 
 use libsql::params::IntoParams;
 use libsql::{Builder, Connection, Result, TransactionBehavior, Value, named_params};
@@ -17,6 +19,9 @@ const MANY: i64 = 10_000;
 #[tokio::main]
 async fn main() -> Result<()> {
     let urls = std::env::args().nth(1).expect("the argument URLS");
+    if urls == "commits" {
+        return commits::serve().await;
+    }
     let urls: Vec<&str> = urls.split(',').collect();
     let token = std::env::var("QUIRE_TEST_TOKEN").expect("QUIRE_TEST_TOKEN");
     if std::env::args().nth(2).is_some_and(|scenario| scenario == "replica") {
