@@ -28,13 +28,15 @@ def main() -> None:
     for loss, end in [("let the streams expire", "rollback"), ("kill the leader", "commit")]:
         shop.execute("INSERT INTO t VALUES ('lost')")
         ask(loss)
-        if end == "rollback":
-            shop.rollback()
-        else:
+        if end == "commit":
             with check.assertRaisesRegex(ValueError, "rolled back"):
                 shop.execute("INSERT INTO t VALUES ('refused')")
             with check.assertRaisesRegex(ValueError, "rolled back"):
                 shop.commit()
+            # The driver still believes in its transaction, so it would send no BEGIN.
+            with check.assertRaisesRegex(ValueError, "send ROLLBACK first"):
+                shop.execute("INSERT INTO t VALUES ('refused')")
+        shop.rollback()
         shop.execute("INSERT INTO t VALUES (?)", (end,))
         shop.commit()
     check.assertEqual(shop.execute("SELECT * FROM t").fetchall(), [("rollback",), ("commit",)])
