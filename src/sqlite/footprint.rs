@@ -186,8 +186,8 @@ fn explain(raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Vec
     Ok(Some(program))
 }
 
-/// Leaves out two scans that SQLite makes for itself, and whose order cannot matter: the search for
-/// AUTOINCREMENT's sequence, and that for rows whose deferred foreign key a new row satisfies.
+/// Leaves out two scans that SQLite makes for itself, and in which order cannot matter: the search
+/// for AUTOINCREMENT's sequence, and that for rows with a deferred foreign key to a new row.
 fn without_bookkeeping(program: &[Instruction]) -> Vec<&Instruction> {
     // The first instruction jumps to the set-up, which stands at the end.
     let set_up = program.first().map(|init| init.p2).filter(|address| *address > 1);

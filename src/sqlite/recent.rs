@@ -101,7 +101,7 @@ impl RecentUse {
         // "The newest row" would be another one than the last that was committed.
         let is_scanned = used.scanned > snapshot;
         // The row keeps the value of this transaction, though a higher rowid says that another came
-        // later. That is harmless for a sum that nobody has looked at.
+        // later. That is harmless for a sum that no writer has looked at.
         let shares_a_row = used.writes.last == version && used.writes.earlier > snapshot;
         is_scanned || (shares_a_row && used.inspected > snapshot)
     }

@@ -26,7 +26,7 @@ struct Slice<S> {
     took: Duration,
 }
 
-/// Wakes the proposer if nobody takes the result of a write.
+/// Wakes the proposer if no session takes the result of a write.
 ///
 /// The session's future is dropped when its client disconnects, but the write runs on, and may
 /// publish a version. Until the proposer appends that version, all that depend on it wait.

@@ -460,7 +460,7 @@ impl Run {
         })
     }
 
-    /// Refuses to close a stream whose client believes in the transaction of a failed COMMIT.
+    /// Refuses to close a stream if its client believes in the transaction of a failed COMMIT.
     ///
     /// libSQL's clients for Rust and Python send COMMIT, `get_autocommit` and `close` at once. Their
     /// next statement would reach a new stream, and commit alone. After an error they keep the stream.

@@ -1,4 +1,4 @@
-//! Ends the doubt about a write whose repeat has failed, while its first attempt had no answer.
+//! Ends the doubt about a write if its first attempt had no answer, and its repeat has failed.
 //!
 //! That attempt can still be on its way to the server, and succeed when the data has changed again.
 //! So the client commits an empty transaction with the write's id, the *mark*. The server stores
@@ -14,11 +14,11 @@ use crate::transport::leader::Backoff;
 use crate::transport::pool::Lent;
 use crate::wire::{Params, Response};
 
-/// Start of the server's answer to a BEGIN whose id a statement or a batch has stored.
+/// Start of the server's answer to a BEGIN, if a statement or a batch has stored its id.
 const USED_BY_STATEMENT: &str = "this request id was used for a statement";
 
 impl Inner {
-    /// Returns the final result of a write whose last attempt failed with `error`.
+    /// Returns the final result of a write, after its last attempt has failed with `error`.
     pub(super) async fn settle(
         &self,
         call: Call<'_>,
