@@ -29,6 +29,22 @@ const LETS_IN: u8 = 4;
 const CHANGES_CATALOG: u8 = 8;
 const CHECKS_ACCESS: u8 = 16;
 
+/// Set by each member from 0.16 on. [`Description`] is public, and cannot get a field for it.
+const SINCE_0_16: u8 = 32;
+
+/// Encodes the description that this member gives of itself.
+pub(crate) fn encode_own_description(description: Description) -> Bytes {
+    let mut bytes = encode_description(description).to_vec();
+    if let Some(bits) = bytes.first_mut() {
+        *bits |= SINCE_0_16;
+    }
+    bytes.into()
+}
+
+pub(crate) fn is_before_0_16(description: &[u8]) -> bool {
+    description.first().is_some_and(|bits| bits & SINCE_0_16 == 0)
+}
+
 pub(crate) fn encode_description(description: Description) -> Bytes {
     let mut out = BytesMut::with_capacity(17);
     let Description { leads, may_lead, lets_in, changes_catalog, .. } = description;

@@ -259,6 +259,7 @@ impl Member {
     delegate! { shared:
         pub(crate) async fn check_builds(&self, is_new: fn(&Description) -> bool)
             -> Result<(), Failure>;
+        pub(crate) async fn has_member_before_0_16(&self) -> bool;
         pub(crate) async fn progress(&self) -> Option<Progress>;
         /// Copies all applied pages into the base files. Returns the last log index included.
         pub async fn checkpoint(&self) -> Result<Option<u64>, Failure>;

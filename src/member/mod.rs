@@ -51,5 +51,5 @@ pub(crate) use databases::{database, write};
 pub(crate) use health::diagnosis;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
-pub(crate) use system::{archives, builds, losses, replicas};
+pub(crate) use system::{archives, builds, keys_off, losses, replicas};
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

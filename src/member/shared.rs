@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::description::{Description, decode_description};
+use super::description::{Description, decode_description, is_before_0_16};
 use super::{Archiving, Concerns, Failure, MemberOptions};
 use crate::metrics::Metrics;
 use crate::raft::messages::Question;
@@ -69,6 +69,16 @@ impl Shared {
     pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description> {
         let asked = self.network.call(id, address, Question::Describe, Bytes::new(), ANSWER_MAX);
         decode_description(&asked.await.ok()?).ok()
+    }
+
+    /// True if a member runs a version before 0.16. A member that does not answer does not count.
+    pub(crate) async fn has_member_before_0_16(&self) -> bool {
+        let others = self.others();
+        let asked = others.iter().map(|it| {
+            self.network.call(it.id, &it.address, Question::Describe, Bytes::new(), ANSWER_MAX)
+        });
+        let answers = futures::future::join_all(asked).await;
+        answers.iter().flatten().any(|description| is_before_0_16(description))
     }
 
     /// Fails if a member runs a build that `is_new` does not accept. A member that does not answer

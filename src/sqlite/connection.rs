@@ -136,6 +136,8 @@ pub struct Connection {
     fail_in_schema: Cell<Option<(i64, bool)>>,
     /// Set once `PRAGMA secure_delete` is on.
     zeroes_freed: Cell<bool>,
+    /// Set while the client may believe that foreign keys are off.
+    doubts_keys: Cell<bool>,
 }
 
 struct QueryProgress {
@@ -182,6 +184,7 @@ impl Connection {
             schema_version: AtomicI64::new(-1),
             fail_in_schema: Cell::new(None),
             zeroes_freed: Cell::new(false),
+            doubts_keys: Cell::new(false),
             query: RefCell::default(),
             ran: Cell::new(None),
             refuses_commit: Arc::default(),
@@ -627,10 +630,10 @@ impl Connection {
             self.numbering.note_schema_change();
         }
         self.protect_keys(sql)?;
-        match self.records(sql) {
+        self.refusing_doubted_actions(sql, || match self.records(sql) {
             true => self.step_recorded(sql, statement, sink),
             false => self.step_writing(sql, statement, sink),
-        }
+        })
     }
 
     fn step_writing(

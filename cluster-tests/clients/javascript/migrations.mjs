@@ -1,6 +1,6 @@
 // Unmodified migration tools change a schema with foreign keys, and keep every row.
 //
-// Usage: node migrations.mjs URLS drizzle-kit|prisma-sql|knex
+// Usage: node migrations.mjs URLS drizzle-kit|prisma-sql|payload-sql|knex
 //
 // The arguments are those of clients.mjs. After the line `kill the leader` or `let the streams
 // expire`, the program waits for the line `done`.
@@ -11,7 +11,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
-import { createClient } from "@libsql/client/http";
+import { createClient } from "@libsql/client";
 
 const [[url], scenario] = [process.argv[2].split(","), process.argv[3]];
 const config = { url, authToken: process.env.QUIRE_TEST_TOKEN };
@@ -67,8 +67,8 @@ async function drizzleKit() {
     await kit("push", "sqlite", "text()");
     await db.executeMultiple(FILL);
     // This dialect sends the PRAGMA on a stream of its own.
-    await assert.rejects(kit("push", "sqlite", "text().notNull()"), { stderr: /dialect turso/ });
-    await check(/`name` text\n/);
+    await kit("push", "sqlite", "text().notNull()");
+    await check(/`name` text NOT NULL\n/);
     await kit("push", "turso", "text().notNull().default('x')");
     await check(/text NOT NULL DEFAULT 'x'/);
 
@@ -105,6 +105,50 @@ async function prismaSql() {
   await db.migrate(migration("TEXT UNIQUE").split(";").slice(0, -1));
   await check(/TEXT UNIQUE/);
   await adapter.dispose();
+}
+
+/**
+ * Payload sends each statement of a migration alone, with `execute()`. Such a migration stopped at
+ * its first PRAGMA over HTTPS. Over a WebSocket, a DELETE after that PRAGMA removed the child rows.
+ */
+async function payloadSql() {
+  await db.executeMultiple(`CREATE TABLE parent (id INTEGER PRIMARY KEY, name TEXT);
+    CREATE TABLE child (parent INTEGER REFERENCES parent ON DELETE CASCADE); ${FILL}`);
+  for (const scheme of ["https", "wss"]) {
+    const app = createClient({ ...config, url: url.replace("https", scheme) });
+    const rebuild = [
+      `CREATE TABLE \`__new_parent\` (\`id\` integer PRIMARY KEY NOT NULL, \`name\` text DEFAULT '${scheme}');`,
+      'INSERT INTO `__new_parent`("id", "name") SELECT "id", "name" FROM `parent`;',
+      "DROP TABLE `parent`;",
+      "ALTER TABLE `__new_parent` RENAME TO `parent`;",
+    ];
+    // drizzle-kit puts the PRAGMAs around only the first rebuild of a migration.
+    for (const sql of ["PRAGMA foreign_keys=OFF;", ...rebuild, "PRAGMA foreign_keys=ON;", ...rebuild]) {
+      await app.execute(sql);
+    }
+    await check(new RegExp(`DEFAULT '${scheme}'`));
+
+    // The error's advice works.
+    const reload = ["DELETE FROM parent", "INSERT INTO parent VALUES (1, 'a')"];
+    await app.execute("PRAGMA foreign_keys=OFF");
+    await assert.rejects(app.execute(reload[0]), { message: /migrate\(\)/ });
+    await app.migrate(reload);
+    await app.execute("PRAGMA foreign_keys=ON");
+    await check(/parent/);
+
+    const insert = "INSERT INTO parent VALUES (2, 'undone')";
+    const byHand = app.execute("BEGIN").then(() => app.execute(insert));
+    await assert.rejects(byHand, { message: /transaction\(\)/ });
+    const setting = app.batch(["PRAGMA recursive_triggers=ON"]).then(() => app.execute(insert));
+    await assert.rejects(setting, { message: /no effect/ });
+    const transaction = await app.transaction();
+    await transaction.executeMultiple(insert);
+    transaction.close();
+    await app.execute("DELETE FROM parent WHERE id = 1");
+    same(await rows("SELECT id FROM parent UNION ALL SELECT parent FROM child"), []);
+    await app.executeMultiple(FILL);
+    app.close();
+  }
 }
 
 async function knex() {
@@ -149,7 +193,7 @@ async function knex() {
   await app.destroy();
 }
 
-await { "drizzle-kit": drizzleKit, "prisma-sql": prismaSql, knex }[scenario]();
+await { "drizzle-kit": drizzleKit, "prisma-sql": prismaSql, "payload-sql": payloadSql, knex }[scenario]();
 process.stdout.write(`ok ${scenario}\n`);
 input.close();
 process.stdin.destroy();

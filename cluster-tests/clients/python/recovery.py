@@ -23,8 +23,14 @@ def main() -> None:
     url = sys.argv[1].split(",")[0]
     shop = libsql.connect(url, auth_token=os.environ["QUIRE_TEST_TOKEN"])
     shop.execute("CREATE TABLE t(name TEXT)")
-    with check.assertRaisesRegex(ValueError, "would have no effect"):
-        shop.execute("PRAGMA foreign_keys=OFF")
+    shop.execute("CREATE TABLE parent(id INTEGER PRIMARY KEY)")
+    shop.execute("CREATE TABLE child(parent REFERENCES parent ON DELETE CASCADE)")
+    shop.executescript("INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1)")
+    shop.execute("PRAGMA foreign_keys=OFF")
+    with check.assertRaisesRegex(ValueError, "does not hold here"):
+        shop.execute("DELETE FROM parent")
+    shop.rollback()
+    check.assertEqual(shop.execute("SELECT * FROM child").fetchall(), [(1,)])
     for loss, end in [("let the streams expire", "rollback"), ("kill the leader", "commit")]:
         shop.execute("INSERT INTO t VALUES ('lost')")
         ask(loss)

@@ -87,9 +87,11 @@ pub struct Database {
     idle: Arc<Account>,
     /// The version that watchers wait for, its epoch, and the one wait that they share.
     watched: Mutex<Option<((u64, u64), NextVersion)>>,
-    /// Time of the last `PRAGMA foreign_keys = OFF` over HTTP that its session has not ended by ON.
-    pub(crate) keys_off_at: Mutex<Option<std::time::Duration>>,
+    /// In the node's own database: the rows of `foreign_keys_off`, and their version.
+    pub(crate) keys_off: Mutex<Option<(u64, CachedRows)>>,
 }
+
+pub(crate) type CachedRows = Arc<[Vec<Value>]>;
 
 type NextVersion = Shared<BoxFuture<'static, ()>>;
 
@@ -180,7 +182,7 @@ impl Database {
             quick: Shapes::new(),
             slow: Shapes::new(),
             watched: Mutex::default(),
-            keys_off_at: Mutex::default(),
+            keys_off: Mutex::default(),
         })
     }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::description::{Description, encode_description};
+use super::description::{Description, encode_own_description};
 use super::{Failure, Leader, Reads, Shared};
 use role_manager::Candidates;
 
@@ -99,7 +99,7 @@ impl Membership {
     /// send an empty body.
     pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes {
         self.shared.network.promises().take_in(self.shared.id, promises);
-        encode_description(self.description())
+        encode_own_description(self.description())
     }
 
     /// Answers `Question::Ping` with `run`, a random number that this node chose at its start.

@@ -6,8 +6,6 @@
 //!
 //! *Invariant*: after a transaction, the setting is the same as before the transaction.
 
-use std::time::Duration;
-
 use rusqlite::ffi;
 
 use crate::sqlite::{RowSink, SqlError, pragma};
@@ -20,9 +18,6 @@ use super::{Answer, Session};
 
 const TOO_LATE: &str = "PRAGMA foreign_keys has no effect after BEGIN: send it before BEGIN";
 
-/// How long a client may still rely on an OFF that has ended with its request.
-const DOUBT_MAX: Duration = Duration::from_secs(600);
-
 /// What a session and its open transaction have said about foreign keys.
 #[derive(Default)]
 pub(super) struct SessionKeys {
@@ -30,24 +25,14 @@ pub(super) struct SessionKeys {
     has_worked: bool,
     /// Set while a PRAGMA in the transaction has turned foreign keys off.
     are_suspended: bool,
-    /// The last setting that [`Session::note_keys`] has seen.
-    wanted: Option<bool>,
+    /// Set while the client may believe that an earlier session's OFF still holds.
     pub are_in_doubt: bool,
 }
 
 impl Session {
-    /// Takes each statement that arrives over HTTP, even a refused one. There a session often ends
-    /// before its client expects it. So an OFF puts the keys of the next sessions in doubt.
-    pub(crate) fn note_keys(&mut self, sql: &str) {
-        let (now, off_at) = (|| self.member.env().clock.monotonic(), &self.database.keys_off_at);
-        if let Some(keys) = pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS)
-            && (self.keys.wanted.replace(keys.is_on) == Some(false) || !keys.is_on)
-        {
-            *off_at.lock() = (!keys.is_on).then(now);
-        }
-        self.keys.are_in_doubt = Verb::of(sql) == Verb::Other
-            && self.keys.wanted != Some(true)
-            && off_at.lock().is_some_and(|at| now() < at + DOUBT_MAX);
+    /// While `doubts` is true, a statement fails if it fires an action of a foreign key.
+    pub(crate) fn doubt_keys(&mut self, doubts: bool) {
+        self.keys.are_in_doubt = doubts;
     }
 
     /// Runs a statement on the own connection, with foreign keys as the client has asked.

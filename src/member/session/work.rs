@@ -90,9 +90,10 @@ impl<S> Work<S> {
         &self.params
     }
 
-    /// True for a single INSERT, UPDATE or DELETE.
+    /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
+    /// refuse the actions of foreign keys.
     pub(crate) fn changes_only_rows(&self) -> bool {
-        self.verb.counts_changes() && self.batch.is_empty()
+        self.verb.counts_changes() && self.batch.is_empty() && !self.doubts_keys
     }
 }
 
@@ -172,7 +173,7 @@ impl<S: RowSink> Work<S> {
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
-        if self.dropped_table().is_some() || self.needs_undo(connection) {
+        if self.doubts_keys || self.dropped_table().is_some() || self.needs_undo(connection) {
             return None;
         }
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
@@ -190,11 +191,12 @@ impl<S: RowSink> Work<S> {
 
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         self.sink.begin(Delivery::Hold);
-        let doubts = self.doubts_keys;
+        connection.doubt_keys(self.doubts_keys);
         let result = match self.dropped_table() {
-            Some(table) => connection.keeping_children(&table, doubts, || self.run(connection)),
+            Some(table) => connection.keeping_children(&table, || self.run(connection)),
             None => self.run(connection),
         };
+        connection.doubt_keys(false);
         done(connection, result)
     }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod archives;
 pub(crate) mod builds;
+pub(crate) mod keys_off;
 pub(crate) mod losses;
 mod recording;
 pub(crate) mod replicas;

@@ -150,6 +150,10 @@ impl ClientSession {
         (self.client.caller, self.rules) = (client.caller.clone(), None);
     }
 
+    pub(crate) fn client(&self) -> &Client {
+        &self.client
+    }
+
     pub(crate) fn is_read_only(&self) -> bool {
         self.is_read_only
     }
@@ -371,8 +375,8 @@ impl ClientSession {
         self.session.set_level(level);
     }
 
-    pub(crate) fn note_keys(&mut self, sql: &str) {
-        self.session.note_keys(sql);
+    pub(crate) fn doubt_keys(&mut self, doubts: bool) {
+        self.session.doubt_keys(doubts);
     }
 
     pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {

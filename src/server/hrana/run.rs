@@ -22,7 +22,7 @@ use crate::server::http::output::Output;
 use crate::server::http::problem::{Problem, STREAM_EXPIRED};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
-use crate::server::http::unused::unused;
+use crate::server::http::unused::Unused;
 use crate::sqlite::{Ran, Value, json};
 use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};
@@ -48,7 +48,7 @@ pub(super) struct Run {
     /// Set if the client keeps its own note of the transaction, and has asked to update it.
     has_asked_autocommit: bool,
     /// Statements that could have no effect, because this request closes the stream.
-    unused: Vec<String>,
+    unused: Unused,
 }
 
 /// Place of a statement's result in the answer.
@@ -79,7 +79,7 @@ impl Run {
             broken: None,
             failed_commit: None,
             has_asked_autocommit: false,
-            unused: Vec::new(),
+            unused: Unused::default(),
         }
     }
 
@@ -89,7 +89,7 @@ impl Run {
         mut out: Output,
     ) -> Result<Output, Problem> {
         if pipeline.requests.iter().any(|request| request.kind == RequestKind::Close) {
-            self.unused = unused(pipeline.statements()).into_iter().map(str::to_owned).collect();
+            self.unused = Unused::among(|| pipeline.statements());
         }
         self.announce_requests(&pipeline.requests);
         out.put("{\"results\":[");
@@ -105,6 +105,7 @@ impl Run {
         if let Some(problem) = self.broken.take_if(|_| !out.has_begun()) {
             return Err(problem);
         }
+        self.store_keys().await?;
         // libSQL's Rust client describes each statement on a stream that it then leaves open.
         let describes = |request: &StreamRequest| request.kind == RequestKind::Describe;
         self.is_closed |= !pipeline.requests.is_empty()
@@ -136,7 +137,8 @@ impl Run {
         out.bytes.extend(if stays_blank { NO_BATON.into() } else { self.first_line(early) });
         let first_line = out.bytes.len();
         self.announce_batch(batch);
-        if let Err(problem) = self.steps(batch, true, &mut out).await {
+        let ran = self.steps(batch, true, &mut out).await;
+        if let Err(problem) = ran.and(self.store_keys().await) {
             if !out.has_begun() {
                 return Err(problem);
             }
@@ -158,7 +160,7 @@ impl Run {
     ) -> Result<Output, Problem> {
         let steps = single.batch.iter().flat_map(|batch| &batch.steps).map(|step| &step.stmt);
         let texts = single.stmt.iter().chain(steps).filter_map(|stmt| stmt.sql.as_deref());
-        self.unused = unused(texts).into_iter().map(str::to_owned).collect();
+        self.unused = Unused::among(|| texts.clone());
         let around = (r#"{"result":"#, "}");
         let ran = match (&single.stmt, &single.batch) {
             (Some(stmt), None) => {
@@ -170,18 +172,25 @@ impl Run {
             }
             _ => Err(wrong("the body needs either stmt or batch")),
         };
+        self.store_keys().await?;
         let of_statement = |problem| Problem { status: StatusCode::BAD_REQUEST, ..problem };
         self.broken.map_or_else(|| ran.map(|()| out).map_err(of_statement), Err)
     }
 
     /// Runs one request of a WebSocket, and keeps the stream. The outer error ends the stream.
+    /// `closes`: the stream's next request is `close_stream`.
     pub(super) async fn alone(
         &mut self,
         request: &StreamRequest,
+        closes: bool,
         out: &mut Output,
     ) -> Result<Result<(), Problem>, Problem> {
+        if closes {
+            self.unused = Unused::among(|| request.statements(|_| None));
+        }
         self.announce_requests(std::slice::from_ref(request));
         let ran = self.request(request, out).await;
+        self.store_keys().await?;
         (self.is_new, self.has_committed) = (false, false);
         self.failed_commit = None;
         self.broken.clone().map_or(Ok(ran), Err)
@@ -249,6 +258,16 @@ impl Run {
             return Err(problem.clone());
         }
         self.stream.session.flush_if_full(out).await
+    }
+
+    /// Stores what the request has said about foreign keys. A failure breaks the stream.
+    async fn store_keys(&mut self) -> Result<(), Problem> {
+        if self.broken.is_some() {
+            return Ok(());
+        }
+        let stored = self.stream.session.store_keys().await;
+        // libSQL's clients show the code only with status 400.
+        stored.map_err(|problem| self.fail(Problem { status: StatusCode::BAD_REQUEST, ..problem }))
     }
 
     /// Breaks the stream. Returns the error for the client.
@@ -424,7 +443,7 @@ impl Run {
         out: &Output,
     ) -> Result<Answer<JsonSink>, Problem> {
         self.check_not_lost(sql)?;
-        if self.unused.iter().any(|unused| unused == sql) {
+        if self.unused.reach(sql) {
             let refusal = Box::pin(self.stream.session.refusal_of_unused(sql)).await;
             refusal.map_err(|failure| self.explain(failure, out))?.map_or(Ok(()), Err)?;
         }
@@ -433,7 +452,10 @@ impl Run {
             Some(alter) => Box::pin(alter.run(session))
                 .await
                 .map(|()| Answer::Done(Ran::default(), session.sink(form))),
-            None => session.start(&for_sqlite(sql), params, form).await,
+            None => {
+                let in_transaction = session.session.client_has_transaction();
+                session.start_for_client(&for_sqlite(sql), params, form, in_transaction).await
+            }
         };
         self.follow_transaction(sql, answer.as_ref().err());
         let (lost, stream) = (self.stream.lost, &mut self.stream);

@@ -1,16 +1,19 @@
 //! Hrana over a WebSocket. One task reads messages, runs all streams of the socket, and writes the
-//! answers. `lane` runs one stream, and `transport` has the socket itself.
+//! answers. `lane` runs one stream, and `transport` has the socket itself. `lone` notices a
+//! setting that ends with its stream.
 //!
 //! *Invariant*: the requests of one stream run in their order, and wait for no other stream. The
 //! node stops reading while too many requests have no answer.
 
 mod lane;
+mod lone;
 mod transport;
 
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -30,6 +33,7 @@ use quire_base::{Permission, limits};
 use super::messages::{RequestKind, StreamRequest};
 use super::streams::Streams;
 use lane::{Job, Lane};
+use lone::{Lone, Lost};
 use transport::{Closing, Reader, Reply};
 
 /// Limit of the unanswered requests of a socket. Each [`PLACE_BYTES`] of a request count as one.
@@ -43,6 +47,23 @@ struct ClientMessage {
     jwt: Option<String>,
     request_id: Option<i32>,
     request: Option<StreamRequest>,
+}
+
+/// A request without its SQL and values. It can be read even if one of those is bad.
+#[derive(Deserialize)]
+struct Envelope {
+    #[serde(rename = "type")]
+    kind: MessageKind,
+    request_id: i32,
+    request: RequestHead,
+}
+
+#[derive(Deserialize)]
+struct RequestHead {
+    #[serde(rename = "type")]
+    kind: RequestKind,
+    stream_id: Option<i32>,
+    cursor_id: Option<i32>,
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -70,14 +91,21 @@ pub(in crate::server) async fn upgrade(streams: Arc<Streams>, call: HttpRequest)
     Ok(response)
 }
 
+struct OpenStream {
+    queue: mpsc::UnboundedSender<Job>,
+    lone: Lone,
+    /// Set once the stream has had a request after its opening.
+    has_request: bool,
+}
+
 struct Socket {
     streams: Arc<Streams>,
     /// The request that has opened the socket, with the token of the last hello.
     call: HttpRequest,
     account: Arc<Account>,
     places: Arc<Semaphore>,
-    /// The queue of each open stream.
-    queues: BTreeMap<i32, mpsc::UnboundedSender<Job>>,
+    open: BTreeMap<i32, OpenStream>,
+    lost: Lost,
     /// The stream of each open cursor.
     cursors: BTreeMap<i32, i32>,
     texts: BTreeMap<i32, String>,
@@ -91,7 +119,8 @@ impl Socket {
         account: &Arc<Account>,
         first: Message,
     ) -> Result<Socket, Closing> {
-        let (hello, _) = parse(call, first).await?;
+        let hello = call.parse_message::<ClientMessage>(&first.into_payload().into()).await;
+        let (hello, _) = hello.map_err(|problem| Closing::Wrong(problem.message))?;
         if hello.kind != MessageKind::Hello {
             return Err(Closing::wrong("the first message must be a hello"));
         }
@@ -100,7 +129,8 @@ impl Socket {
             call: identify(call, hello.jwt).await?,
             account: account.clone(),
             places: Arc::new(Semaphore::new(PLACES)),
-            queues: BTreeMap::new(),
+            open: BTreeMap::new(),
+            lost: Lost::default(),
             cursors: BTreeMap::new(),
             texts: BTreeMap::new(),
             texts_held: account.hold_nothing(),
@@ -158,8 +188,13 @@ impl Socket {
         replies: &mpsc::UnboundedSender<Reply>,
         lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
     ) -> Result<Option<Reply>, Closing> {
-        let bytes = message.as_payload().len();
-        let (message, parsed) = parse(&self.call, message).await?;
+        let json = Bytes::from(message.into_payload());
+        let (message, parsed) = match self.call.parse_message::<ClientMessage>(&json).await {
+            Ok(parsed) => parsed,
+            Err(problem) => return Box::pin(self.refuse(&json, problem, place)).await.map(Some),
+        };
+        let bytes = json.len();
+        drop(json);
         let (id, mut request) = match (message.kind, message.request_id.zip(message.request)) {
             (MessageKind::Hello, _) => {
                 self.call = identify(&self.call, message.jwt).await?;
@@ -179,8 +214,9 @@ impl Socket {
                 if request.kind == RequestKind::OpenStream {
                     self.open_stream(&request, replies, lanes)?;
                 }
-                let queue = self.queue_of(&request)?;
-                match self.resolve(&mut request, bytes, &mut held) {
+                let (queue, lone) = self.stream_of(&request)?;
+                let resolved = self.resolve(&mut request, bytes, &mut held);
+                match resolved.and_then(|more| self.lost.check(&request, &lone).map(|()| more)) {
                     Ok(more) => {
                         let more = (more / PLACE_BYTES).min(PLACES - place.num_permits()) as u32;
                         let more = self.places.clone().acquire_many_owned(more).await;
@@ -203,6 +239,37 @@ impl Socket {
         })
     }
 
+    /// Answers a message that could not be parsed. A bad value, such as half of an emoji, fails only
+    /// its request. Anything else closes the socket.
+    async fn refuse(
+        &mut self,
+        json: &Bytes,
+        problem: Problem,
+        place: OwnedSemaphorePermit,
+    ) -> Result<Reply, Closing> {
+        let envelope = self.call.parse_message::<Envelope>(json).await;
+        let Ok((Envelope { kind: MessageKind::Request, request_id, request: head }, _)) = envelope
+        else {
+            return Err(Closing::Wrong(problem.message));
+        };
+        match head.kind {
+            RequestKind::Execute
+            | RequestKind::Batch
+            | RequestKind::Sequence
+            | RequestKind::Describe
+            | RequestKind::StoreSql => {}
+            // The client goes on to fetch from its cursor, and to close it.
+            RequestKind::OpenCursor => {
+                let mut request = StreamRequest::of_kind(head.kind);
+                request.stream_id = head.stream_id;
+                request.cursor_id = head.cursor_id;
+                self.stream_of(&request)?;
+            }
+            _ => return Err(Closing::Wrong(problem.message)),
+        }
+        Ok(Reply::new(lane::failed(request_id, &json!(problem)), Some(place)))
+    }
+
     fn open_stream(
         &mut self,
         request: &StreamRequest,
@@ -210,39 +277,51 @@ impl Socket {
         lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
     ) -> Result<(), Closing> {
         let (id, (queue, jobs)) = (needed(request.stream_id)?, mpsc::unbounded());
-        if self.queues.len() >= limits::STREAMS_MAX {
+        if self.open.len() >= limits::STREAMS_MAX {
             return Err(Closing::wrong("too many streams are open: close each after its use"));
         }
-        if self.queues.insert(id, queue).is_some() {
+        let lone = Lone::default();
+        let stream = OpenStream { queue, lone: lone.clone(), has_request: false };
+        if self.open.insert(id, stream).is_some() {
             return Err(Closing::wrong("a stream with this stream_id is open"));
         }
-        let lane = Lane::new(self.streams.clone(), self.call.clone(), self.account.clone());
+        let lane = Lane::new(self.streams.clone(), self.call.clone(), self.account.clone(), lone);
         lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| Closing::Gone)
     }
 
-    /// Returns the queue of the request's stream. Notes the streams and cursors that begin or end.
-    fn queue_of(&mut self, request: &StreamRequest) -> Result<mpsc::UnboundedSender<Job>, Closing> {
+    /// Returns the queue of the request's stream, and what that stream's first request has left.
+    /// Notes the streams and cursors that begin or end.
+    fn stream_of(
+        &mut self,
+        request: &StreamRequest,
+    ) -> Result<(mpsc::UnboundedSender<Job>, Lone), Closing> {
         let stream = match request.kind {
             RequestKind::FetchCursor => self.cursors.get(&needed(request.cursor_id)?).copied(),
             RequestKind::CloseCursor => self.cursors.remove(&needed(request.cursor_id)?),
             _ => Some(needed(request.stream_id)?),
         };
         let stream = stream.ok_or_else(|| Closing::wrong("no cursor has this cursor_id"))?;
-        let queue = match request.kind {
+        let open = self.open.get_mut(&stream);
+        let open = open.ok_or_else(|| Closing::wrong("no stream has this stream_id"))?;
+        let found = (open.queue.clone(), open.lone.clone());
+
+        match request.kind {
+            RequestKind::OpenStream | RequestKind::FetchCursor | RequestKind::CloseCursor => {}
             RequestKind::CloseStream => {
+                self.lost.note_close(&open.lone);
                 self.cursors.retain(|_, of| *of != stream);
-                self.queues.remove(&stream)
+                self.open.remove(&stream);
             }
-            RequestKind::OpenCursor => {
-                let has_cursor = self.cursors.values().any(|of| *of == stream);
-                if has_cursor || self.cursors.insert(needed(request.cursor_id)?, stream).is_some() {
-                    return Err(Closing::wrong("the stream or the cursor_id has a cursor already"));
-                }
-                self.queues.get(&stream).cloned()
+            _ if open.has_request => open.lone.note_use(),
+            _ => open.has_request = true,
+        }
+        if request.kind == RequestKind::OpenCursor {
+            let has_cursor = self.cursors.values().any(|of| *of == stream);
+            if has_cursor || self.cursors.insert(needed(request.cursor_id)?, stream).is_some() {
+                return Err(Closing::wrong("the stream or the cursor_id has a cursor already"));
             }
-            _ => self.queues.get(&stream).cloned(),
-        };
-        queue.ok_or_else(|| Closing::wrong("no stream has this stream_id"))
+        }
+        Ok(found)
     }
 
     fn store(&mut self, request: &mut StreamRequest) -> Result<Result<(), Problem>, Closing> {
@@ -287,14 +366,6 @@ const HELLO_OK: &str = r#"{"type":"hello_ok"}"#;
 
 fn needed<T>(field: Option<T>) -> Result<T, Closing> {
     field.ok_or_else(|| Closing::wrong("a request lacks a field that its type needs"))
-}
-
-async fn parse(
-    call: &HttpRequest,
-    message: Message,
-) -> Result<(ClientMessage, Option<Held>), Closing> {
-    let parsed = call.parse_message(&message.into_payload().into()).await;
-    parsed.map_err(|problem| Closing::Wrong(problem.message))
 }
 
 /// Returns the request with the token of a hello, if that token may read the database.

@@ -17,6 +17,7 @@
 //! | `database` | a session as a database of `quire-events` |
 //! | `once` | the header `Idempotency-Key` |
 //! | `unused` | refuses settings that would end with their request |
+//! | `keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
@@ -26,6 +27,7 @@ mod attempt;
 mod database;
 pub(super) mod forward;
 mod generations;
+mod keys;
 mod listing;
 mod once;
 mod options;

@@ -12,10 +12,11 @@ use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::{Client, ClientError, ClientSession, Once, Replica, SessionOptions};
 use crate::sqlite::{BatchStatement, Cancel, Ran, SqlError, Value};
-use quire_base::DatabaseName;
 use quire_base::sql::{self, Verb};
+use quire_base::{DatabaseName, Permission};
 
 use super::attempt::AttemptRunner;
+use super::keys::ClientKeys;
 use super::listing::without_request_ids;
 use super::output::Output;
 use super::problem::Problem;
@@ -29,6 +30,7 @@ pub(crate) struct JsonSession {
     pub session: ClientSession,
     /// Request id for the next statement.
     pub once: Option<Once>,
+    pub(super) keys: ClientKeys,
     /// Stops the running statement.
     cancel: Option<Cancel>,
     /// Set while the session serves a request with the request id of a follower.
@@ -100,6 +102,7 @@ impl JsonSession {
         Ok(JsonSession {
             session,
             once: None,
+            keys: ClientKeys::default(),
             cancel: None,
             attempt: None,
             wants_extended_codes: false,
@@ -137,6 +140,41 @@ impl JsonSession {
         answer
     }
 
+    /// Like [`JsonSession::start`], for a statement that the client has written itself.
+    /// `in_transaction`: the client has begun a transaction.
+    pub(crate) async fn start_for_client(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        form: RowForm,
+        in_transaction: bool,
+    ) -> Slice {
+        self.keys.follow(sql, in_transaction);
+        // If the rows cannot be read, only the writes that fire an action must wait for a repair.
+        let doubts = self.keys.doubts(self.session.client(), self.session.database_id(), sql);
+        let doubts = doubts.await.unwrap_or(true);
+
+        self.session.doubt_keys(doubts);
+        let answer = self.start(sql, params, form).await;
+        self.session.doubt_keys(false);
+
+        // A script stops at its first error, before its writes and its closing ON.
+        if answer.is_err() {
+            self.keys.note_use();
+        }
+        answer
+    }
+
+    /// Stores what the client has said about foreign keys. Call it before a request ends.
+    pub(crate) async fn store_keys(&mut self) -> Result<(), Problem> {
+        // A caller that cannot write must not hold up the writes of its user.
+        if self.session.permission() == Permission::Read {
+            return Ok(());
+        }
+        let stored = self.keys.store(self.session.client(), self.session.database_id());
+        stored.await
+    }
+
     pub(super) async fn start_into(
         &mut self,
         sql: &str,
@@ -145,7 +183,6 @@ impl JsonSession {
     ) -> Slice {
         // Statements in a transaction may never wait. Other tasks must get their turn.
         tokio::task::coop::consume_budget().await;
-        self.session.note_keys(sql);
         let (record, once) = (self.session.record.clone(), self.once.take());
         let cancel = &*self.cancel.insert(Cancel::default());
         let answer = record

@@ -1,14 +1,15 @@
-//! Foreign keys during the rebuild of a table.
+//! Foreign keys during the rebuild of a table, and while a client may believe that they are off.
 //!
 //! Foreign keys start on in Quire, and off in SQLite. With foreign keys on, DROP TABLE fires the
 //! ON DELETE actions. So a migration that keeps all rows in SQLite would delete rows here.
 //!
-//! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was.
+//! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was. While
+//! the keys are in doubt, no change by an action of a foreign key is kept.
 
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 
 use super::super::tokens::{tokens, unquote};
-use super::{Connection, SqlError, with_cause};
+use super::{Connection, Ran, SqlError, with_cause};
 
 /// Finds the copy of the table `?1` that drizzle-kit, Alembic or knex makes in a rebuild. Alembic
 /// cuts the name after 50 characters. knex has a random number in place of the table's name.
@@ -22,8 +23,10 @@ const FIND_CHILD: &str = "SELECT 1 FROM main.sqlite_schema s, pragma_foreign_key
     WHERE s.type = 'table' AND s.name <> ?1 COLLATE NOCASE AND k.[table] = ?1 COLLATE NOCASE \
         AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
 
-const IN_DOUBT: &str = "DROP TABLE would change the rows of child tables, because an earlier \
-    PRAGMA foreign_keys = OFF does not hold here: begin this request with that PRAGMA, OFF or ON";
+const IN_DOUBT: &str = "this statement would change the rows of child tables, because an earlier \
+    PRAGMA foreign_keys = OFF does not hold here: it has ended with its request or stream. To keep \
+    those rows, send the OFF and this statement in one request, as migrate() of @libsql/client \
+    does. To change them, begin the request with PRAGMA foreign_keys = ON";
 
 /// Returns the table of a DROP TABLE statement.
 pub(crate) fn dropped_table(sql: &str) -> Option<String> {
@@ -33,6 +36,28 @@ pub(crate) fn dropped_table(sql: &str) -> Option<String> {
         return None;
     }
     tokens.last().map(unquote)
+}
+
+/// Searches SQLite's program for `sql`. Each trigger and each action is a subprogram, which EXPLAIN
+/// lists after the main program. Only that of a trigger has a name, and RESTRICT opens no table for
+/// writing.
+fn program_has_action(connection: &rusqlite::Connection, sql: &str) -> rusqlite::Result<bool> {
+    let text = format!("EXPLAIN {}", quire_base::sql::skip_blank(sql));
+    let mut explain = connection.prepare(&text)?;
+    let mut instructions = explain.raw_query();
+    let mut programs = 0;
+    let mut in_action = false;
+    while let Some(instruction) = instructions.next()? {
+        if instruction.get::<_, i64>("addr")? == 0 {
+            programs += 1;
+            let name = instruction.get_ref("p4")?.as_str().unwrap_or_default();
+            in_action = programs > 1 && !name.starts_with("-- TRIGGER");
+        }
+        if in_action && instruction.get::<_, String>("opcode")? == "OpenWrite" {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 impl Connection {
@@ -45,32 +70,78 @@ impl Connection {
     }
 
     /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if a migration tool has
-    /// copied the table, and will put the copy in its place. Otherwise, with `doubts_keys`, refuses
-    /// a drop that fires ON DELETE actions.
+    /// copied the table, and will put the copy in its place.
     pub(crate) fn keeping_children<T>(
         &self,
         table: &str,
-        doubts_keys: bool,
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         self.check_valid()?;
         let find = || self.raw.prepare(FIND_COPY)?.exists((table, !self.is_autocommit()));
         let failed = |error: rusqlite::Error| with_cause(&self.link, error.into());
         if !self.unjudged(find).map_err(failed)? {
-            if doubts_keys
-                && self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)?
-                && self
-                    .unjudged(|| self.raw.prepare(FIND_CHILD)?.exists([table]))
-                    .map_err(failed)?
-            {
-                return Err(SqlError::new(rusqlite::ffi::SQLITE_ERROR, IN_DOUBT));
-            }
             return drop();
         }
         let before = self.set_foreign_keys(false)?;
         let dropped = drop();
         self.set_foreign_keys(before)?;
         dropped
+    }
+
+    /// While `doubts` is true, a statement fails if it fires an action of a foreign key.
+    pub(crate) fn doubt_keys(&self, doubts: bool) {
+        self.doubts_keys.set(doubts);
+    }
+
+    /// Runs `step`, which steps the writing statement `sql`. While the keys are in doubt, undoes
+    /// the statement if an action of a foreign key may have changed a row.
+    ///
+    /// SQLite counts the rows that actions and triggers change, but does not tell the two apart. So
+    /// a statement that has an action is also refused if only its triggers have changed rows.
+    #[inline]
+    pub(super) fn refusing_doubted_actions(
+        &self,
+        sql: &str,
+        step: impl FnOnce() -> Result<Ran, SqlError>,
+    ) -> Result<Ran, SqlError> {
+        if !self.doubts_keys.get() || !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
+            return step();
+        }
+        let mut counters = self.counters();
+        let ran = self.in_savepoint(|| {
+            let ran = step();
+            let counts = self.ran.get().unwrap_or_default();
+
+            // Some errors end the whole transaction, and nothing is left to undo.
+            let has_side_effects = counts.total_changes > counts.changes && !self.is_autocommit();
+            let has_fired = if has_side_effects { self.has_action(sql) } else { Ok(false) };
+            let refusal = match has_fired {
+                Ok(false) => {
+                    counters = self.counters();
+                    let has_failed_whole = ran.is_err() && counts.total_changes == 0;
+                    return (ran, has_failed_whole);
+                }
+                Ok(true) => SqlError::new(rusqlite::ffi::SQLITE_ERROR, IN_DOUBT),
+                Err(error) => error,
+            };
+
+            // A statement that has failed is undone too: the conflict rule FAIL would keep a part.
+            self.ran.set(None);
+            (ran.and(Err(refusal)), true)
+        });
+        // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
+        self.seed(&counters);
+        ran
+    }
+
+    /// True if `sql` has an action of a foreign key that writes, also by way of a trigger.
+    fn has_action(&self, sql: &str) -> Result<bool, SqlError> {
+        let search = || match dropped_table(sql) {
+            // The table is gone, so SQLite cannot prepare the statement again.
+            Some(table) => self.raw.prepare(FIND_CHILD)?.exists([table]),
+            None => program_has_action(&self.raw, sql),
+        };
+        Ok(self.stop.uncounted(|| self.unjudged(search))?)
     }
 
     /// Runs a read of the node between two transactions of the client. SQLite would reset the

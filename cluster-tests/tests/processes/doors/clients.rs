@@ -192,6 +192,12 @@ async fn prismas_migration_keeps_the_rows() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn payloads_migration_runs_on_each_transport() -> Result<()> {
+    run_migration("payload-sql").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn knex_migrates_and_recovers() -> Result<()> {
     run_migration("knex").await

@@ -1,6 +1,8 @@
 //! A migration turned foreign keys off and rebuilt a table. The PRAGMA was accepted and did nothing,
 //! so DROP TABLE deleted the rows of the child table. A setting must take effect, or be refused.
 
+mod lone;
+
 use anyhow::{Result, ensure};
 use quire_client::wire::Request;
 use serde_json::{Value, json};
@@ -91,15 +93,13 @@ async fn deferred_keys_last_until_a_transaction_with_an_id() -> Result<()> {
     Ok(())
 }
 
-/// An OFF ends with its request, and the client goes on to rebuild a table. Python's `libsql` even
-/// hides the refusal of a lone OFF.
+/// An OFF ends with its request, and the client goes on to rebuild a table.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drop_that_relies_on_an_earlier_request_is_refused() -> Result<()> {
     let (_cluster, mut http) = database("relies", FAMILY).await?;
     let script = |sql: &str| [json!({ "type": "sequence", "sql": sql })];
     for off in [
-        "PRAGMA foreign_keys=OFF",
-        "PRAGMA foreign_keys=OFF; PRAGMA foreign_keys",
+        "PRAGMA foreign_keys=OFF; DELETE FROM child WHERE 0",
         "BEGIN; SELECT 1; PRAGMA foreign_keys=0; SELECT 1; COMMIT",
     ] {
         closed(&mut http, "relies", &script(off)).await?;
@@ -150,8 +150,7 @@ async fn the_copy_of_a_migration_tool_protects_the_children() -> Result<()> {
 async fn a_state_that_ends_with_its_request_is_refused() -> Result<()> {
     let (_cluster, mut http) = database("lone", FAMILY).await?;
     for sql in [
-        "PRAGMA foreign_keys=OFF",
-        "pragma \"foreign_keys\"(0x0);",
+        "pragma \"query_only\"(0x1);",
         "PRAGMA defer_foreign_keys=ON",
         "PRAGMA legacy_alter_table=1",
         "PRAGMA recursive_triggers=yes",

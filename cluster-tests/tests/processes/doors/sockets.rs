@@ -71,7 +71,7 @@ impl Socket {
         }
     }
 
-    async fn ask(&mut self, request: Value) -> Result<Value> {
+    pub async fn ask(&mut self, request: Value) -> Result<Value> {
         let id = self.send(request).await?;
         self.answer(id).await
     }
@@ -92,8 +92,8 @@ fn execute(stream: i32, sql: &str) -> Value {
     json!({ "type": "execute", "stream_id": stream, "stmt": { "sql": sql } })
 }
 
-fn fails<T: std::fmt::Debug>(result: Result<T>, why: &str) -> Result<()> {
-    ensure!(result.as_ref().is_err_and(|it| it.to_string().contains(why)), "{why}: {result:?}");
+pub fn fails<T: std::fmt::Debug>(result: Result<T>, why: &str) -> Result<()> {
+    ensure!(result.as_ref().is_err_and(|it| format!("{it:#}").contains(why)), "{why}: {result:?}");
     Ok(())
 }
 
@@ -259,4 +259,48 @@ async fn a_wrong_message_closes_the_socket_with_its_reason() -> Result<()> {
     http.ok("PUT /db/missing", "").await?;
     fails(socket.rows(1, "SELECT 1").await, "NO_DATABASE")?;
     http.send("GET /", "").await?.refuses(426, "NO_ROUTE")
+}
+
+/// A program cut a text inside an emoji, and bound it. The socket closed, and so the transactions of
+/// its other streams were lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_value_fails_only_its_request() -> Result<()> {
+    let (_cluster, sockets) = start().await?;
+    let bound = |value: Value| json!({ "sql": "INSERT INTO t VALUES(?)", "args": [value] });
+    let cut = bound(json!({ "type": "text", "value": "HALF" }));
+    let batch = json!({ "steps": [{ "stmt": cut }] });
+    for mut socket in sockets {
+        socket.rows(1, "BEGIN").await?;
+        socket.rows(1, "INSERT INTO t VALUES('before')").await?;
+        for request in [
+            json!({ "type": "execute", "stream_id": -2, "stmt": cut }),
+            json!({ "type": "execute", "stream_id": 1, "stmt": bound(json!({ "type": "float" })) }),
+            json!({ "type": "batch", "stream_id": 1, "batch": batch }),
+            json!({ "type": "store_sql", "sql_id": 1, "sql": "SELECT 'HALF'" }),
+            json!({ "type": "open_cursor", "stream_id": 1, "cursor_id": 3, "batch": batch }),
+        ] {
+            let message = json!({ "type": "request", "request_id": -1, "request": request });
+            socket.write(message.to_string().replace("HALF", r"\ud83d")).await?;
+            fails(socket.answer(-1).await, "the JSON is wrong")?;
+        }
+        socket.ask(json!({ "type": "close_cursor", "cursor_id": 3 })).await?;
+        socket.rows(1, "COMMIT").await?;
+        assert_eq!(socket.rows(-2, "DELETE FROM t RETURNING n").await?, "before");
+    }
+    Ok(())
+}
+
+/// A client pinged before its hello, as RFC 6455 allows. The node took the ping for wrong JSON.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ping_before_the_hello_gets_a_pong() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut socket = Socket::connect(&Http::plain(cluster.address(1)), "main").await?;
+    socket.socket.send(Message::pong("unasked")).await?;
+    socket.socket.send(Message::ping("early")).await?;
+    let pong = timeout(PATIENCE, socket.socket.next()).await?.context("no socket")??;
+    ensure!(pong.is_pong() && pong.as_payload()[..] == *b"early", "{pong:?}");
+
+    socket.write(json!({ "type": "hello" })).await?;
+    assert_eq!(socket.read().await?["type"], "hello_ok");
+    Ok(())
 }

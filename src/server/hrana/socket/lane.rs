@@ -28,11 +28,11 @@ use crate::server::http::problem::{
 };
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
-use crate::server::http::unused::unused;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_base::limits;
 use quire_base::memory::{Account, Held};
 
+use super::lone::{CLOSE_WAIT_MAX, Lone, leftovers};
 use super::transport::Reply;
 
 /// Interval of the empty requests that keep a baton valid.
@@ -90,11 +90,17 @@ pub(super) struct Lane {
     state: State,
     /// The lines of an open cursor.
     entries: Option<Collected>,
+    lone: Lone,
 }
 
 impl Lane {
-    pub(super) fn new(streams: Arc<Streams>, call: HttpRequest, account: Arc<Account>) -> Lane {
-        Lane { streams, call, account, state: State::Blank, entries: None }
+    pub(super) fn new(
+        streams: Arc<Streams>,
+        call: HttpRequest,
+        account: Arc<Account>,
+        lone: Lone,
+    ) -> Lane {
+        Lane { streams, call, account, state: State::Blank, entries: None, lone }
     }
 
     pub(super) async fn run(
@@ -103,13 +109,27 @@ impl Lane {
         replies: mpsc::UnboundedSender<Reply>,
     ) {
         let mut next = None;
+        let mut is_first = true;
         loop {
             let Some(job) = (if next.is_some() { next } else { self.wait(&mut jobs).await }) else {
                 return;
             };
             next = jobs.try_recv().ok();
+
+            let mut left = Vec::new();
+            if is_first && job.request.kind != RequestKind::OpenStream {
+                is_first = false;
+                left = leftovers(&job.request);
+            }
+            if !left.is_empty() && next.is_none() {
+                next = tokio::time::timeout(CLOSE_WAIT_MAX, jobs.next()).await.ok().flatten();
+            }
+
             let closes =
                 next.as_ref().is_some_and(|it| it.request.kind == RequestKind::CloseStream);
+            if !left.is_empty() && !closes {
+                self.lone.note(&left);
+            }
             let _ = replies.unbounded_send(self.answer(job, closes).await);
         }
     }
@@ -174,6 +194,10 @@ impl Lane {
             _ => self.execute(&request, closes, &mut out).await,
         };
         drop((request, held));
+        if ran.is_err() {
+            // The client hears of this failure, so no later write has to tell it.
+            self.lone.note_use();
+        }
         out.put(r#""type":"response_ok"}"#);
         let (json, held) = match ran.and_then(|()| Ok(out.into_whole()?)) {
             Ok(whole) => whole,
@@ -215,7 +239,7 @@ impl Lane {
         if let State::Here { run, .. } = &mut self.state {
             self.state = match run.baton_after_lost_leader() {
                 Some(baton) => State::Baton(baton),
-                None => match run.alone(request, out).await {
+                None => match run.alone(request, closes, out).await {
                     Err(problem) if problem.code == NOT_LEADER => State::Blank,
                     ran => return ran?.map_err(|problem| Fault::OfRequest(json!(problem))),
                 },
@@ -231,8 +255,6 @@ impl Lane {
         closes: bool,
         out: &mut Output,
     ) -> Result<(), Fault> {
-        // A pipeline that closes its stream refuses a setting at its end.
-        let closes = closes && unused(request.statements(|_| None)).is_empty();
         let was_replaceable = !matches!(&self.state, State::Baton(it) if !is_replaceable(it));
         let close = StreamRequest::of_kind(RequestKind::Close);
         let requests = [request, &close];

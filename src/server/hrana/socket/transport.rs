@@ -128,7 +128,8 @@ pub(super) async fn run<T, F: Future<Output = Closing>>(
     let small = Limits::default().max_payload_len(Some(limits::FRAME_BYTES_BEFORE_OPEN_MAX));
     let config = Config::default().flush_threshold(64 << 10);
     let mut socket = ServerBuilder::new().limits(small).config(config).serve(io);
-    let first = timeout(limits::HTTP_FIRST_REQUEST_MAX, socket.next()).await.ok()??.ok()?;
+    let first = first_message(&mut socket, &arrived);
+    let first = timeout(limits::HTTP_FIRST_REQUEST_MAX, first).await.ok()??;
     let greeted = hello(first).await;
     // The library's refusal could not name the setting, so its limit is wider.
     socket.limits_mut().set_max_payload_len(Some(bytes_max.saturating_mul(2)));
@@ -147,6 +148,19 @@ pub(super) async fn run<T, F: Future<Output = Closing>>(
         Err(closing) => closing,
     };
     timeout(limits::SHUTDOWN_CLOSE_MAX, close(sink, closing)).await.ok()?
+}
+
+/// Returns the first message that is no ping or pong.
+async fn first_message(socket: &mut WebSocket, arrived: &AtomicUsize) -> Option<Message> {
+    loop {
+        let message = socket.next().await?.ok()?;
+        if !message.is_ping() && !message.is_pong() {
+            return Some(message);
+        }
+        arrived.store(0, Ordering::Relaxed);
+        // The library has queued a pong. Pongs must not pile up for a client that does not read.
+        socket.flush().await.ok()?;
+    }
 }
 
 async fn write(

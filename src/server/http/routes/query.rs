@@ -163,23 +163,9 @@ impl Query {
         mut session: JsonSession,
         mut out: Output,
     ) -> Result<Output, Problem> {
-        for sql in unused(self.texts()) {
-            Box::pin(session.refusal_of_unused(sql)).await?.map_or(Ok(()), Err)?;
-        }
-        // These PRAGMAs have no effect on the file once a transaction has begun.
-        let pragmas = self.texts().take_while(|sql| Verb::of(sql) == Verb::Pragma);
-        for sql in pragmas.filter(|sql| pragma::auto_vacuum(sql).is_some()) {
-            Box::pin(session.run(sql)).await?;
-        }
-        let ran = match &self.statements[..] {
-            [(sql, params)] => {
-                self.give_key(call, &mut session)?;
-                self.stream(&mut session, sql, params, &mut out).await
-            }
-            _ if self.only_vacuums() => Box::pin(self.vacuum(call, &mut session, &mut out)).await,
-            _ => Box::pin(self.run_transaction(call, &mut session, &mut out)).await,
-        };
-        match ran {
+        let ran = self.run_statements(call, &mut session, &mut out).await;
+        let stored = session.store_keys().await;
+        match ran.and(stored) {
             Err(problem) if problem.code == "SQLITE_MISUSE" && self.key.is_some() => Err(reused()),
             Err(problem) if out.has_begun() => {
                 let before =
@@ -189,6 +175,30 @@ impl Query {
                 out.flush().await.and(Err(problem))
             }
             ran => ran.map(|()| out),
+        }
+    }
+
+    async fn run_statements(
+        &self,
+        call: &HttpRequest,
+        session: &mut JsonSession,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        for sql in unused(self.texts()) {
+            Box::pin(session.refusal_of_unused(sql)).await?.map_or(Ok(()), Err)?;
+        }
+        // These PRAGMAs have no effect on the file once a transaction has begun.
+        let pragmas = self.texts().take_while(|sql| Verb::of(sql) == Verb::Pragma);
+        for sql in pragmas.filter(|sql| pragma::auto_vacuum(sql).is_some()) {
+            Box::pin(session.run(sql)).await?;
+        }
+        match &self.statements[..] {
+            [(sql, params)] => {
+                self.give_key(call, session)?;
+                self.stream(session, sql, params, out).await
+            }
+            _ if self.only_vacuums() => Box::pin(self.vacuum(call, session, out)).await,
+            _ => Box::pin(self.run_transaction(call, session, out)).await,
         }
     }
 
@@ -257,7 +267,7 @@ impl Query {
         params: &[Value],
         out: &mut Output,
     ) -> Result<(), Problem> {
-        let answer = session.start(sql, params.to_vec(), self.form).await?;
+        let answer = session.start_for_client(sql, params.to_vec(), self.form, false).await?;
         self.put_head(answer.sink(), out);
         let ran = session.send_rows(answer, out).await?;
         self.put_tail(sql, &ran, out);
@@ -292,7 +302,8 @@ impl Query {
                 return self.stream(session, sql, params, out).await;
             }
             let form = if is_last { self.form } else { RowForm::None };
-            let answer = session.start(sql, params.clone(), form).await.map_err(numbered)?;
+            let answer = session.start_for_client(sql, params.clone(), form, false).await;
+            let answer = answer.map_err(numbered)?;
             if is_last {
                 let (ran, mut sink) = session.hold_rows(answer).await.map_err(numbered)?;
                 self.put_head(&sink, out);

@@ -1,0 +1,157 @@
+//! Each `PRAGMA foreign_keys = OFF` on which a client over HTTP may still rely, although its next
+//! statement gets another session. The rows are in the node's own database, so each leader has them.
+//!
+//! *Invariant*: a row counts for at most [`DOUBT_MAX`]. Beyond [`OWN_ROWS_MAX`] rows, a user has at
+//! most two more for each database.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::member::database::CachedRows;
+use crate::member::{Failure, Member, Session};
+use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use quire_base::{DatabaseId, DatabaseName};
+
+/// How long a client may rely on an OFF.
+const DOUBT_MAX: Duration = Duration::from_secs(600);
+
+/// A row for [`Doubt::Drops`] is written again only after this time. Some programs begin each
+/// request with an OFF.
+const RENEW_AFTER: Duration = Duration::from_secs(60);
+
+/// Limit of the rows that belong to one session each. Later sessions share a row, which only its
+/// time or a lone ON removes.
+const OWN_ROWS_MAX: i64 = 1024;
+
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS foreign_keys_off(\
+    database INTEGER, user TEXT, only_drops INTEGER, session INTEGER, expires INTEGER, \
+    PRIMARY KEY(database, user, only_drops, session))";
+const READ: &str = "SELECT database, user, only_drops, expires FROM foreign_keys_off";
+const EXPIRE: &str = "DELETE FROM foreign_keys_off WHERE expires <= ?1";
+
+// In these statements, ?1 is the database and ?2 the user.
+const ADD_UNUSED: &str = "REPLACE INTO foreign_keys_off \
+    SELECT ?1, ?2, 0, iif(count(*) < ?5, ?3, 0), ?4 FROM foreign_keys_off";
+const ADD_USED: &str = "REPLACE INTO foreign_keys_off VALUES(?1, ?2, 1, 0, ?3)";
+const REMOVE_OWN: &str =
+    "DELETE FROM foreign_keys_off WHERE database = ?1 AND user = ?2 AND session = ?3";
+const REMOVE_ALL: &str =
+    "DELETE FROM foreign_keys_off WHERE database = ?1 AND user = ?2 AND only_drops = ?3";
+
+/// The statements for which a client may believe that foreign keys are off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Doubt {
+    /// The OFF has had its effect on a write. Only the rest of a table's rebuild may be missing.
+    Drops,
+    /// No write has used the OFF, so it was meant for later ones.
+    Writes,
+}
+
+/// The rows of one user and one database. Only the leader may change them.
+pub(crate) struct KeysOff<'a> {
+    pub member: &'a Arc<Member>,
+    pub database: DatabaseId,
+    pub user: &'a str,
+}
+
+/// Returns the rows of all users, or `None` if there is none. Reads them only after a change.
+pub(crate) async fn rows(member: &Member) -> Result<Option<CachedRows>, Failure> {
+    let Some(system) = member.find_database(&DatabaseName::system()) else { return Ok(None) };
+
+    // The version is taken first, so the rows are at least as new.
+    let version = system.store().applied().version;
+    let cached = system.keys_off.lock().clone();
+    let rows = match cached {
+        Some((cached_version, rows)) if cached_version == version => rows,
+        _ => {
+            let rows: CachedRows = Box::pin(super::read(member, READ.to_owned())).await?.into();
+            *system.keys_off.lock() = Some((version, rows.clone()));
+            rows
+        }
+    };
+    Ok(Some(rows).filter(|rows| !rows.is_empty()))
+}
+
+impl KeysOff<'_> {
+    /// Returns the widest doubt that the user's rows cause.
+    pub(crate) fn doubt(&self, rows: &[Vec<Value>]) -> Option<Doubt> {
+        [Doubt::Writes, Doubt::Drops].into_iter().find(|it| self.lasts(rows, *it, Duration::ZERO))
+    }
+
+    /// Stores an OFF that no write has used. `session` is a random number other than 0.
+    pub(crate) async fn add_unused(&self, session: i64) -> Result<(), Failure> {
+        let values = [session, self.time_in(DOUBT_MAX), OWN_ROWS_MAX];
+        self.write(vec![self.statement(ADD_UNUSED, &values)]).await
+    }
+
+    /// Stores an OFF that a write has used, in place of the row of `session`.
+    pub(crate) async fn add_used(&self, session: Option<i64>) -> Result<(), Failure> {
+        let mut statements = self.removal_of(session);
+        if !self.has(Doubt::Drops, DOUBT_MAX.saturating_sub(RENEW_AFTER)).await? {
+            statements.push(self.statement(ADD_USED, &[self.time_in(DOUBT_MAX)]));
+        }
+        self.write(statements).await
+    }
+
+    /// Removes the row of `session`, and all rows that cause `doubt`.
+    pub(crate) async fn remove(&self, session: Option<i64>, doubt: Doubt) -> Result<(), Failure> {
+        let mut statements = self.removal_of(session);
+        if self.has(doubt, Duration::ZERO).await? {
+            statements.push(self.statement(REMOVE_ALL, &[i64::from(doubt == Doubt::Drops)]));
+        }
+        self.write(statements).await
+    }
+
+    fn removal_of(&self, session: Option<i64>) -> Vec<BatchStatement> {
+        session.into_iter().map(|session| self.statement(REMOVE_OWN, &[session])).collect()
+    }
+
+    async fn has(&self, doubt: Doubt, longer_than: Duration) -> Result<bool, Failure> {
+        Ok(rows(self.member).await?.is_some_and(|rows| self.lasts(&rows, doubt, longer_than)))
+    }
+
+    /// True if one of the user's rows causes `doubt` for longer than this time.
+    fn lasts(&self, rows: &[Vec<Value>], doubt: Doubt, longer_than: Duration) -> bool {
+        use Value::{Integer, Text};
+
+        let deadline = self.time_in(longer_than);
+        rows.iter().any(|row| {
+            let [Integer(database), Text(user), Integer(only_drops), Integer(expires)] = &row[..]
+            else {
+                return false;
+            };
+            let is_own =
+                database.cast_unsigned() == self.database && user.as_str() == Some(self.user);
+            is_own && (*only_drops != 0) == (doubt == Doubt::Drops) && *expires > deadline
+        })
+    }
+
+    /// Returns the seconds since 1970 after `wait`.
+    fn time_in(&self, wait: Duration) -> i64 {
+        self.member.env().clock.unix().saturating_add(wait).as_secs().cast_signed()
+    }
+
+    fn statement(&self, sql: &str, values: &[i64]) -> BatchStatement {
+        let mut params = vec![Value::Integer(self.database.cast_signed()), self.user.into()];
+        params.extend(values.iter().copied().map(Value::Integer));
+        statement(sql, params)
+    }
+
+    /// Runs the statements as one transaction, which also removes the rows that have expired.
+    async fn write(&self, statements: Vec<BatchStatement>) -> Result<(), Failure> {
+        if statements.is_empty() {
+            return Ok(());
+        }
+        let now = Value::Integer(self.time_in(Duration::ZERO));
+        let mut batch = vec![statement(CREATE, Vec::new()), statement(EXPIRE, vec![now])];
+        batch.extend(statements);
+
+        let system = self.member.open_system_database().await?;
+        let mut session = Session::new(self.member.clone(), system);
+        session.batch(batch, &Cancel::default(), AllRows::default()).await.map(drop)
+    }
+}
+
+fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
+    BatchStatement { sql: sql.to_owned(), params, changes: None, may_return: true }
+}

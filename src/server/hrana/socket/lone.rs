@@ -1,0 +1,106 @@
+//! A stream that has only one request, which leaves a setting, a temporary object or an empty
+//! transaction. Its client probably wants that state for its next statement, on another stream.
+//!
+//! `close_stream` is a later message than the request. If it arrives within [`CLOSE_WAIT_MAX`], the
+//! request is refused as it is over HTTP. Otherwise the socket's next write fails.
+//!
+//! *Invariant*: a stream's state is noted before its request is answered, so no later message of
+//! the client overtakes the note.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::server::hrana::messages::StreamRequest;
+use crate::server::http::problem::Problem;
+use crate::server::http::unused::{Leftover, unused};
+use quire_base::sql::{self, Control, Verb};
+
+/// Longest wait for a `close_stream` that the client has sent together with its request.
+pub(super) const CLOSE_WAIT_MAX: Duration = Duration::from_millis(20);
+
+/// Returns the states that the first request of a stream leaves for later requests.
+pub(super) fn leftovers(request: &StreamRequest) -> Vec<Leftover> {
+    if begins_own_transaction(request) {
+        return Vec::new();
+    }
+    unused(request.statements(|_| None)).into_iter().map(Leftover::of).collect()
+}
+
+/// True for the start of a library's `transaction()`, which knows its stream, and may close it
+/// without any work. A library asks for no rows of its own BEGIN, but always for those of its user.
+fn begins_own_transaction(request: &StreamRequest) -> bool {
+    let steps = request.batch.iter().flat_map(|batch| &batch.steps);
+    let Some(first) = request.stmt.iter().chain(steps.map(|step| &step.stmt)).next() else {
+        return false;
+    };
+    let commits = |sql| sql::control(sql) == Some(Control::Commit);
+    first.want_rows == Some(false)
+        && first.sql.as_deref().and_then(sql::control) == Some(Control::Begin)
+        && !request.statements(|_| None).any(commits)
+}
+
+/// The state that a stream's first request has left. The stream and its socket share it.
+#[derive(Clone, Default)]
+pub(super) struct Lone(Arc<Mutex<Noted>>);
+
+#[derive(Default)]
+struct Noted {
+    leftover: Option<Leftover>,
+    /// Set once a later request has shown that the client knows its stream.
+    is_used: bool,
+}
+
+impl Lone {
+    pub(super) fn note(&self, leftovers: &[Leftover]) {
+        // The leader stores an OFF for all sockets, and no write depends on `auto_vacuum`.
+        let matters = |it: &&Leftover| !matches!(it, Leftover::KeysOff | Leftover::AutoVacuum);
+        self.0.lock().leftover = leftovers.iter().find(matters).copied();
+    }
+
+    pub(super) fn note_use(&self) {
+        self.0.lock().is_used = true;
+    }
+
+    fn unused(&self) -> Option<Leftover> {
+        let noted = self.0.lock();
+        noted.leftover.filter(|_| !noted.is_used)
+    }
+}
+
+/// The state that a socket has lost with one of its streams, until its client is told.
+#[derive(Default)]
+pub(super) struct Lost(Option<Leftover>);
+
+impl Lost {
+    pub(super) fn note_close(&mut self, stream: &Lone) {
+        self.0 = stream.unused().or(self.0);
+    }
+
+    /// Fails once, for the first request that may write without the lost state.
+    pub(super) fn check(&mut self, request: &StreamRequest, stream: &Lone) -> Result<(), Problem> {
+        let Some(lost) = self.0 else { return Ok(()) };
+        // The streams of a pool each begin with the same settings.
+        if lost != Leftover::Transaction && stream.0.lock().leftover == Some(lost) {
+            return Ok(());
+        }
+        let may_write = |sql: &str| {
+            Verb::of(sql) != Verb::Pragma
+                && sql::control(sql).is_none()
+                && !sql::is_read_only(sql)
+                && !sql::leaves_state(sql)
+        };
+        if !request.statements(|_| None).any(may_write) {
+            return Ok(());
+        }
+
+        self.0 = None;
+        let (what, remedy) = (lost.name(), lost.remedy());
+        let why = format!(
+            "nothing was run, because {what} on an earlier stream has had no effect: it ended \
+             with that stream, so {remedy}"
+        );
+        Err(Problem::bad("SQL_INPUT_ERROR", why))
+    }
+}
