@@ -23,7 +23,8 @@ use tokio::time::{sleep, timeout};
 use crate::server::context::ConnectionContext;
 use quire_base::NodeId;
 
-use super::attempt::HONOURS_HEADER;
+/// Header with which a member's `/livez` tells other members that it honours their request ids.
+pub(super) const HONOURS_HEADER: &str = "quire-attempts";
 
 /// Window of a connection between members: the largest possible. So one slow client cannot hold up
 /// the others. The window of each request is the real limit.

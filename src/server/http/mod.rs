@@ -156,7 +156,7 @@ impl Http {
         let is_probe = connection.origin == Origin::Member && head.uri.path() == "/livez";
         let mut response = self.router.answer(connection, head, body.clone()).await;
         if is_probe {
-            response.headers_mut().insert(attempt::HONOURS_HEADER, 1.into());
+            response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
         }
         body.discard(&self.services.context.access, version).await;
         let took = clock.monotonic().saturating_sub(began);

@@ -15,7 +15,7 @@ use crate::sqlite::{BatchStatement, Cancel, Ran, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
-use super::attempt::AttemptRunner;
+use super::attempt::runner::AttemptRunner;
 use super::keys::ClientKeys;
 use super::listing::without_request_ids;
 use super::output::Output;
