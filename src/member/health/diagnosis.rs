@@ -175,6 +175,8 @@ impl Diagnosis {
     pub(crate) fn status(&self) -> ClusterStatus {
         let view = self.shared.core.view();
         let (leader, heard) = match *self.heard.lock() {
+            // The only voter is its own quorum, although it sends no heartbeats.
+            _ if view.leads && has_one_voter(&view) => (Some(self.shared.id), Some(Duration::ZERO)),
             _ if view.leads => (Some(self.shared.id), self.shared.core.quorum_age(view.term)),
             Some((leader, at)) => (Some(leader), Some(at.elapsed())),
             None => (None, None),
@@ -288,8 +290,7 @@ impl Diagnosis {
             return false;
         }
         if view.leads {
-            let alone = view.members.iter().filter(|member| member.votes()).count() <= 1;
-            return !alone
+            return !has_one_voter(view)
                 && self.shared.core.quorum_age(view.term).is_none_or(|age| age > silence);
         }
         let heard = *self.heard.lock();
@@ -354,6 +355,10 @@ fn trouble(error: Option<CallError>) -> Option<String> {
         },
         error => format!("cannot be reached ({error})"),
     })
+}
+
+fn has_one_voter(view: &CoreView) -> bool {
+    view.members.iter().filter(|member| member.votes()).count() <= 1
 }
 
 #[cfg(test)]
