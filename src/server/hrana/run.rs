@@ -471,11 +471,16 @@ impl Run {
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }
         answer.map_err(|failure| {
-            let problem = match lost {
+            let mut problem = match lost {
                 Some(end) => end.problem(),
                 None => self.explain(failure, out),
             };
             if sql::control(sql) == Some(Control::Commit) {
+                // Only the stream's own member could tell a first COMMIT from its repeat.
+                if matches!(lost, Some(StreamEnd::LeaderChanged | StreamEnd::MemberGone)) {
+                    problem.message += "; but if an earlier COMMIT of this transaction got no \
+                                        answer, that one may have succeeded";
+                }
                 self.failed_commit = Some(problem.clone());
             }
             problem
