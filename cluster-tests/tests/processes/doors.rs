@@ -19,6 +19,7 @@ mod seeing;
 mod settings;
 mod sockets;
 mod texts;
+mod transactions;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

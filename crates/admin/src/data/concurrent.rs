@@ -5,12 +5,24 @@ use clap::Subcommand;
 use hyper::Method;
 
 use crate::api::Api;
-use crate::process::say;
+use crate::process::{note, say};
 use quire_base::DatabaseName;
+
+const ADVICE: &str = "\
+A COMMIT can now fail with 517 (SQLITE_BUSY_SNAPSHOT), and the program must then run the
+transaction again. No ORM does that by itself. Without it, these patterns fail under load:
+  - updating a row and reading it, as F() with refresh_from_db() or Prisma's increment does
+  - locking a row by an UPDATE or select_for_update(), and update_or_create()
+  - get_or_create(), or catching a broken constraint, inside a larger transaction
+  - claiming a job and doing it before COMMIT: the job can be done twice
+Rowids get gaps, and a later commit can have a lower one. So `WHERE id > last` can miss rows, and
+`DELETE WHERE id <= last` can delete rows that were never read.
+docs/transactions.md has decorators for Django and SQLAlchemy, and loops for drizzle and Prisma.";
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ConcurrentCommand {
-    /// Make each plain BEGIN concurrent. COMMIT can then fail with 517, and rowids get gaps
+    /// Make each plain BEGIN concurrent, for a program that repeats a transaction after a conflict
+    #[command(after_help = ADVICE)]
     On {
         /// Name of the database
         #[arg(value_parser = DatabaseName::new)]
@@ -31,5 +43,8 @@ pub(crate) async fn run(api: &Api, command: &ConcurrentCommand) -> Result<()> {
     };
     api.call(method, &format!("/db/{database}/concurrent"), serde_json::Value::Null).await?;
     say(format_args!("{database}: a plain BEGIN is {said}"));
+    if matches!(command, ConcurrentCommand::On { .. }) {
+        ADVICE.lines().for_each(note);
+    }
     Ok(())
 }

@@ -1,0 +1,79 @@
+//! Transactions over Hrana, in a database with `quire concurrent on`.
+
+use anyhow::{Result, ensure};
+use cluster_tests::Cluster;
+use futures::future::try_join_all;
+use serde_json::{Value, json};
+
+use super::hrana::{closed, kinds, pipeline};
+use super::{Http, execute};
+
+const ADD: &str = "UPDATE t SET n = n + 1 RETURNING n";
+
+async fn start() -> Result<(Cluster, Http)> {
+    let cluster = Cluster::start(1).await?;
+    let mut http = Http::plain(cluster.address(cluster.wait_for_leader().await?));
+    http.create("shop", "CREATE TABLE t(n); INSERT INTO t VALUES(0)").await?;
+    http.ok("PUT /db/shop/concurrent", "").await?;
+    Ok((cluster, http))
+}
+
+/// Several workers use drizzle's `batch()`, which sends BEGIN DEFERRED to COMMIT in one request and
+/// repeats nothing. Each reads the counter that all of them change.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_with_a_whole_transaction_never_conflicts() -> Result<()> {
+    let (_cluster, mut http) = start().await?;
+    let steps = [
+        json!({ "stmt": { "sql": "BEGIN DEFERRED" } }),
+        json!({ "stmt": { "sql_id": 1 } }),
+        json!({ "stmt": { "sql": "COMMIT" }, "condition": { "type": "ok", "step": 1 } }),
+    ];
+    let forms = [
+        vec![
+            json!({ "type": "store_sql", "sql_id": 1, "sql": ADD }),
+            json!({ "type": "batch", "batch": { "steps": steps } }),
+        ],
+        vec![execute("BEGIN"), execute(ADD), execute("COMMIT")],
+        vec![json!({ "type": "sequence", "sql": format!("BEGIN; {ADD}; END") })],
+    ];
+
+    let work = async |requests: &Vec<Value>| {
+        let mut http = Http::plain(&http.address);
+        for _ in 0..20 {
+            let answer = closed(&mut http, "shop", requests).await?;
+            ensure!(!answer.to_string().contains("SQLITE_"), "{answer}");
+        }
+        Ok(())
+    };
+    try_join_all(forms.iter().chain(&forms).map(work)).await?;
+
+    assert_eq!(http.rows("shop", "SELECT n FROM t").await?, json!([[120]]));
+    let metrics = http.send("GET /metrics", "").await?.text();
+    let counted = "quire_slot_fallbacks_total{reason=\"whole_request\"} 120\n";
+    ensure!(metrics.contains(counted), "{metrics}");
+    Ok(())
+}
+
+/// The client believes that its transaction is still open after the conflict, as it is in SQLite.
+/// Neither its second COMMIT nor its next UPDATE may succeed.
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_failed_commit_only_begin_and_rollback_run() -> Result<()> {
+    let (_cluster, mut http) = start().await?;
+    let autocommit = json!({ "type": "get_autocommit" });
+    for way_on in ["ROLLBACK", "BEGIN"] {
+        let begun = [execute("BEGIN"), execute(ADD)];
+        let baton = pipeline(&mut http, "shop", &Value::Null, &begun).await?.json()["baton"].take();
+        http.rows("shop", "UPDATE t SET n = n + 10").await?;
+
+        let requests = [execute("COMMIT"), autocommit.clone(), json!({ "type": "close" })];
+        let failed = pipeline(&mut http, "shop", &baton, &requests).await?.json();
+        assert_eq!(kinds(&failed), "error ok error", "{failed}");
+        assert_eq!(failed["results"][1]["response"]["is_autocommit"], false);
+
+        let requests = ["COMMIT", ADD, "COMMIT", way_on, "SELECT 1"].map(execute);
+        let later = pipeline(&mut http, "shop", &failed["baton"], &requests).await?.json();
+        assert_eq!(kinds(&later), "error error error ok ok", "{later}");
+    }
+    assert_eq!(http.rows("shop", "SELECT n FROM t").await?, json!([[20]]));
+    Ok(())
+}
