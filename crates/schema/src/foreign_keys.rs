@@ -145,8 +145,8 @@ impl ForeignKeys {
             if !tx.query(&query, params![]).await?.rows.is_empty() {
                 return Err(DatabaseError::refused(format!(
                     "this could delete or change rows of {child}, because the server cannot \
-                     switch foreign keys off in a migration: first upgrade all nodes to a Quire \
-                     after 0.14"
+                     switch foreign keys off in a migration: first upgrade all nodes to Quire \
+                     0.15 or later"
                 )));
             }
         }
