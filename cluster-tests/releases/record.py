@@ -1,48 +1,60 @@
 """Records what a release offers and stores, for the tests in tests/processes/releases.rs.
 
-    record.py PROGRAM SOURCE FOLDER
+    record.py BUILD SOURCE FOLDER
 
-PROGRAM is the release's `quire`, built from SOURCE. FOLDER is cluster-tests/data/releases/VERSION.
-Never change a release's files later. To record one:
+BUILD has the release's `quire`, `libdqlite.so` and `examples/replica`, built from SOURCE. FOLDER is
+cluster-tests/data/releases/VERSION. Never change a release's files later. To record one:
 
-1. Add its new features to the calls below, and run this script. It stores commands, flags, settings, routes,
-   metrics and JSON keys, and the directories of three killed members with a backup.
-2. Run rust_api.py. It writes a program that uses each public Rust item with its types.
-3. Copy examples/ and crates/events/examples/. List them and api.rs in crates/quire/examples/releases.rs.
-4. Remove the checks that the release itself fails, such as `Send` of a type that is not. Repeat the last
-   command until it removes no line.
+1. Add its new features to the calls below, and run this script. It stores:
+   - commands, flags, settings, routes, metrics and JSON keys;
+   - the directories of three killed members, with backups, archives and replicas;
+   - the library's symbols, and the directories of three killed programs that use the library;
+   - the APIs of Rust, Python and Go, and the examples in these languages.
+2. List api.rs and the Rust examples in crates/quire/examples/releases.rs.
+3. Remove the checks that the release itself fails, such as `Send` of a type that is not. Repeat the
+   last command until it removes no line.
 
-    to=cluster-tests/data/releases/VERSION
-    mkdir $to && pip install -r cluster-tests/releases/requirements.txt
-    python3 cluster-tests/releases/record.py target/release/quire . $to
-    python3 cluster-tests/releases/rust_api.py . > $to/api.rs
+    to=cluster-tests/data/releases/VERSION python=target/tools/python/bin/python
+    cargo build --release -p quire-db -p quire-dqlite --lib --bins --example replica
+    $python cluster-tests/releases/record.py target/release . $to
     cargo build -p quire --example releases --message-format json |
-        python3 cluster-tests/releases/rust_api.py --prune $to/api.rs
+        $python cluster-tests/releases/rust_api.py --prune $to/api.rs
 """
 
 from __future__ import annotations
 
 import json
-import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, chdir, contextmanager
 from pathlib import Path
 from typing import Any
 
 Call = dict[str, Any]
-PROGRAM, SOURCE, FOLDER = (Path(it).resolve() for it in sys.argv[1:4])
+BUILD, SOURCE, FOLDER = (Path(it).resolve() for it in sys.argv[1:4])
+PROGRAM = BUILD / "quire"
+HERE = Path(__file__).resolve().parent
 SERVERS = "unix:1.sock,unix:2.sock,unix:3.sock"
 ROWS = "SELECT id, name, price, hex(photo) FROM item ORDER BY id"
 ORDER = "INSERT INTO item(name) VALUES('once') RETURNING id"
 ONE = {"sql": "SELECT ?", "args": [{"type": "integer", "value": "41"}]}
 PIPELINE = json.dumps({"requests": [{"type": "execute", "stmt": ONE}, {"type": "close"}]})
+# The node resolves this path, so its archives stay in the directory of the test.
+HISTORY = "/proc/self/cwd/history"
+PLACED = {"type": "Placed", "id": "order-7-placed", "data": {"item": "tea"}, "tags": ["shop:3"]}
+APPEND = json.dumps({"events": [PLACED], "source": {"type": "order", "id": "7"}})
+STOCK = "SELECT count(*), sum(n) FROM stock"
+FILL = (
+    "CREATE TABLE stock(id INTEGER PRIMARY KEY, n, filler); "
+    "INSERT INTO stock SELECT value, value, zeroblob(1000) FROM generate_series(1, 40)"
+)
 
 
 def run(line: str, *more: str, exact: bool = False) -> Call:
@@ -62,7 +74,28 @@ FIRST = [
     http("PUT /db/large"),
     run("sql large", "CREATE TABLE t AS SELECT printf('%.*c', 1500000, 'x') AS text"),
     run("user add root --role admin"),
-    run("user add reader --role shop=read --password-file password"),
+    run("user add reader --role shop=read --role depot=read --password-file password"),
+    run("sql depot", FILL),
+    run("replicas on depot"),
+    run("concurrent on depot"),
+    run("migrate ledger migrations"),
+    http("PUT /db/ledger/logs/orders"),
+    http("POST /db/ledger/logs/orders", APPEND),
+    http("PUT /db/ledger/checkpoints/mailer", '{"from": "0", "to": "1", "state": {"sent": 1}}'),
+    run(f"archive on depot {HISTORY} --keep 36500d"),
+    run("sql depot", "UPDATE stock SET n = n + 100 WHERE id = 1"),
+    http("POST /db/depot/archive"),
+]
+# The replicas have the first of these writes, and lack the second.
+SYNCED = run("sql depot", "UPDATE stock SET n = n + 1000 WHERE id = 20")
+MISSED = run("sql depot", "DELETE FROM stock WHERE id = 40")
+# Then the archive of `depot` has plain and encrypted files, and that of `vault` no plain one.
+ENCRYPTED = [
+    run("sql vault", "CREATE TABLE secret(word); INSERT INTO secret VALUES('in the backup')"),
+    run(f"archive on vault {HISTORY} --keep 36500d"),
+    run("sql vault", "INSERT INTO secret VALUES('in a segment')"),
+    run("sql depot", "UPDATE stock SET n = n + 10000 WHERE id = 30"),
+    *(http(f"POST /db/{name}/archive") for name in ("vault", "depot")),
 ]
 # These writes are only in the log when the members are killed.
 LAST = [
@@ -72,7 +105,12 @@ LAST = [
     # The node resolves this path, so its backups stay in the directory of the test.
     run("backup schedule add shop /proc/self/cwd/archive --every 365d --keep 2"),
 ]
-STOPPED = [run("cluster recover --json 1 2 3")]
+STOPPED = [
+    run("cluster recover --json 1 2 3"),
+    run("restore depot history --as-of 4 --file plain.db"),
+    run("restore depot history --as-of latest --file mixed.db --identity key"),
+    run("restore vault history --as-of latest --file encrypted.db --identity key"),
+]
 READER = "Authorization: Basic cmVhZGVyOm9ubHkgZm9yIHRoaXMgdGVzdA=="
 RUNNING = [
     run("sql shop --mode csv", ROWS, exact=True),
@@ -103,6 +141,33 @@ RUNNING = [
     run("dump shop shop.db"),
     run("import imported shop.db"),
     run("bench --server unix:1.sock --workload insert --clients 1 --seconds 0.1 --rounds 1 --json"),
+    *(run(f"import {name} {name}.db") for name in ("plain", "mixed", "encrypted")),
+    *(run("sql --mode csv", name, STOCK, exact=True) for name in ("plain", "mixed", "depot")),
+    run("sql encrypted --mode csv", "SELECT word FROM secret", exact=True),
+    run("restore unsealed vault.db.zst.age --identity key"),
+    run("sql unsealed --mode csv", "SELECT word FROM secret", exact=True),
+    run("sql vault", "INSERT INTO secret VALUES('after the upgrade')"),
+    run("sql vault --as-of latest --identity key --mode csv", "SELECT * FROM secret", exact=True),
+    *(run(f"archive verify {name} --identity key") for name in ("depot", "vault")),
+    run("archive status --mode jsonl") | {"contains": HISTORY},
+    run("history depot --mode jsonl"),
+    http("GET /encryption") | {"contains": "age1"},
+    http("GET /db/depot/archive"),
+    run("sql depot --mode csv", "SELECT count(*) FROM _quire_concurrent", exact=True),
+    http("GET /db/depot/info", "", READER),
+    run("migrate status ledger migrations --json"),
+    http("GET /db/ledger/logs/orders") | {"contains": '{"item": "tea"}'},
+    http("GET /db/ledger/checkpoints/mailer") | {"contains": '{"sent": 1}'},
+    http("POST /db/ledger/logs/orders", APPEND),
+    http("POST /db/ledger/leases/mailer", '{"ttl_seconds": 600}'),
+    *(http(f"GET /db/ledger/{path}") for path in ("logs", "leases")),
+    run("events read ledger orders") | {"contains": "order-7-placed"},
+    run("leases list ledger --mode jsonl"),
+    run("export shop --table item --format csv", exact=True),
+    run("export shop --table item --format jsonl", exact=True),
+    *(http(f"GET {path}") for path in ("/archives", "/schedules", "/caller", "/accounts")),
+    http("POST /db/shop/v1/execute", json.dumps({"stmt": ONE})),
+    http("POST /db/shop/v1/batch", json.dumps({"batch": {"steps": [{"stmt": ONE}]}})),
     run("health --timeout 30"),
     *(http(f"GET {path}") for path in ("/livez", "/readyz", "/version", "/cluster", "/db")),
     http("POST /db/shop/v2/pipeline", PIPELINE),
@@ -113,6 +178,8 @@ RUNNING = [
     http("POST /db/new/query", "SELECT nothing FROM t"),
     http("PUT /db/new/changes"),
     http("DELETE /db/new/changes"),
+    *(http(f"{method} /db/new/concurrent") for method in ("PUT", "DELETE")),
+    *(http(f"{method} /db/new/replicas") for method in ("PUT", "DELETE")),
     http("DELETE /db/new"),
     http("PUT /users/new", '{"roles": {"shop": "write"}}'),
     http("POST /users/new/tokens", '{"role": "read"}'),
@@ -184,6 +251,22 @@ def must(calls: list[Call]) -> None:
             sys.exit(f"{call} failed with {status}: {text}")
 
 
+def wait_for(what: str, holds: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 60
+    while not holds():
+        if time.monotonic() > deadline:
+            sys.exit(f"timed out while waiting for {what}")
+        time.sleep(0.1)
+
+
+def output_of(*command: str | Path) -> str:
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+
+
+def pack(name: str, *files: str) -> None:
+    output_of("tar", "--owner=0", "--group=0", "--numeric-owner", "-czf", FOLDER / name, *files)
+
+
 @contextmanager
 def members(kill: bool = True) -> Iterator[None]:
     def start(node: int) -> subprocess.Popen[bytes]:
@@ -192,11 +275,8 @@ def members(kill: bool = True) -> Iterator[None]:
 
     nodes = [start(node) for node in (1, 2, 3)]
     try:
-        deadline = time.monotonic() + 60
-        while quire("health").returncode or quire("cluster", "list").stdout.count(" voter ") < 3:
-            if time.monotonic() > deadline:
-                sys.exit("the members did not become healthy")
-            time.sleep(0.1)
+        wait_for("healthy members", lambda: quire("health").returncode == 0)
+        wait_for("three voters", lambda: quire("cluster", "list").stdout.count(" voter ") == 3)
         yield
     finally:
         for node in nodes:
@@ -234,7 +314,17 @@ def write(name: str, lines: list[str]) -> None:
     (FOLDER / name).write_text("".join(f"{line}\n" for line in lines))
 
 
-def store() -> None:
+def sync_replicas() -> None:
+    Path("replicas").mkdir(exist_ok=True)
+    output_of(BUILD / "examples/replica", f"quire://{SERVERS}/depot", "replicas/quire.db")
+    for kind in ("libsql", "turso"):
+        replica = [kind, f"replicas/{kind}.db", "1.sock", "depot", "none", STOCK]
+        output_of(sys.executable, HERE / "replica.py", *replica)
+
+
+def store_cluster() -> None:
+    Path("migrations").mkdir()
+    Path("migrations/1_entry.sql").write_text("CREATE TABLE entry(cents);\n")
     Path("schema").mkdir()
     Path("schema/0001_note.sql").write_text("CREATE TABLE note(id INTEGER PRIMARY KEY);\n")
     Path("schema/0002_text.sql").write_text("ALTER TABLE note ADD COLUMN text TEXT;\n")
@@ -245,20 +335,86 @@ def store() -> None:
     )
     with members(kill=False):
         must(FIRST)
+        sync_replicas()
+        must([SYNCED])
+        sync_replicas()
+        must([MISSED, http("POST /db/depot/archive")])
+
+        # This private key is stored too. It opens only these samples.
+        public = quire("backup", "keygen", "key").stdout.strip()
+        must([run("backup encrypt", public), *ENCRYPTED])
+        must([run("backup vault vault.db.zst.age --encrypt-to", public)])
         made = quire("user", "token", "root").stdout
     with members():
         must([run("access on")])
         Path("token").write_text(made)
         must([*LAST, run("digest shop")])
     names = ["1", "2", "3", "schema", "member.toml", "token", "shop.db.zst"]
-    tar = ["tar", "--owner=0", "--group=0", "--numeric-owner", "-czf"]
-    subprocess.run([*tar, FOLDER / "cluster.tar.gz", *names], check=True)
+    names += ["migrations", "history", "key", "vault.db.zst.age", "replicas"]
+    pack("cluster.tar.gz", *names)
 
 
-def main() -> None:
-    write("commands.txt", list(commands()))
-    write("settings.toml", quire("config", "print").stdout.splitlines())
-    store()
+def free_ports(count: int) -> list[str]:
+    with ExitStack() as stack:
+        bound = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [str(it.getsockname()[1]) for it in bound]
+
+
+def store_library() -> None:
+    """Stores the library's symbols, and the directories of three killed hosts."""
+    shutil.copy(BUILD / "libdqlite.so", "libdqlite.so.0")
+    write("symbols.txt", output_of("nm", "-Dj", "--defined-only", "libdqlite.so.0").splitlines())
+    include = SOURCE / "crates/dqlite/include"
+    output_of("cc", HERE / "host.c", "-I", include, "./libdqlite.so.0", "-o", "host")
+    ports = free_ports(3)
+
+    def start(node: int) -> subprocess.Popen[bytes]:
+        Path(f"host{node}").mkdir()
+        env = {"LD_LIBRARY_PATH": ".", "QUIRE_CONTROL": str(Path(f"control{node}").resolve())}
+        command = ["./host", f"host{node}", str(node), *ports]
+        return subprocess.Popen(command, env=env, stdin=subprocess.PIPE)
+
+    def ask(*words: str) -> str:
+        return output_of(PROGRAM, "--control", "control1", *words)
+
+    hosts = [start(node) for node in (1, 2, 3)]
+    try:
+        wait_for("the first host", Path("control1/control.sock").exists)
+        ask("sql", "depot", FILL)
+        for node in (2, 3):
+            ask("cluster", "add", str(node), f"member-{node}")
+            ask("cluster", "assign", str(node), "voter")
+        ask("sql", "depot", "UPDATE stock SET n = n + 100 WHERE id = 1")
+        write("library.csv", ask("sql", "depot", "--mode", "csv", STOCK).splitlines())
+    finally:
+        for host in hosts:
+            host.kill()
+        for host in hosts:
+            host.wait()
+    pack("library.tar.gz", "host1", "host2", "host3")
+
+
+def store_programs() -> None:
+    """Stores a program or a list for the API of each language, and the examples."""
+    (FOLDER / "api.rs").write_text(output_of(sys.executable, HERE / "rust_api.py", SOURCE))
+    examples = FOLDER / "examples"
+    shutil.copytree(SOURCE / "crates/events/examples", examples / "events")
+    for example in [*SOURCE.glob("examples/*.rs"), SOURCE / "clients/python/example.py"]:
+        shutil.copy(example, examples)
+
+    python = output_of(sys.executable, "-B", HERE / "python_api.py", SOURCE / "clients/python")
+    write("python.txt", python.splitlines())
+
+    (FOLDER / "go").mkdir()
+    go = output_of("go", "run", HERE / "go_api/main.go", SOURCE / "clients/go")
+    write("go/api_test.go", go.splitlines())
+    shutil.copy(SOURCE / "clients/go/example_test.go", FOLDER / "go")
+    module = ["module release", "", "go 1.19", "", "require quire.invalid/quire v0.0.0", ""]
+    write("go/go.mod", [*module, "replace quire.invalid/quire => ../../../../../clients/go"])
+
+
+def record_answers() -> None:
+    output_of("tar", "-xzf", FOLDER / "cluster.tar.gz")
     record(STOPPED, "stopped.jsonl")
     with members():
         record(RUNNING, "running.jsonl")
@@ -269,7 +425,15 @@ def main() -> None:
         write("metrics.txt", list(metrics()))
 
 
+def main() -> None:
+    FOLDER.mkdir()
+    write("commands.txt", list(commands()))
+    write("settings.toml", quire("config", "print").stdout.splitlines())
+    # The answers come from unpacked directories, as in the tests.
+    for step in (store_cluster, record_answers, store_library, store_programs):
+        with tempfile.TemporaryDirectory() as scratch, chdir(scratch):
+            step()
+
+
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory() as scratch:
-        os.chdir(scratch)
-        main()
+    main()

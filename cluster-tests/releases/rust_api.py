@@ -5,6 +5,7 @@
 
 The program names each public path, calls each function with its declared types, reads each field,
 matches each enum in full, and implements each trait. Items that a macro defines are not seen.
+Items with `#[doc(hidden)]`, and those in `NO_API`, are left out.
 """
 
 from __future__ import annotations
@@ -24,9 +25,12 @@ from tree_sitter import Language, Node, Parser
 PARSER = Parser(Language(tree_sitter_rust.language()))
 TYPES = {"mod_item", "struct_item", "enum_item", "trait_item", "type_item"}
 VALUES = {"function_item", "const_item", "static_item"}
+NAMES = {"type_identifier", "scoped_type_identifier", "identifier", "scoped_identifier"}
 STANDARD = {"Debug": "std::fmt::Debug", "Hash": "std::hash::Hash", "Error": "std::error::Error"}
 # A release may add settings, so a program must end these structs with `..Default::default()`.
-GROWING = ("quire::node::config::", "quire::node::Config")
+GROWING = ("quire_config::", "quire::node::config::", "quire::node::Config")
+# These say that they are no API for other programs. What another crate exports of them is one.
+NO_API = {"quire_admin", "quire_cli", "quire_output", "quire_events::http"}
 
 
 @dataclass(eq=False)
@@ -90,8 +94,8 @@ class Release:
         self.macros: list[str] = []
         for manifest in [*sorted(source.glob("crates/*/Cargo.toml")), source / "Cargo.toml"]:
             package = tomllib.loads(manifest.read_text())
-            name = package.get("lib", package["package"]).get("name", "").replace("-", "_")
-            if package["package"].get("publish", True) and name:
+            name = package.get("lib", {}).get("name", package["package"]["name"]).replace("-", "_")
+            if package["package"].get("publish", True):
                 src = manifest.parent / "src"
                 root = Item(PARSER.parse((src / "lib.rs").read_bytes()).root_node, None, path=name)
                 self.crates[name] = root
@@ -135,9 +139,15 @@ class Release:
         if first in ("crate", "self", "super"):
             found = module.parent if first == "super" else module
         for alias, used, _ in module.uses:
-            if found is None and alias == first and used != [first]:
+            # `use anyhow::anyhow` names a macro, and does not hide the crate.
+            is_crate = used == [first] or bool(rest) and used[0] == first
+            if found is None and alias == first and not is_crate:
                 found = self.find(module, used, is_type or bool(rest), depth + 1)
         found = found or self.crates.get(first)
+        for alias, used, _ in module.uses:
+            if found is None and alias == "*" and used[0] != first:
+                among = self.find(module, [*used[:-1], first], is_type or bool(rest), depth + 1)
+                found = among if isinstance(among, Item) else None
         if found is None:
             return "::".join(path).replace("futures_util", "futures") if rest else None
         if isinstance(found, str):
@@ -146,20 +156,31 @@ class Release:
             return "::".join([found.path, *rest])
         return self.find(found, rest, is_type, depth + 1)
 
+    def public_names(self, module: Item) -> Iterator[tuple[str, Item | None]]:
+        """Yields what a module defines or exports. An item of another project is `None`."""
+        for (_, name), item in module.names.items():
+            if is_public(item.node):
+                yield name, item
+        for alias, path, public in module.uses:
+            if public and alias == "*":
+                source = self.find(module, path[:-1], True)
+                if isinstance(source, Item) and source.is_module():
+                    yield from self.public_names(source)
+            elif public:
+                found = [self.find(module, path, is_type) for is_type in (True, False)]
+                # A private module may have the name of the function that it exports.
+                items = (it for it in found if isinstance(it, Item))
+                yield alias, next((it for it in items if not it.parent or is_public(it.node)), None)
+
     def exports(self) -> Iterator[tuple[str, Item | None]]:
         """Yields each public path. An item comes with its first path only."""
-        queue = deque(self.crates.values())
+        queue = deque(root for name, root in self.crates.items() if name not in NO_API)
         while queue:
             module = queue.popleft()
-            named: list[tuple[str, Item | str | None]] = [
-                (name, item) for (_, name), item in module.names.items() if is_public(item.node)
-            ]
-            for alias, path, public in module.uses:
-                if public and alias != "*":
-                    found = [self.find(module, path, is_type) for is_type in (True, False)]
-                    named.append((alias, next((it for it in found if isinstance(it, Item)), None)))
-            for name, item in named:
-                if isinstance(item, Item) and not item.path:
+            for name, item in self.public_names(module):
+                if f"{module.path}::{name}" in NO_API:
+                    continue
+                if item and not item.path:
                     item.path = f"{module.path}::{name}"
                     queue.extend([item] if item.is_module() else [])
                     yield item.path, item
@@ -170,7 +191,7 @@ class Release:
         """Returns the source of a type with full paths. `own` replaces `Self`."""
         if node is None or node.type.endswith("comment"):
             return ""
-        if node.type in ("type_identifier", "scoped_type_identifier", "identifier"):
+        if node.type in NAMES:
             path = text(node).split("::")
             if path[0] == "Self":
                 return "::".join([own, *path[1:]])
@@ -325,7 +346,7 @@ def where(bounds: list[str]) -> str:
 def write(source: Path) -> None:
     release = Release(source)
     exports = list(release.exports())
-    lines = [f"use {path} as _;" for path in release.macros]
+    lines = [f"use {path} as _;" for path in release.macros if path.split("::")[0] not in NO_API]
     for path, item in exports:
         lines += [f"use {path} as _;", *(release.checks(item) if item else [])]
     for number, line in enumerate(it for it in dict.fromkeys(lines) if "PRIVATE" not in it):
