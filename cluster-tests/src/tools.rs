@@ -48,6 +48,14 @@ pub fn libsql() -> Result<PathBuf> {
     installed("QUIRE_TEST_LIBSQL", "libsql/debug/libsql-test")
 }
 
+/// The newest release. `.ci/tools` names its commit.
+pub const LAST_RELEASE: &str = "0.15";
+
+/// Returns the `quire` program of [`LAST_RELEASE`].
+pub fn last_release() -> Result<PathBuf> {
+    installed("QUIRE_TEST_LAST_RELEASE", &format!("quire-{LAST_RELEASE}/quire"))
+}
+
 /// Builds the program of `clients/go` once.
 pub fn go_clients() -> Result<&'static Path> {
     static BUILT: OnceLock<Result<PathBuf>> = OnceLock::new();
