@@ -17,7 +17,7 @@ mod roles;
 mod rules;
 mod seeing;
 mod settings;
-mod sockets;
+pub mod sockets;
 mod texts;
 mod transactions;
 

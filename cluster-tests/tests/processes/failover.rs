@@ -74,11 +74,11 @@ async fn a_leader_behind_a_firewall_answers_no_stale_lease_read() -> Result<()> 
     Ok(())
 }
 
-/// The same with members of the program `$QUIRE_TEST_EARLIER`. Node 1 leads.
+/// The same with members of the last release. Node 1 leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs an earlier release"]
-async fn manual_no_lease_read_is_stale_beside_earlier_members() -> Result<()> {
-    let earlier = PathBuf::from(std::env::var("QUIRE_TEST_EARLIER")?);
+#[ignore = "long"]
+async fn no_lease_read_is_stale_beside_earlier_members() -> Result<()> {
+    let earlier = cluster_tests::tools::last_release()?;
     for upgraded in [&[1][..], &[2], &[1, 2], &[2, 3]] {
         for has_read in [true, false] {
             read_behind_firewall(Some(earlier.clone()), upgraded, has_read).await?;
