@@ -4,14 +4,23 @@
 //! `data/releases/VERSION` has what `releases/record.py` recorded from each release. The lists of
 //! 0.1 come from its source. `crates/quire/examples/releases.rs` compiles the Rust programs.
 
+mod archives;
+mod clients;
 mod earlier_forms;
+mod library;
+mod replicas;
+mod rolling;
 mod stored;
+mod versions;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use tempfile::TempDir;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Returns the file `name` of each release that has it.
 fn files(name: &str) -> Result<Vec<PathBuf>> {
@@ -25,6 +34,17 @@ fn files(name: &str) -> Result<Vec<PathBuf>> {
 
 fn data() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("data/releases")
+}
+
+/// Returns the path of a program in `cluster-tests/releases`.
+fn script(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("releases").join(name)
+}
+
+fn unpack(archive: &Path) -> Result<TempDir> {
+    let dir = tempfile::tempdir()?;
+    stdout(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()))?;
+    Ok(dir)
 }
 
 /// Returns a command without the variables of the test.

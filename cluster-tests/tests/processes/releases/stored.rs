@@ -1,12 +1,13 @@
 //! Starts the three killed members that a release stored, and repeats the calls that the release
-//! answered on them. The calls read rows, users, changes, a request id, a schedule and a backup.
+//! answered on them. The calls read rows, users, changes, events, a request id, settings, backups
+//! and archives.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Child;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::{PATIENCE, wait_for};
@@ -14,7 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{data, files, quire, stdout};
+use super::{data, files, quire, unpack};
 
 /// A command or an HTTP request, with the answer of the release.
 #[derive(Debug, Default, Deserialize)]
@@ -34,8 +35,8 @@ struct Call {
     keys: BTreeSet<String>,
 }
 
-struct Members {
-    dir: TempDir,
+pub(super) struct Members {
+    pub dir: TempDir,
     processes: Vec<Child>,
 }
 
@@ -52,13 +53,16 @@ impl Drop for Members {
 }
 
 impl Members {
-    fn unpack(archive: &Path) -> Result<Members> {
-        let dir = tempfile::tempdir()?;
-        stdout(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir.path()))?;
-        Ok(Members { dir, processes: Vec::new() })
+    pub(super) fn unpack(archive: &Path) -> Result<Members> {
+        Ok(Members { dir: unpack(archive)?, processes: Vec::new() })
     }
 
-    async fn start(&mut self) -> Result<()> {
+    /// Returns the token of an admin.
+    pub(super) fn token(&self) -> Result<String> {
+        Ok(std::fs::read_to_string(self.dir.path().join("token"))?.trim().to_owned())
+    }
+
+    pub(super) async fn start(&mut self) -> Result<()> {
         for node in 1..=3 {
             let line =
                 format!("serve --config member.toml --dir {node} --address unix:{node}.sock");
@@ -84,8 +88,7 @@ impl Members {
         head.extend(call.headers.iter().cloned());
         head.push(format!("Content-Length: {}", call.body.len()));
         if !head.iter().any(|line| line.starts_with("Authorization")) {
-            let token = std::fs::read_to_string(self.dir.path().join("token"))?;
-            head.push(format!("Authorization: Bearer {}", token.trim()));
+            head.push(format!("Authorization: Bearer {}", self.token()?));
         }
         let mut stream = UnixStream::connect(self.dir.path().join(format!("{node}.sock")))?;
         stream.set_read_timeout(Some(PATIENCE))?;
