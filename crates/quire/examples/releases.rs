@@ -23,6 +23,16 @@ programs! {
     bank_0_14 = "../../../cluster-tests/data/releases/0.14/examples/events/bank.rs",
     reactor_0_14 = "../../../cluster-tests/data/releases/0.14/examples/events/reactor.rs",
     worker_0_14 = "../../../cluster-tests/data/releases/0.14/examples/events/worker.rs",
+    api_0_15 = "../../../cluster-tests/data/releases/0.15/api.rs",
+    driver_0_15 = "../../../cluster-tests/data/releases/0.15/examples/driver.rs",
+    embed_0_15 = "../../../cluster-tests/data/releases/0.15/examples/embed.rs",
+    replica_0_15 = "../../../cluster-tests/data/releases/0.15/examples/replica.rs",
+    schema_0_15 = "../../../cluster-tests/data/releases/0.15/examples/schema.rs",
+    balances_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/balances.rs",
+    bank_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/bank.rs",
+    orders_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/orders.rs",
+    reactor_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/reactor.rs",
+    worker_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/worker.rs",
 }
 
 fn main() {}
