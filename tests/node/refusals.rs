@@ -28,7 +28,7 @@ fn pragmas_that_would_change_the_file_or_the_node() {
         ("PRAGMA data_store_directory='/tmp'", "PRAGMA data_store_directory"),
         ("PRAGMA cell_size_check=OFF", "PRAGMA cell_size_check"),
         ("PRAGMA hard_heap_limit=1", "PRAGMA hard_heap_limit"),
-        ("PRAGMA shrink_memory", "PRAGMA shrink_memory"),
+        ("PRAGMA delete_database", "PRAGMA delete_database"),
         ("PRAGMA max_page_count=1", "PRAGMA max_page_count"),
         ("PRAGMA no_such_thing", "PRAGMA no_such_thing"),
         ("EXPLAIN PRAGMA writable_schema=1", "PRAGMA writable_schema"),

@@ -395,7 +395,7 @@ pub fn savepoint(statement: &str) -> Option<String> {
 }
 
 /// Largest parameter number that SQLite allows: the NNN in `?NNN`.
-pub const PARAMETERS_MAX: usize = 32_766;
+pub const PARAMETERS_MAX: usize = 250_000;
 
 /// Number of parameters of a statement: the highest number in [`parameter_list`].
 pub fn parameters(statement: &str) -> usize {

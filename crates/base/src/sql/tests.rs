@@ -171,7 +171,7 @@ fn parameters_are_counted_as_sqlite_counts_them() {
         ("SELECT ?5, ?", 6),
         ("SELECT :a, @a, $a, :a, :b", 4),
         ("SELECT ?1, :a", 2),
-        (&"?,".repeat(100_000), PARAMETERS_MAX + 1),
+        (&"?,".repeat(2 * PARAMETERS_MAX), PARAMETERS_MAX + 1),
     ] {
         assert_eq!(parameters(text), count, "{text}");
         let sqlite = rusqlite::Connection::open_in_memory().unwrap();
