@@ -1,8 +1,9 @@
-//! Gives the node an SQLite with the preupdate hook, which reports changed rows.
+//! Gives the node an SQLite with the preupdate hook, which reports changed rows, and with as many
+//! parameters as Debian's SQLite allows.
 //!
 //! rusqlite's own feature for the hook needs libclang, and Cargo ignores `.cargo/config.toml`
-//! outside of a checkout. So if rusqlite's SQLite lacks the hook, this script compiles the same
-//! source again with it. The linker takes all of that copy first, and then nothing of the other.
+//! outside of a checkout. So if rusqlite's SQLite lacks one of the two, this script compiles the
+//! same source again. The linker takes all of that copy first, and then nothing of the other.
 //! docs/decisions/0044-every-build-has-the-hook.md has the refused alternatives.
 
 use std::path::{Path, PathBuf};
@@ -33,12 +34,20 @@ const OPTIONS: [&str; 20] = [
 ];
 
 /// Variables with which an application sets limits of rusqlite's SQLite.
-const LIMITS: [&str; 3] =
-    ["SQLITE_MAX_COLUMN", "SQLITE_MAX_EXPR_DEPTH", "SQLITE_MAX_VARIABLE_NUMBER"];
+const LIMITS: [&str; 3] = ["SQLITE_MAX_COLUMN", "SQLITE_MAX_EXPR_DEPTH", PARAMETERS];
+
+const PARAMETERS: &str = "SQLITE_MAX_VARIABLE_NUMBER";
+
+/// The value of `quire_base::sql::PARAMETERS_MAX`. Programs for dqlite rely on it.
+const PARAMETERS_MAX: &str = "250000";
 
 fn main() {
     let flags = variable("LIBSQLITE3_FLAGS").unwrap_or_default();
-    if flags.contains("SQLITE_ENABLE_PREUPDATE_HOOK") || add_hook(&flags) {
+    let has_hook = flags.contains("SQLITE_ENABLE_PREUPDATE_HOOK");
+    // A limit that the application has chosen stays.
+    let has_limit = variable(PARAMETERS).is_some() || flags.contains(PARAMETERS);
+    let is_complete = (has_hook && has_limit) || complete(&flags, has_limit);
+    if is_complete || has_hook {
         println!("cargo::rustc-cfg=preupdate_hook");
     } else {
         println!(
@@ -48,7 +57,7 @@ fn main() {
 }
 
 /// Returns false if the application has chosen SQLCipher or the system's SQLite. That choice stays.
-fn add_hook(flags: &str) -> bool {
+fn complete(flags: &str, has_limit: bool) -> bool {
     let directory = |name| variable(name).map(PathBuf::from);
     let (Some(include), Some(built)) =
         (directory("DEP_SQLITE3_INCLUDE"), directory("DEP_SQLITE3_LIB_DIR"))
@@ -57,8 +66,11 @@ fn add_hook(flags: &str) -> bool {
     };
     let Ok(library) = fs::read(built.join("libsqlite3.a")) else { return false };
     let has = |symbol: &[u8]| library.windows(symbol.len()).any(|bytes| bytes == symbol);
-    if !has(b"sqlite3_preupdate_hook\0") {
-        compile(&include.join("sqlite3.c"), flags, has(b"sqlite3_unlock_notify\0"));
+    if !has_limit || !has(b"sqlite3_preupdate_hook\0") {
+        let limit =
+            if has_limit { String::new() } else { format!("-D{PARAMETERS}={PARAMETERS_MAX}") };
+        let flags = format!("{flags} {limit}");
+        compile(&include.join("sqlite3.c"), &flags, has(b"sqlite3_unlock_notify\0"));
     }
     true
 }

@@ -63,6 +63,8 @@ const DECIDED: &[(&str, &str)] = &[
     ("page_size", ""),
     ("read_uncommitted", ""),
     ("secure_delete", "PRAGMA secure_delete"),
+    ("shrink_memory", ""),
+    ("soft_heap_limit", "PRAGMA soft_heap_limit"),
     ("synchronous", ""),
     ("temp_store", ""),
     ("threads", "PRAGMA threads"),
@@ -77,6 +79,7 @@ const DECIDED: &[(&str, &str)] = &[
 const FIXED: &[(&str, bool)] = &[
     ("cell_size_check", true),
     ("count_changes", false),
+    ("empty_result_callbacks", false),
     ("full_column_names", false),
     ("reverse_unordered_selects", false),
     ("short_column_names", true),
@@ -222,6 +225,14 @@ pub(crate) fn replace(sql: &str) -> Option<Replaced> {
 /// which writes. So it needs the write slot.
 pub(crate) fn writes(sql: &str) -> bool {
     parse(sql).is_some_and(|(name, _)| name.eq_ignore_ascii_case("optimize"))
+}
+
+/// True when `statement` is dqlite's `PRAGMA delete_database`, which takes no argument. SQLite does
+/// not know it, so [`judge`] denies it.
+pub(crate) fn deletes_database(statement: &str) -> bool {
+    parse(statement).is_some_and(|(name, rest)| {
+        name.eq_ignore_ascii_case("delete_database") && quire_base::sql::is_blank(rest)
+    })
 }
 
 /// A value for one of the PRAGMAs that each session may set for itself.
