@@ -56,6 +56,8 @@ enum Action {
     ImportDqlite(dqlite::ImportArgs),
     /// Convert the data of Quire's libdqlite back, for dqlite's
     ExportDqlite(dqlite::ExportArgs),
+    /// Say which of the directories of libdqlite's stopped members is the newest
+    CompareDqlite(dqlite::CompareArgs),
 }
 
 impl From<NodeError> for CommandError {
@@ -98,6 +100,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Salvage(args) => salvage::run(&args)?,
         Action::ImportDqlite(args) => dqlite::import(&args)?,
         Action::ExportDqlite(args) => dqlite::export(&args)?,
+        Action::CompareDqlite(args) => dqlite::compare(&args)?,
     }
     Ok(ExitCode::SUCCESS)
 }

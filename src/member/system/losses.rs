@@ -46,3 +46,12 @@ pub(crate) async fn holders(member: &Member) -> Result<Vec<NodeId>, Failure> {
     let rows = read(member, "SELECT node FROM lost_writes ORDER BY node".to_owned()).await?;
     Ok(rows.iter().filter_map(node).collect())
 }
+
+/// True if this node is the only member of a cluster that it may have founded by mistake: a running
+/// cluster, which has at least one more member, lists it too.
+pub(crate) fn is_second_cluster(member: &Member) -> bool {
+    let identity = member.network().identity();
+    member.config().bootstrap
+        && identity.other_clusters().is_listed_outside(identity.cluster())
+        && member.leadership().members.len() <= 1
+}

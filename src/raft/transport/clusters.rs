@@ -12,12 +12,16 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use super::listening::Listening;
 use crate::raft::codec::frames::{Cause, Hello, Rejection, Standing};
 use quire_base::NodeId;
 
 /// Start of the refusal for a member of an ended cluster. The new cluster's address follows. Other
 /// builds recognise the text, so it must not change.
 const ENDED: &str = "wrong cluster: yours has ended, and goes on at ";
+
+/// Time after its last call for which another cluster counts as running.
+const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct OtherClusters {
@@ -27,8 +31,9 @@ pub(crate) struct OtherClusters {
     successor: OnceLock<String>,
     has_ended: Notify,
     was_called: AtomicBool,
-    /// Time of the last call that listed this node as a member of another cluster.
-    listed_at: Mutex<Option<Instant>>,
+    /// Time and cluster of the last call that listed this node as a member of another cluster.
+    listed_at: Mutex<Option<(Instant, u64)>>,
+    listening: Listening,
 }
 
 impl OtherClusters {
@@ -46,7 +51,7 @@ impl OtherClusters {
         }
         self.was_called.store(true, Ordering::Release);
         if hello.to == own && hello.standing != Standing::Unknown {
-            *self.listed_at.lock() = Some(Instant::now());
+            *self.listed_at.lock() = Some((Instant::now(), hello.cluster));
         }
         Ok(())
     }
@@ -58,7 +63,20 @@ impl OtherClusters {
 
     /// Time since another cluster last called this node as its member.
     pub(crate) fn listed_ago(&self) -> Option<Duration> {
-        self.listed_at.lock().map(|at| at.elapsed())
+        self.listed_at.lock().map(|(at, _)| at.elapsed())
+    }
+
+    /// True if a running cluster lists this node as its member, although the node is in `own`.
+    pub(crate) fn is_listed_outside(&self, own: u64) -> bool {
+        // A node that was empty at the time of the call may have joined the caller since.
+        let is_other = |cluster| own != 0 && cluster != own;
+        self.listed_at
+            .lock()
+            .is_some_and(|(at, by)| is_other(by) && at.elapsed() < CALLER_ALIVE_FOR)
+    }
+
+    pub(crate) fn listening(&self) -> &Listening {
+        &self.listening
     }
 
     /// Notes the reason with which a node of another cluster has refused this node.

@@ -183,6 +183,11 @@ impl Identity {
         self.members.lock().standings.get(&node).copied().unwrap_or(Standing::Unknown)
     }
 
+    /// True if the member has refused the last connection from this node.
+    pub(crate) fn is_refused_by(&self, node: NodeId) -> bool {
+        self.members.lock().refusals.contains_key(&node)
+    }
+
     /// Records a member's answer to a [`Hello`], the first frame of a connection. Logs a refusal if
     /// its reason is new. A refusal with the temporary cause `NotListedYet` is never logged.
     fn note_answer(&self, node: NodeId, address: &str, refusal: Option<&Rejection>) {

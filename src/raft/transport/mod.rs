@@ -5,6 +5,7 @@ pub(crate) mod append;
 pub(crate) mod calls;
 pub(crate) mod clusters;
 pub mod connection;
+pub(crate) mod listening;
 pub(crate) mod network;
 pub(crate) mod pause;
 pub(crate) mod peers;
