@@ -3,13 +3,18 @@
 //!
 //! The host has files of its own in the directory that it names. The node's are below `quire/`.
 //!
-//! *Invariant*: neither Quire nor dqlite starts empty beside the other's data.
+//! *Invariant*: neither Quire nor dqlite starts empty beside the other's data. A node
+//! founds no cluster in a directory that shows that it was a member of one.
+
+pub(super) mod emptied;
+pub(super) mod founder;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::member::Member;
 use crate::server::Listener;
 use quire_base::{Env, MemberInfo, NodeId, address};
 use quire_client::Dial;
@@ -19,22 +24,36 @@ use quire_disk::{Disk, RealDisk};
 use quire_store::log::LogId;
 
 use super::offline::{Offline, open_at_rest};
-use super::recovery::relist;
-use super::{Node, NodeError, Surroundings};
+use super::recovery::{losses, relist};
+use super::{Node, NodeError, StoredIdentity, Surroundings};
 
 /// A node with one of these ids founds a cluster, as in dqlite.
 const FOUNDERS: [NodeId; 2] = [1, 0x2dc1_7185_8c31_55be];
 
 const DATA: &str = "quire";
 
-/// dqlite reads this file first, and fails unless it begins with its format's number.
+/// dqlite reads this file first, and fails unless it begins with its format's number. A founder
+/// writes it only when it belongs to a cluster, so it also tells an emptied member from a new one.
 const GUARD: (&str, &[u8; 32]) = ("metadata1", b"Quire has this data, in quire/.\n");
+
+/// go-dqlite's list of the members. A new founder has only itself there.
+const MEMBERS_FILE: &str = "cluster.yaml";
 
 /// A host does not retry a transaction that the node has ended, so it gets all the time it wants.
 const PATIENCE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The clients of a host all come from one address: its own.
 const CONNECTIONS_MAX: u32 = 8192;
+
+/// dqlite has no such limit, and Juju has a database for each model.
+const DATABASES_MAX: u32 = 100_000;
+
+/// Has room for SQLite's largest value. `limits.memory` still applies.
+const FRAME_BYTES_MAX: u64 = 1 << 30;
+
+/// Longest default of `timeouts.bootstrap`. A leader calls an absent member more than twice a
+/// second, whatever the latency is.
+pub(super) const LISTEN_MAX: Duration = Duration::from_secs(3);
 
 /// Time for which a start waits until the only voter leads.
 const ELECTION_MAX: Duration = Duration::from_secs(3);
@@ -54,6 +73,11 @@ pub struct HostDir(PathBuf);
 impl HostDir {
     pub fn new(path: impl Into<PathBuf>) -> HostDir {
         HostDir(path.into())
+    }
+
+    /// Returns the directory that has the node's data directory `data` in it.
+    pub(crate) fn around(data: &Path) -> HostDir {
+        HostDir::new(quire_disk::directory_of(data))
     }
 
     pub fn path(&self) -> &Path {
@@ -81,33 +105,94 @@ impl HostDir {
         (config.timeouts.idle_writer, config.timeouts.transaction) = (PATIENCE, PATIENCE);
         config.limits.connections = CONNECTIONS_MAX;
         config.limits.connections_per_address = CONNECTIONS_MAX;
+        config.limits.databases = DATABASES_MAX;
+        config.limits.frame_bytes = FRAME_BYTES_MAX;
+        "warn".clone_into(&mut config.log.level);
         config
     }
 
-    /// Starts a node with the settings of [`HostDir::config`].
+    /// Starts a node with the settings of [`HostDir::config`]. A new first member founds its
+    /// cluster only when a client has come, and no existing cluster has called it soon after.
     pub async fn start(
         &self,
-        config: Config,
+        mut config: Config,
         listener: Listener,
         dialer: Arc<dyn Dial>,
     ) -> Result<Node, NodeError> {
         address::check_opaque(&config.address).map_err(NodeError::Configuration)?;
         self.refuse_dqlite()?;
         let disk = RealDisk::open(&self.data()).map_err(|error| self.wrong(error))?;
-        let (name, content) = GUARD;
-        if !self.0.join(name).exists() {
-            let beside = RealDisk::open_shared(&self.0).map_err(|error| self.wrong(error))?;
-            quire_disk::replace(&*beside, name, content).map_err(|error| self.wrong(error))?;
+        let disk: Arc<dyn Disk> = match config.limits.disk_budget {
+            Some(bytes) => disk.with_budget(bytes),
+            None => disk,
+        };
+        if self.data().join(losses::MARK).exists() && relist::pending(&*disk)?.is_none() {
+            return Err(NodeError::Configuration(self.lost_writes_advice()));
         }
+
+        let has_cluster = StoredIdentity::load(&*disk)?.is_some_and(|it| it.cluster.is_some());
+        if config.bootstrap && !has_cluster && self.was_member() {
+            tracing::warn!(
+                "{} has no data, but was a member's: this node founds no cluster, and waits for the \
+                 data of the others. To begin a new, empty cluster instead, stop the program, and \
+                 remove {} and go-dqlite's info.yaml and {MEMBERS_FILE} there",
+                self.0.display(),
+                GUARD.0,
+            );
+            config.bootstrap = false;
+            config.wait = true;
+        }
+        if has_cluster || !config.bootstrap {
+            self.write_guard()?;
+        }
+
         let on = Surroundings { listener, dialer, disk, env: Env::real() };
         let node = Node::start_on(config, on).await?;
+        let member = node.member();
+        if !member.network().identity().other_clusters().listening().is_over() {
+            return Ok(node);
+        }
+        self.write_guard()?;
+
         // In dqlite a lone voter leads at once, and hosts do not wait for that.
-        let (member, members) = (node.member(), node.member().core().view().members);
+        let members = member.core().view().members;
         let is_founding = members.is_empty() && member.config().bootstrap;
         if is_founding || members.iter().filter(|it| it.votes()).map(|it| it.id).eq([member.id()]) {
             member.wait_for_leader(ELECTION_MAX).await;
         }
         Ok(node)
+    }
+
+    /// True if the files beside the node's data show that it has belonged to a cluster.
+    fn was_member(&self) -> bool {
+        let listed = std::fs::read_to_string(self.0.join(MEMBERS_FILE)).unwrap_or_default();
+        self.has_guard() || listed.matches("Address:").count() > 1
+    }
+
+    pub(crate) fn has_guard(&self) -> bool {
+        std::fs::read(self.0.join(GUARD.0)).is_ok_and(|content| content == GUARD.1)
+    }
+
+    fn write_guard(&self) -> Result<(), NodeError> {
+        if self.has_guard() {
+            return Ok(());
+        }
+        let (name, content) = GUARD;
+        let beside = RealDisk::open_shared(&self.0).map_err(|error| self.wrong(error))?;
+        quire_disk::replace(&*beside, name, content).map_err(|error| self.wrong(error))
+    }
+
+    /// Says what to do with a directory that has the mark of [`losses`].
+    pub(crate) fn lost_writes_advice(&self) -> String {
+        let data = self.data();
+        format!(
+            "{data} may hold acknowledged writes that the other members lack. Do not empty it: \
+             `quire salvage {data}` saves its databases. Then move it away, and start the program \
+             again: the node gets the data of the others. If their data is the one to give up, stop \
+             them for good, and remove {data}/{mark}",
+            data = data.display(),
+            mark = losses::MARK,
+        )
     }
 
     /// Makes `members` the cluster from the next start on.
@@ -122,15 +207,30 @@ impl HostDir {
             return Ok(None);
         }
         let disk = self.at_rest()?;
-        let has_cluster =
-            super::StoredIdentity::load(&*disk)?.is_some_and(|it| it.cluster.is_some());
+        let has_cluster = StoredIdentity::load(&*disk)?.is_some_and(|it| it.cluster.is_some());
         Ok(has_cluster.then(|| Offline::look_at(disk)).transpose()?.and_then(|it| it.last()))
     }
 
-    /// Returns the members that the next start would know.
-    pub(crate) fn members(&self) -> Result<Vec<MemberInfo>, NodeError> {
+    /// Returns the id of the cluster and the members that the next start would know.
+    pub(crate) fn cluster(&self) -> Result<(u64, Vec<MemberInfo>), NodeError> {
         let disk = self.at_rest()?;
-        relist::pending(&*disk)?.map_or_else(|| Ok(Offline::look_at(disk)?.listed), Ok)
+        if let Some(recovered) = relist::pending_cluster(&*disk)? {
+            return Ok(recovered);
+        }
+        let offline = Offline::look_at(disk)?;
+        Ok((offline.cluster(), offline.listed))
+    }
+
+    /// Returns the name of one of dqlite's files in the directory.
+    pub(crate) fn file_of_dqlite(&self) -> Result<Option<String>, NodeError> {
+        for entry in self.0.read_dir().map_err(|error| self.wrong(error))? {
+            let name = entry.map_err(|error| self.wrong(error))?.file_name();
+            let name = name.to_string_lossy();
+            if is_of_dqlite(&name) && !(name == GUARD.0 && self.has_guard()) {
+                return Ok(Some(name.into_owned()));
+            }
+        }
+        Ok(None)
     }
 
     fn at_rest(&self) -> Result<Arc<dyn Disk>, NodeError> {
@@ -139,24 +239,28 @@ impl HostDir {
     }
 
     fn refuse_dqlite(&self) -> Result<(), NodeError> {
-        let is_guard = |path: &Path| std::fs::read(path).is_ok_and(|it| it == GUARD.1);
-        for entry in self.0.read_dir().map_err(|error| self.wrong(error))? {
-            let path = entry.map_err(|error| self.wrong(error))?.path();
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            if is_of_dqlite(&name) && !(name == GUARD.0 && is_guard(&path)) {
-                let dir = self.0.display();
-                return Err(NodeError::Configuration(format!(
-                    "{dir} has dqlite's file {name}, and this libdqlite is Quire's: stop all \
-                     members, run `quire import-dqlite DIRECTORIES --to NEW` once with the directories \
-                     of all, and give each a copy of NEW"
-                )));
-            }
-        }
-        Ok(())
+        let Some(name) = self.file_of_dqlite()? else { return Ok(()) };
+        Err(NodeError::Configuration(format!(
+            "{} has dqlite's file {name}, and this libdqlite is Quire's: stop all members, run \
+             `quire import-dqlite DIRECTORIES --to NEW` once with the directories of all, and give \
+             each a copy of NEW",
+            self.0.display()
+        )))
     }
 
     fn wrong(&self, error: io::Error) -> NodeError {
         NodeError::Configuration(format!("{}: {error}", self.0.display()))
+    }
+}
+
+/// Lets a node that still listens decide, before it stops. A host may stop a new node that no client
+/// has used, and then recover its directory.
+pub(super) async fn finish_listening(member: &Member) {
+    let listening = member.network().identity().other_clusters().listening();
+    tokio::select! {
+        biased;
+        () = listening.wait_for_end() => {}
+        _ = member.wait_fatal() => {}
     }
 }
 

@@ -58,6 +58,7 @@ use quire_store::pages::Catalog;
 use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
 use gate::{NodeGate, Program};
+use hosted::founder::Founder;
 use in_process::InProcess;
 use memory_limit::default_memory_limit;
 use recovery::losses::LossWatch;
@@ -269,7 +270,13 @@ impl Node {
             );
         }
         let timeouts = timeouts_of(&config);
-        let listen = if has_directory { 3 * timeouts.election_max } else { Duration::ZERO };
+        let is_hosted = config.hosted.is_some();
+        let listen = match 3 * timeouts.election_max {
+            // The host's first request waits that long.
+            listen if is_hosted => listen.min(hosted::LISTEN_MAX),
+            listen if has_directory => listen,
+            _ => Duration::ZERO,
+        };
         let listen = config.timeouts.bootstrap.unwrap_or(listen);
         identity.set_lease(timeouts.lease());
         let is_fresh = log.state().is_empty();
@@ -307,7 +314,17 @@ impl Node {
         let mut unasked: Vec<String> = others.map(|member| member.address).collect();
         unasked.retain(|address| !config.known_addresses().contains(address));
         ended::ask(&unasked, &identity, &dialer).await;
+        if is_hosted {
+            hosted::founder::call(&member).await;
+        }
         check_not_ended(&*disk, &stored, &identity)?;
+        let is_new_founder = founding::founds_alone(&config) && identity.cluster() == 0;
+        let is_lone_copy = doubt.is_some() && core.view().members.len() == 1;
+        // Other members may reach a hosted node only after its start has returned.
+        let listens_later = is_hosted && !listen.is_zero() && (is_new_founder || is_lone_copy);
+        if listens_later {
+            identity.other_clusters().listening().prepare();
+        }
         let members = Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() });
         let gate = program.map(|program| NodeGate::new(program, &member, members.clone(), &disk));
         let gate = gate.transpose()?;
@@ -368,10 +385,18 @@ impl Node {
         let promises =
             silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
         let mut tasks = vec![quire_base::spawn(checkpoints), quire_base::spawn(promises)];
-        if founding::founds_alone(&config) {
-            founding::check_not_called(listen, &hooks, &identity).await?;
+        if listens_later {
+            let founder = Founder { member: member.clone(), hooks: hooks.clone(), listen };
+            tasks.push(quire_base::spawn(founder.run()));
+        } else {
+            if founding::founds_alone(&config) {
+                founding::check_not_called(listen, &hooks, &identity).await?;
+            }
+            registration::found(&member, &hooks).await?;
         }
-        registration::found(&member, &hooks).await?;
+        if is_hosted {
+            tasks.push(quire_base::spawn(hosted::emptied::readmit(member.clone())));
+        }
         let verification = Verification {
             cause: doubt,
             listen,
@@ -387,9 +412,7 @@ impl Node {
         let registration = Registration {
             id: stored.id,
             known: [config.known_addresses(), stored.others].concat(),
-            would_found: config.bootstrap
-                && config.known_addresses().is_empty()
-                && config.hosted.is_none(),
+            would_found: config.bootstrap && config.known_addresses().is_empty() && !is_hosted,
             address: config.listed_address(),
             founding,
             member: member.clone(),
@@ -468,6 +491,7 @@ impl Node {
     /// Stops the node without handing over its leadership or its vote. Use it when all nodes of the
     /// cluster stop. It does not stop the other nodes.
     pub async fn stop_with_cluster(self) {
+        hosted::finish_listening(&self.member).await;
         let Node { member, disk, gate, stopping, serving, tasks, control, running, .. } = self;
         stopping.send_replace(true);
         // Waits until the clients have their answers. An error means that the serving task

@@ -130,6 +130,21 @@ func reconfigure(list string) error {
 	return must(client.NewYamlNodeStore(*dir+"/cluster.yaml")).Set(ctx, members)
 }
 
+// transaction runs each of the scripts between BEGIN and COMMIT.
+func (h *host) transaction(scripts []string) error {
+	tx, err := h.db.Begin()
+	if err != nil {
+		return err
+	}
+	for _, script := range scripts {
+		if _, err := tx.Exec(script); err != nil {
+			_ = tx.Rollback()
+			return err
+		}
+	}
+	return tx.Commit()
+}
+
 func (h *host) run(command, argument string) (result any, err error) {
 	switch command {
 	case "start":
@@ -140,6 +155,8 @@ func (h *host) run(command, argument string) (result any, err error) {
 		}
 	case "exec":
 		_, err = h.db.Exec(argument)
+	case "transaction":
+		err = h.transaction(strings.Split(argument, "|"))
 	case "query":
 		err = h.db.QueryRow(argument).Scan(&result)
 	case "write":

@@ -36,7 +36,7 @@ const RESERVED_PREFIXES: [&str; 4] = ["QUIRE_TEST_", "QUIRE_LONG", "QUIRE_PORT",
 /// environment and the file.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Override {
-    key: String,
+    pub(crate) key: String,
     value: Value,
     place: String,
 }
@@ -108,7 +108,10 @@ fn defaults() -> Table {
 }
 
 fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
-    let mut table = defaults();
+    merge_into(defaults(), values)
+}
+
+pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Config, ConfigError> {
     let has_transaction = values.iter().any(|value| value.key == "timeouts.transaction");
     for Override { key, value, place } in values {
         let known = known_value(&table, &key, &place)?;
@@ -166,23 +169,26 @@ fn flatten(prefix: &str, table: &Table, leaves: &mut Vec<(String, Value)>) {
     }
 }
 
-fn from_environment(
+/// Returns the key that an environment variable names, unless the variable is not a setting.
+pub(crate) fn key_of(name: &str) -> Option<String> {
+    // `planted::VARIABLE` switches on deliberate mistakes for tests. A build without the feature
+    // `planted` refuses the variable as an unknown key.
+    let plants = cfg!(feature = "planted") && name == planted::VARIABLE;
+    let is_reserved =
+        RESERVED.contains(&name) || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    if plants || is_reserved {
+        return None;
+    }
+    Some(name.strip_prefix(PREFIX)?.to_ascii_lowercase().replace("__", "."))
+}
+
+pub(crate) fn from_environment(
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Vec<Override>, ConfigError> {
     let table = defaults();
     let mut values = Vec::new();
     for (name, text) in environment {
-        let Some(key) = name.strip_prefix(PREFIX) else { continue };
-        // `planted::VARIABLE` switches on deliberate mistakes for tests. A build without the
-        // feature `planted` refuses the variable as an unknown key.
-        let plants = cfg!(feature = "planted") && name == planted::VARIABLE;
-        if plants
-            || RESERVED.contains(&name.as_str())
-            || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-        {
-            continue;
-        }
-        let key = key.to_ascii_lowercase().replace("__", ".");
+        let Some(key) = key_of(&name) else { continue };
         let known = known_value(&table, &key, &name)?;
         let value = parse_like(&known, &text, &name)?;
         values.push(Override { key, value, place: name });

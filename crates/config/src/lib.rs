@@ -8,6 +8,7 @@
 //! *Invariant*: an unknown key is an error. Each error is one line that says where the value came
 //! from, why it is wrong, and how to fix it. This crate writes nothing.
 
+mod hosted;
 mod layers;
 pub mod local;
 #[cfg(test)]
@@ -132,6 +133,9 @@ pub struct MemberSettings {
     /// True when the node takes no part after a start until all voters have answered it, as if its
     /// data directory were a copy. Default false.
     pub wait_for_voters: bool,
+    /// True when the node takes part at once although its data directory is a copy. An older copy
+    /// can then lose acknowledged writes. Default false.
+    pub trust_copy: bool,
 }
 
 /// Name of [`MemberSettings`] in version 0.1.
@@ -200,7 +204,7 @@ pub struct Timeouts {
     pub election_max: Duration,
     /// Time that a node listens for the calls of an existing cluster, before it founds one alone or
     /// leads alone from a copy. `none` means three times `election_max`, or no time for a node of
-    /// `Node::start_on`. Default none.
+    /// `Node::start_on` that has no host. Default none.
     #[serde(with = "text::optional_duration")]
     pub bootstrap: Option<Duration>,
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.
@@ -479,6 +483,21 @@ impl Config {
         self.check_limits()?;
         self.check_roles()?;
         self.check_schema()?;
+        self.check_member()?;
+        self.check_log()
+    }
+
+    fn check_member(&self) -> Check {
+        if self.member.trust_copy && self.member.wait_for_voters {
+            return wrong(
+                "member.trust_copy: a node trusts a copy or waits for all voters, not both: drop \
+                 either member.trust_copy or member.wait_for_voters",
+            );
+        }
+        Ok(())
+    }
+
+    fn check_log(&self) -> Check {
         if !is_log_level(&self.log.level) {
             return wrong(format!(
                 "log.level: \"{}\" is not a level: use error, warn, info, debug or trace, or \
@@ -612,7 +631,8 @@ impl Config {
         let t = &self.timeouts;
         let at_least_1ms = [
             ("heartbeat", t.heartbeat),
-            ("busy", t.busy),
+            // A host may ask for dqlite's default, which is not to wait at all.
+            ("busy", if self.hosted.is_some() { Duration::MAX } else { t.busy }),
             ("idle_writer", t.idle_writer),
             ("transaction", t.transaction),
             ("frame", t.frame),
@@ -636,7 +656,8 @@ impl Config {
                  campaign at the same moment",
             );
         }
-        if t.idle_writer >= t.busy {
+        // Under a host, as in dqlite, writers give up before an idle transaction is ended.
+        if t.idle_writer >= t.busy && self.hosted.is_none() {
             return wrong(
                 "timeouts.idle_writer: it must be less than timeouts.busy, else one idle writer \
                  makes all waiting writers fail",

@@ -1,12 +1,12 @@
 //! A node as its host sees it: settings first, and then a start and a stop.
 
-use std::ffi::{CStr, CString};
+use std::ffi::{CStr, CString, OsString};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quire::base::{MemberInfo, NodeId, address};
 use quire::node::Config;
-use quire::node::config::{Log, Timeouts};
+use quire::node::config::Timeouts;
 use quire::node::hosted::HostDir;
 
 use crate::bind::Bound;
@@ -16,9 +16,6 @@ use crate::running::Running;
 
 /// Names the directory of the control socket. The commands read the same variable.
 const CONTROL: &str = "QUIRE_CONTROL";
-
-/// The variable of the setting `log.level`.
-const LOG_LEVEL: &str = "QUIRE_LOG__LEVEL";
 
 pub(crate) struct Handle {
     dir: HostDir,
@@ -95,8 +92,7 @@ impl Handle {
     }
 
     pub(crate) fn start(&mut self) -> Result<(), Failure> {
-        let mut config = self.settings()?.clone();
-        start_logging();
+        let mut config = self.read_environment()?;
         if let Some(hosted) = &mut config.hosted {
             hosted.control_dir = control_dir(self.dir.path())?;
         }
@@ -118,8 +114,7 @@ impl Handle {
     }
 
     pub(crate) fn recover(&mut self, members: &[MemberInfo]) -> Result<(), Failure> {
-        self.settings()?;
-        start_logging();
+        self.read_environment()?;
         // go-dqlite shows only the code of this failure.
         Ok(self.dir.recover(members).inspect_err(|error| tracing::error!(%error, "no recovery"))?)
     }
@@ -129,11 +124,26 @@ impl Handle {
         self.settings()?;
         Ok(self.dir.last_entry()?.map_or((0, 0), |last| (last.index, last.term)))
     }
-}
 
-fn start_logging() {
-    let start = |level: String| quire_admin::logging::start(&Log { level, ..Log::default() }).ok();
-    let _ = std::env::var(LOG_LEVEL).ok().and_then(start).or_else(|| start("warn".to_owned()));
+    /// Returns the host's settings with the `QUIRE_` variables on top, and starts logging by them.
+    fn read_environment(&mut self) -> Result<Config, Failure> {
+        let mut config = self.settings()?.clone();
+        // A host's other variables need not be UTF-8.
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+        let applied = config.apply_hosted_environment(environment);
+        let ignored = applied.map_err(|error| Failure::Error(error.to_string()))?;
+
+        // Only a wrong level fails here, and that was checked above.
+        let _ = quire_admin::logging::start(&config.log);
+        for name in ignored {
+            tracing::warn!(
+                "{name} has no effect: libdqlite reads only the settings in limits, log, member, \
+                 roles and timeouts"
+            );
+        }
+        Ok(config)
+    }
 }
 
 fn control_dir(data: &Path) -> Result<Option<PathBuf>, Failure> {

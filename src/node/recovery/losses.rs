@@ -17,19 +17,17 @@ use quire_disk::{self, Disk};
 use quire_store::log::{Log, LogId};
 
 use crate::node::error::{NodeError, failed};
+use crate::node::hosted::HostDir;
 
 /// File with the spans of the terms.
 const TERMS: &str = "terms";
 
 /// Empty file that marks the directory of a stopped member.
-const MARK: &str = "lost-writes";
+pub(crate) const MARK: &str = "lost-writes";
 
 const LOOK: Duration = Duration::from_millis(500);
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-
-/// Time after its last call for which another cluster counts as running.
-const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
 
 pub(crate) const HOLDS: &str = "this data directory holds acknowledged writes that its cluster \
     lacks, because the other members went on from an older copy. Do not empty it: `quire salvage \
@@ -91,6 +89,11 @@ impl LossWatch {
     pub(crate) async fn keep(self) {
         let (mut learned, mut read, mut recorded, mut said) = (None, None, Vec::new(), None);
         loop {
+            // A host would go on with this node, and so would the hosts of the other members.
+            if self.member.config().hosted.is_some() && losses::is_second_cluster(&self.member) {
+                return self.end_second_cluster().await;
+            }
+
             let committed = self.history.committed();
             if committed != learned && self.member.leadership().members.len() > 1 {
                 self.learn().await;
@@ -117,6 +120,18 @@ impl LossWatch {
             }
             tokio::time::sleep(LOOK).await;
         }
+    }
+
+    /// Stops a hosted node for good. Its directory keeps the writes that it has acknowledged.
+    async fn end_second_cluster(&self) {
+        let disk = self.disk.clone();
+        if let Some(Err(error)) = self.member.env().executor.blocking(move || mark(&*disk)).await {
+            tracing::warn!(%error, "cannot store that this node must not start again");
+        }
+        let advice = HostDir::around(&self.member.config().data_dir).lost_writes_advice();
+        let why =
+            "another cluster lists this node as its member, so it has founded a second cluster";
+        self.member.catalog().node_end().fail(&format!("{why}. {advice}"));
     }
 
     async fn learn(&self) {
@@ -151,9 +166,9 @@ impl LossWatch {
         holders.sort_unstable();
         holders.dedup();
         if holders.is_empty() {
-            let listed = self.member.network().identity().other_clusters().listed_ago();
-            let is_second = self.may_have_founded && listed.is_some_and(|it| it < CALLER_ALIVE_FOR);
-            return is_second.then(|| SECOND_CLUSTER.to_owned());
+            let identity = self.member.network().identity();
+            let is_listed = identity.other_clusters().is_listed_outside(identity.cluster());
+            return (self.may_have_founded && is_listed).then(|| SECOND_CLUSTER.to_owned());
         }
         let holders: Vec<String> = holders.iter().map(|id| format!("node {id}")).collect();
         Some(format!(

@@ -75,6 +75,13 @@ pub(crate) fn pending(disk: &dyn Disk) -> Result<Option<Vec<MemberInfo>>, NodeEr
     Ok(Pending::load(disk)?.map(|(_, members)| members))
 }
 
+/// Like [`pending`], with the id that the cluster gets.
+pub(crate) fn pending_cluster(
+    disk: &dyn Disk,
+) -> Result<Option<(u64, Vec<MemberInfo>)>, NodeError> {
+    Ok(Pending::load(disk)?.map(|(pending, members)| (pending.cluster, members)))
+}
+
 /// Stores the list for the next start. It replaces a list that still waits.
 pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), NodeError> {
     let wrong = |why: &str| NodeError::Configuration(format!("the list of members: {why}"));

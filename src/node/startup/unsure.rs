@@ -60,6 +60,13 @@ pub(crate) fn examine(
 ) -> io::Result<Option<&'static str>> {
     let cause = match stamp::is_copy(disk)? {
         true if stamp::is_recovered(disk) => Some(RECOVERED),
+        true if config.member.trust_copy => {
+            tracing::warn!(
+                "the data directory is a copy, and `member.trust_copy` is set: if the copy is old, \
+                 acknowledged writes may be lost"
+            );
+            None
+        }
         true => Some(COPY),
         false => config.member.wait_for_voters.then_some(ALWAYS),
     };
@@ -98,6 +105,8 @@ impl Verification {
     pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
         let mut stamped = Some(Promise::of(&self.member.log().state()));
         if let Some(cause) = self.cause {
+            // Until then, other members may be unable to call a hosted node.
+            self.member.network().identity().other_clusters().listening().wait_for_client().await;
             if let Some(floor) = self.find_floor(cause).await {
                 self.reach(floor, cause).await;
             }
@@ -157,7 +166,7 @@ impl Verification {
                 Err(missing) => Some(missing),
             };
             if let Some(missing) = missing {
-                let waits = waits_for(cause, &missing, &troubles);
+                let waits = waits_for(cause, &missing, &troubles, self.member.config());
                 if said != waits {
                     tracing::warn!("this node waits, because {waits}");
                     said.clone_from(&waits);
@@ -253,15 +262,28 @@ impl Verification {
     }
 }
 
-fn waits_for(cause: &str, missing: &Members, troubles: &BTreeMap<String, String>) -> String {
+fn waits_for(
+    cause: &str,
+    missing: &Members,
+    troubles: &BTreeMap<String, String>,
+    config: &Config,
+) -> String {
     let name = |(id, address): (&NodeId, &String)| match troubles.get(address) {
         Some(trouble) => format!("node {id} ({trouble})"),
         None => format!("node {id} ({address})"),
     };
     let names: Vec<String> = missing.addresses.iter().map(name).collect();
     let names = if names.is_empty() { "any member".to_owned() } else { names.join(", ") };
+    let recover = match config.hosted {
+        None => "see `quire cluster recover`",
+        Some(_) if cause == COPY => {
+            "use the program's own recovery. If this copy is certainly the node's newest data, \
+             start the program with QUIRE_MEMBER__TRUST_COPY=true"
+        }
+        Some(_) => "use the program's own recovery",
+    };
     format!(
         "{cause}: it neither votes nor acknowledges until all voters answer. No answer yet from \
-         {names}. Start the missing voters; if they are gone for good, see `quire cluster recover`"
+         {names}. Start the missing voters; if they are gone for good, {recover}"
     )
 }

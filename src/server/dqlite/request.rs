@@ -5,6 +5,7 @@
 //! the client has the role, this node leads, the database is open, the statement exists, the
 //! parameters are valid. The second check is skipped for a client that also reads on followers.
 
+mod deletion;
 mod node;
 mod open;
 mod permit;
@@ -29,6 +30,7 @@ use quire_client::wire::error::Answer;
 use quire_client::wire::request::{HELLO_FOLLOWER_READS, HELLO_NO_CREATE, HELLO_NO_TIME_LIMIT};
 use quire_client::wire::{self, Handshake, Request, Response, Text, WireError, code};
 
+use self::deletion::Deletion;
 use super::dump::Dumping;
 use super::members;
 use super::refusal::Refusal;
@@ -62,6 +64,7 @@ enum More {
 struct Open {
     session: ClientSession,
     statements: Statements,
+    deletion: Deletion,
     _permit: Option<ConnectionPermit>,
 }
 
@@ -180,6 +183,9 @@ impl DqliteConnection {
         cancel: &Cancel,
         out: &mut BytesMut,
     ) -> Result<Progress, Refusal> {
+        if self.is_hosted() {
+            self.check_only_cluster().await?;
+        }
         self.authorize(&request).await?;
         let response = match request {
             Request::Auth { token } => {

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{copy_dir, wait_for};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::host::{Host, Library, Member, kill, start};
+use super::host::{Host, Library, Member, kill, start, tls_flag};
 
 const COUNT: &str = "query SELECT count(*) FROM written";
 
@@ -87,9 +87,7 @@ async fn a_cluster_survives_kills_handovers_and_a_lost_quorum() -> Result<()> {
 #[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
 async fn a_cluster_with_tls_survives_the_same() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let (pem, own) = (dir.path().join("pem"), rcgen::generate_simple_self_signed(["app".into()])?);
-    std::fs::write(&pem, own.cert.pem() + &own.signing_key.serialize_pem())?;
-    life_of_a_cluster(dir.path(), &[format!("-tls={}", pem.display())]).await
+    life_of_a_cluster(dir.path(), &[tls_flag(dir.path())?]).await
 }
 
 /// LXD 5.0 recovers each member by itself. Two that are behind are a quorum, and start first.

@@ -20,6 +20,7 @@ pub struct Host {
     pub dir: PathBuf,
     pub address: String,
     flags: Vec<String>,
+    variables: Vec<(String, String)>,
     process: Option<Child>,
 }
 
@@ -35,9 +36,14 @@ impl Host {
             std::fs::create_dir(&dir)?;
             let join = all.first().map(|first| format!("-join={}", first.address));
             let flags = flags.iter().cloned().chain(join).collect();
-            all.push(Host { dir, address, flags, process: None });
+            all.push(Host { dir, address, flags, variables: Vec::new(), process: None });
         }
         Ok(all)
+    }
+
+    /// Sets an environment variable for the next processes.
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.variables.push((name.to_owned(), value.to_owned()));
     }
 
     /// Starts the process, but not its node.
@@ -46,6 +52,7 @@ impl Host {
         command.args(&self.flags).args(["-address", &self.address, "-dir"]).arg(&self.dir);
         // Cargo has set this variable.
         command.env_remove("LD_LIBRARY_PATH");
+        command.envs(self.variables.iter().cloned());
         if library == Library::Quire {
             command.env("LD_LIBRARY_PATH", libdqlite()?.join("lib"));
         }
@@ -129,4 +136,12 @@ pub async fn kill(hosts: &mut [Host]) -> Result<()> {
         host.kill().await?;
     }
     Ok(())
+}
+
+/// Makes a certificate in `dir`, and returns the flag with which all hosts use it.
+pub fn tls_flag(dir: &Path) -> Result<String> {
+    let pem = dir.join("pem");
+    let own = rcgen::generate_simple_self_signed(["app".into()])?;
+    std::fs::write(&pem, own.cert.pem() + &own.signing_key.serialize_pem())?;
+    Ok(format!("-tls={}", pem.display()))
 }

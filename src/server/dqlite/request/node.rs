@@ -1,5 +1,6 @@
 //! Answers about this node, its cluster and its sessions. They need no open database.
 
+use crate::member::losses;
 use quire_base::{address, millis};
 use quire_client::wire::response::{NEVER_MS, NodeInfo, Status, StatusMember, UNKNOWN};
 use quire_client::wire::{Response, Text, code};
@@ -7,6 +8,21 @@ use quire_client::wire::{Response, Text, code};
 use super::{DqliteConnection, Refusal};
 
 impl DqliteConnection {
+    /// On a hosted node: waits while the node listens for an existing cluster, and fails if it has
+    /// founded a second one. go-dqlite would follow it, and forget the other members.
+    pub(super) async fn check_only_cluster(&mut self) -> Result<(), Refusal> {
+        let member = self.client.member();
+        let listening = member.network().identity().other_clusters().listening();
+        if !listening.is_over() {
+            Box::pin(listening.wait_for_end()).await;
+        }
+        if losses::is_second_cluster(member) {
+            let why = "not leader: this node has founded a second cluster, and stops";
+            return Err(Refusal::new(code::NOT_LEADER, why));
+        }
+        Ok(())
+    }
+
     pub(super) async fn leader(&mut self) -> Response {
         self.client.member().outwait_election().await;
         let (id, address) = self.client.member().leadership().leader.unwrap_or_default();

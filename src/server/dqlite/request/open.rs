@@ -11,7 +11,7 @@ use crate::server::client::{ClientError, ClientSession, Replica};
 use quire_base::{DatabaseName, Permission, limits};
 use quire_client::wire::{Response, Text, code};
 
-use super::{DqliteConnection, Open, Refusal, Statements};
+use super::{Deletion, DqliteConnection, Open, Refusal, Statements};
 
 impl DqliteConnection {
     pub(super) async fn open(&mut self, name: &Text) -> Result<Response, Refusal> {
@@ -52,7 +52,8 @@ impl DqliteConnection {
             opened => opened?,
         };
         let statements = Statements::new(self.record.account());
-        self.open = Some(Box::new(Open { session, statements, _permit: permit }));
+        let deletion = Deletion::default();
+        self.open = Some(Box::new(Open { session, statements, deletion, _permit: permit }));
         Ok(Response::Db { id: 0 })
     }
 

@@ -9,11 +9,12 @@ use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::ClientError::{self, Failed};
 use crate::server::client::{Once, memory};
-use crate::sqlite::{BatchStatement, Cancel, Ran};
+use crate::sqlite::{BatchStatement, Cancel, Ran, pragma};
 use quire_base::memory::Held;
 use quire_base::{limits, sql};
 use quire_client::wire::{self, BatchItem, DatabaseVersion, Params, Response, Text, Value, code};
 
+use super::deletion::NOTHING;
 use super::{DATABASE_ID, DqliteConnection, More, Progress, Refusal, RowsSink, put, text};
 
 impl DqliteConnection {
@@ -24,8 +25,15 @@ impl DqliteConnection {
         tail: bool,
     ) -> Result<Response, Refusal> {
         self.check_open(database)?;
-        let (sql, open) = (text(sql)?, self.opened()?);
-        let (described, bytes) = open.session.describe(sql).await?;
+        let sql = text(sql)?;
+        let mut deletion = None;
+        if self.is_hosted() {
+            self.revive().await?;
+            deletion = sql::pieces(sql).next().filter(|it| pragma::deletes_database(it.text));
+        }
+        let open = self.opened()?;
+        let (described, bytes) = open.session.describe(deletion.map_or(sql, |_| NOTHING)).await?;
+        let bytes = deletion.map_or(bytes, |piece| piece.start + piece.text.len());
         let (first, rest) = sql.split_at_checked(bytes).unwrap_or((sql, ""));
         if !tail && !sql::is_blank(rest) {
             return Err(Failure::NonemptyTail.into());
@@ -57,6 +65,20 @@ impl DqliteConnection {
         params: &Params,
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
+        if self.is_hosted() {
+            // The box keeps the future small for all other nodes.
+            return Box::pin(self.exec_hosted(once, sql, params, cancel)).await;
+        }
+        self.exec_script(once, sql, params, cancel).await
+    }
+
+    pub(super) async fn exec_script(
+        &mut self,
+        once: Option<Once>,
+        sql: &str,
+        params: &Params,
+        cancel: &Cancel,
+    ) -> Result<Response, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let ran = self.opened()?.session.execute(sql, || values(params), once, cancel).await;
         if matches!(ran, Err(Failed(Failure::NotLeader))) && sql::control(sql).is_some() {
@@ -81,9 +103,11 @@ impl DqliteConnection {
     ) -> Result<Progress, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let takes_nul = self.version >= wire::EXTENSION_VERSION_NUL;
+        let is_hosted = self.is_hosted();
+        let sql = if is_hosted { Box::pin(self.replace_deletion(sql, cancel)).await? } else { sql };
         let session = &mut self.opened()?.session;
         let mut may_repeat = session.is_plain();
-        loop {
+        let answer = loop {
             let sink = RowsSink::new(takes_nul, session.record.account());
             match session.query(sql, values(params)?, once, cancel, sink).await {
                 // A client of one member would not retry after "not leader", so the node does.
@@ -92,9 +116,13 @@ impl DqliteConnection {
                 {
                     may_repeat = false
                 }
-                answer => return self.rows(answer, cancel, out),
+                answer => break answer,
             }
+        };
+        if is_hosted {
+            self.follow(sql, answer.is_ok());
         }
+        self.rows(answer, cancel, out)
     }
 
     /// Runs several statements as one transaction. The answer has one row for each statement.
@@ -108,6 +136,10 @@ impl DqliteConnection {
         // The batch uses up its request id, even if it fails.
         let once = self.once.take();
         self.check_open(database)?;
+        if self.is_hosted() {
+            self.revive().await?;
+            self.rule_out_deletion()?;
+        }
         let _decoded = self.hold_decoded(items.iter().map(decoded_bytes).sum())?;
         let may_return = self.version >= wire::EXTENSION_VERSION_WATCH;
         let statements = items.iter().map(|BatchItem { sql, changes, params }| {

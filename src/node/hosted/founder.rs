@@ -1,0 +1,104 @@
+//! Keeps the first member of a hosted cluster from founding a second one.
+//!
+//! A host gives its first member the same id at every start, and that id means "found a cluster".
+//! So an emptied first member looks like a new one. Three things tell them apart:
+//!
+//! 1. The host's directory shows that the node was a member ([`super::HostDir::start`]).
+//! 2. Its cluster calls it while it listens ([`Founder`]).
+//! 3. Its cluster calls it later. The node has founded a cluster by then, and stops
+//!    ([`crate::node::recovery::losses`]). The other members call it before their own start
+//!    returns ([`call`]), so that their hosts do not find it first.
+//!
+//! *Invariant*: no client gets an answer before the node has decided.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+
+use super::{ELECTION_MAX, FOUNDERS, HostDir};
+use crate::member::Member;
+use crate::node::calls::Hooks;
+use crate::raft::messages::Question;
+use quire_base::limits;
+
+/// Interval at which a listening node checks if it was called.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// The task of a node that would lead alone: a new founder, or a lone member on a copy.
+pub(crate) struct Founder {
+    pub member: Arc<Member>,
+    pub hooks: Arc<Hooks>,
+    /// Time for which the node listens.
+    pub listen: Duration,
+}
+
+impl Founder {
+    pub(crate) async fn run(self) {
+        let identity = self.member.network().identity();
+        let listening = identity.other_clusters().listening();
+        let is_new = identity.cluster() == 0;
+        listening.wait_for_client().await;
+
+        if !is_new {
+            // The verification of the copy listens meanwhile.
+            self.member.wait_for_leader(self.listen + ELECTION_MAX).await;
+        } else if let Err(why) = self.found_unless_called().await {
+            self.member.catalog().node_end().fail(&why);
+        }
+        listening.end();
+    }
+
+    async fn found_unless_called(&self) -> Result<(), String> {
+        let identity = self.member.network().identity();
+        let is_listed = || identity.other_clusters().listed_ago().is_some();
+        let began = Instant::now();
+        while !is_listed() && began.elapsed() < self.listen {
+            sleep(LOOK).await;
+        }
+
+        // Calls arrive on this thread, so none comes between the check and the choice of an id.
+        let cluster = self.member.env().random.next_u64().max(1);
+        if is_listed() || !identity.join(cluster) {
+            tracing::warn!(
+                "this node has no data, but a running cluster lists it as a member: it founds no \
+                 cluster, and gets the data from that one"
+            );
+            // The next start must not found one either, even if the other members are down then.
+            return self.write_guard().await;
+        }
+
+        let hooks = self.hooks.clone();
+        let stored = self.member.env().executor.blocking(move || hooks.found_alone(cluster)).await;
+        stored.ok_or(STOPPING)?.map_err(|error| format!("node.toml: {error}"))?;
+        self.write_guard().await?;
+        let alone = [(identity.node(), self.member.config().listed_address())].into();
+        self.member.core().begin_cluster(&alone).await?;
+        self.member.wait_for_leader(ELECTION_MAX).await;
+        Ok(())
+    }
+
+    async fn write_guard(&self) -> Result<(), String> {
+        let dir = HostDir::around(&self.member.config().data_dir);
+        let written = self.member.env().executor.blocking(move || dir.write_guard()).await;
+        written.ok_or(STOPPING)?.map_err(|error| error.to_string())
+    }
+}
+
+const STOPPING: &str = "this node is stopping";
+
+/// Calls the first member as a member of this node's cluster, and waits a moment for its answer.
+/// If it has founded a second cluster while this node was down, it serves no more from then on.
+pub(crate) async fn call(member: &Member) {
+    let members = member.core().view().members;
+    let network = member.network();
+    // The call says that this cluster lists the founder only if the network knows the members.
+    network.learn(&members);
+    for founder in members.iter().filter(|it| FOUNDERS.contains(&it.id) && it.id != member.id()) {
+        let limit = limits::PEER_CONNECT_TIMEOUT;
+        // The call has its effect there, so the answer does not matter.
+        let _ =
+            network.call(founder.id, &founder.address, Question::Ping, Bytes::new(), limit).await;
+    }
+}

@@ -1,0 +1,197 @@
+//! dqlite's way to delete a database, which only a hosted node knows:
+//! `BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT`.
+//!
+//! SQLite sees neither the PRAGMA nor the COMMIT. The node drops the database while the transaction
+//! holds the write slot, and then rolls the empty transaction back.
+//!
+//! *Invariant*: a database is dropped only at the COMMIT of a transaction that wrote nothing. If
+//! that COMMIT succeeds, the database is gone.
+
+use crate::member::Failure;
+use crate::server::admin::{Operation, databases};
+use crate::sqlite::{Cancel, pragma};
+use quire_base::sql::{self, Control};
+use quire_client::wire::{Params, Response, code};
+
+use super::{DqliteConnection, Once, Refusal};
+
+/// Runs in place of the PRAGMA. It has no effect and no rows.
+pub(super) const NOTHING: &str = "PRAGMA cell_size_check = ON";
+
+/// These two texts are dqlite's.
+const NEEDS_SLOT: &str =
+    "PRAGMA delete_database must be run in a write transaction. Use BEGIN IMMEDIATE to start one.";
+const NOT_ALONE: &str = "PRAGMA delete_database must be the only statement run in the transaction.";
+
+/// How far a connection has come on the way to a deletion.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Deletion {
+    #[default]
+    NotPossible,
+    /// A transaction has begun, and has written nothing.
+    Possible,
+    /// The next COMMIT drops the database.
+    Asked,
+}
+
+impl DqliteConnection {
+    pub(super) fn is_hosted(&self) -> bool {
+        self.client.member().config().hosted.is_some()
+    }
+
+    /// Runs the statements of an Exec on a hosted node.
+    pub(super) async fn exec_hosted(
+        &mut self,
+        once: Option<Once>,
+        script: &str,
+        params: &Params,
+        cancel: &Cancel,
+    ) -> Result<Response, Refusal> {
+        self.revive().await?;
+        let is_asked = self.opened()?.deletion == Deletion::Asked;
+        let asks = sql::pieces(script).any(|piece| pragma::deletes_database(piece.text));
+        if !is_asked && !asks {
+            let answer = self.exec_script(once, script, params, cancel).await;
+            for piece in sql::pieces(script) {
+                self.follow(piece.text, answer.is_ok());
+            }
+            return answer;
+        }
+
+        // One statement at a time, because the COMMIT may be in the middle of the script.
+        if !params.is_empty() {
+            return Err(Failure::BindParameters.into());
+        }
+        let mut answer = Response::Result { last_insert_id: 0, rows_affected: 0 };
+        for piece in sql::pieces(script) {
+            let statement = self.replace_deletion(piece.text, cancel).await?;
+            let ran = self.exec_script(None, statement, params, cancel).await;
+            self.follow(statement, ran.is_ok());
+            answer = ran?;
+        }
+        Ok(answer)
+    }
+
+    /// Takes the step of a deletion that `statement` asks for. Returns the statement to run.
+    pub(super) async fn replace_deletion<'a>(
+        &mut self,
+        statement: &'a str,
+        cancel: &Cancel,
+    ) -> Result<&'a str, Refusal> {
+        self.revive().await?;
+        let open = self.opened()?;
+        if !open.session.holds_write_slot() && open.deletion == Deletion::Asked {
+            // The transaction has ended, and the session tells the client why.
+            open.deletion = Deletion::NotPossible;
+        }
+        let is_asked = open.deletion == Deletion::Asked;
+        if sql::pieces(statement).nth(1).is_some() {
+            // Only a query gets here with several statements, and it must have one.
+            return Err(Failure::NonemptyTail.into());
+        }
+
+        if pragma::deletes_database(statement) {
+            self.ask_for_deletion().await?;
+            return Ok(NOTHING);
+        }
+        if !is_asked || sql::is_read_only(statement) {
+            return Ok(statement);
+        }
+        match sql::control(statement) {
+            Some(Control::Rollback) => Ok(statement),
+            Some(Control::Commit) => self.delete(cancel).await.map(|()| "ROLLBACK"),
+            _ => Err(self.spoil_deletion()),
+        }
+    }
+
+    /// Notes that `statement` was run.
+    pub(super) fn follow(&mut self, statement: &str, has_succeeded: bool) {
+        let Some(open) = &mut self.open else { return };
+        if sql::control(statement) == Some(Control::Begin) && has_succeeded {
+            open.deletion = Deletion::Possible;
+        } else if statement != NOTHING && !sql::is_read_only(statement) {
+            open.deletion = Deletion::NotPossible;
+        }
+    }
+
+    /// Fails if a deletion waits for its COMMIT. Otherwise none can follow in this transaction.
+    pub(super) fn rule_out_deletion(&mut self) -> Result<(), Refusal> {
+        let open = self.opened()?;
+        if open.deletion == Deletion::Asked {
+            return Err(self.spoil_deletion());
+        }
+        open.deletion = Deletion::NotPossible;
+        Ok(())
+    }
+
+    /// Rolls the transaction back. dqlite would commit its writes and keep the database without a
+    /// word, but here a COMMIT that succeeds has done all that was asked.
+    fn spoil_deletion(&mut self) -> Refusal {
+        if let Some(open) = &mut self.open {
+            open.deletion = Deletion::NotPossible;
+            open.session.roll_back("it had other statements beside PRAGMA delete_database");
+        }
+        Refusal::new(code::ERROR, NOT_ALONE)
+    }
+
+    async fn ask_for_deletion(&mut self) -> Result<(), Refusal> {
+        let name = self.opened()?.session.name().clone();
+        self.client.require(Operation::drop_database(name.as_str()).need).await?;
+        let open = self.opened()?;
+        if !open.session.in_transaction() || !open.session.holds_write_slot() {
+            return Err(Refusal::new(code::ERROR, NEEDS_SLOT));
+        }
+        if open.deletion == Deletion::NotPossible {
+            return Err(Refusal::new(code::ERROR, NOT_ALONE));
+        }
+        open.deletion = Deletion::Asked;
+        Ok(())
+    }
+
+    async fn delete(&mut self, cancel: &Cancel) -> Result<(), Refusal> {
+        self.opened()?.deletion = Deletion::NotPossible;
+        let dropped = self.drop_open_database().await;
+        if dropped.is_err() {
+            // A failed COMMIT ends the transaction, so that no second COMMIT reports success.
+            let session = &mut self.opened()?.session;
+            session.roll_back("its database could not be deleted");
+            let _ = session.execute("COMMIT", || Ok(Vec::new()), None, cancel).await;
+        }
+        dropped
+    }
+
+    async fn drop_open_database(&mut self) -> Result<(), Refusal> {
+        let session = &self.opened()?.session;
+        let (name, id) = (session.name().clone(), session.database_id());
+        let operation = Operation::drop_database(name.as_str());
+        self.client.require(operation.need).await?;
+
+        // An operator may have given the name to another database, which must stay.
+        if self.client.member().catalog().by_name(&name).is_none_or(|store| store.id() != id) {
+            let why = format!("the database {name} was dropped, renamed or replaced meanwhile");
+            return Err(Failure::Departed(why).into());
+        }
+        self.client.audit(&operation);
+        databases::drop(&self.client.context, &name).await?;
+        Ok(())
+    }
+
+    /// Creates the open database again if it is gone. In dqlite, the connections to a deleted
+    /// database go on with an empty one, and hosts keep them in their pools.
+    pub(super) async fn revive(&mut self) -> Result<(), Refusal> {
+        let Some(open) = self.open.as_ref().filter(|_| self.options.creates) else { return Ok(()) };
+        let member = self.client.member();
+        let name = open.session.name();
+        if open.session.client_has_transaction() || member.catalog().by_name(name).is_some() {
+            return Ok(());
+        }
+
+        let creation = Operation::create_database(name.as_str());
+        if self.client.has(creation.need) {
+            self.client.audit(&creation);
+            let (member, name) = (member.clone(), name.clone());
+            Box::pin(member.open_database(&name)).await?;
+        }
+        Ok(())
+    }
+}
