@@ -1,8 +1,11 @@
 //! Programs that were built for dqlite run on Quire's library. Only `LD_LIBRARY_PATH` differs.
 
+mod advice;
 mod app;
+mod emptied;
 mod host;
 mod moving;
+mod needs;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};

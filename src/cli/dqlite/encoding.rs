@@ -51,7 +51,7 @@ pub(super) trait Fields: Read {
             let word = self.array::<WORD>()?;
             bytes.extend(word.iter().take_while(|byte| **byte != 0));
             if word.contains(&0) {
-                return Ok(String::from_utf8(bytes)?);
+                return Ok(String::from_utf8(bytes).unwrap_or_else(escaped));
             }
         }
         bail!("a name has no end")
@@ -70,6 +70,12 @@ pub(super) trait Fields: Read {
 }
 
 impl<R: Read + ?Sized> Fields for R {}
+
+/// dqlite takes any bytes as a name. Two such names must stay different, and a user must be able to
+/// type them.
+fn escaped(name: std::string::FromUtf8Error) -> String {
+    name.as_bytes().escape_ascii().to_string()
+}
 
 pub(super) fn numbers(all: &[u64]) -> Vec<u8> {
     all.iter().flat_map(|number| number.to_le_bytes()).collect()

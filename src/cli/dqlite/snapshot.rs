@@ -5,14 +5,13 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::path::Path;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
-use crate::node::salvage::Salvaged;
 use quire_base::MemberInfo;
 
 use super::encoding::{FORMAT, Fields as _, checksum, encode_members, numbers, padded};
-use super::pages::{JOURNAL_AT, Pages, page_size};
+use super::pages::{Extracted, JOURNAL_AT, Pages, page_size};
 
 const LZ4: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
@@ -20,7 +19,7 @@ const WAL_HEADER_BYTES: u64 = 32;
 const FRAME_HEADER_BYTES: u64 = 24;
 
 /// dqlite reads every database with this page size.
-const PAGE_BYTES: usize = 4096;
+pub(super) const PAGE_BYTES: usize = 4096;
 
 pub(super) fn members(meta: &Path) -> Result<Vec<MemberInfo>> {
     let mut bytes = &std::fs::read(meta)?[..];
@@ -66,20 +65,18 @@ fn apply_wal(wal: &mut dyn Read, bytes: u64, name: &str, pages: &mut Pages) -> R
 }
 
 /// Writes the directory of a dqlite that has only a snapshot.
-pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Salvaged]) -> Result<()> {
+pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Extracted]) -> Result<()> {
     let (format, term, index) = (u64::from(FORMAT), 1, 1);
     let name = format!("snapshot-{term}-{index}-1");
-    let databases: Vec<_> =
-        databases.iter().filter(|it| it.pages > 0 || it.lost.is_some()).collect();
     let head = numbers(&[format, databases.len() as u64]);
-    let size = |it: &&Salvaged| head_of(it).len() as u64 + bytes_of(it);
+    let size = |it: &Extracted| head_of(it).len() as u64 + bytes_of(it);
     let bytes = head.len() as u64 + databases.iter().map(size).sum::<u64>();
     // By default, dqlite 1.18 reads only a compressed snapshot, and only one that tells its size.
     let frame = FrameInfo::new().content_size(Some(bytes)).content_checksum(true);
     let file = File::create_new(dir.join(&name))?;
     let mut out = FrameEncoder::with_frame_info(frame.block_size(BlockSize::Max64KB), file);
     out.write_all(&head)?;
-    databases.into_iter().try_for_each(|database| write_database(&mut out, database))?;
+    databases.iter().try_for_each(|database| write_database(&mut out, database))?;
     out.finish()?.sync_all()?;
 
     let list = encode_members(members);
@@ -95,32 +92,22 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Salvaged]) 
     Ok(())
 }
 
-fn bytes_of(database: &Salvaged) -> u64 {
+fn bytes_of(database: &Extracted) -> u64 {
     u64::from(database.pages) * PAGE_BYTES as u64
 }
 
 /// Returns the name, the size, and the size of an empty write-ahead log.
-fn head_of(database: &Salvaged) -> Vec<u8> {
+fn head_of(database: &Extracted) -> Vec<u8> {
     [padded([database.name.as_bytes(), &[0]].concat()), numbers(&[bytes_of(database), 0])].concat()
 }
 
-fn write_database(out: &mut impl Write, database: &Salvaged) -> Result<()> {
-    let Salvaged { name, pages, page_size, lost, .. } = database;
-    if let Some(why) = lost {
-        bail!("the database {name} is damaged ({why}): name another member's directory");
-    }
-    ensure!(*page_size == PAGE_BYTES, "{name} has pages of {page_size} bytes, dqlite {PAGE_BYTES}");
+fn write_database(out: &mut impl Write, database: &Extracted) -> Result<()> {
     out.write_all(&head_of(database))?;
-    let mut page = [0; PAGE_BYTES];
-    for number in 1..=*pages {
-        ensure!(
-            database.read(number, &mut page)?,
-            "page {number} of the database {name} is damaged: name another member's directory"
-        );
-        if number == 1 {
-            page[JOURNAL_AT..][..2].fill(2);
-        }
-        out.write_all(&page)?;
-    }
+    let mut file = File::open(&database.path)?;
+    let mut first = [0; PAGE_BYTES];
+    file.read_exact(&mut first)?;
+    first[JOURNAL_AT..][..2].fill(2);
+    out.write_all(&first)?;
+    io::copy(&mut file, out)?;
     Ok(())
 }

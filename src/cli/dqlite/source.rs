@@ -57,6 +57,15 @@ fn user_of(dir: &Path) -> Option<String> {
 }
 
 impl Source {
+    /// Fails if `dir` cannot be read, or if dqlite runs there.
+    pub(super) fn check_at_rest(dir: &Path) -> Result<()> {
+        fs::read_dir(dir).with_context(|| dir.display().to_string())?;
+        if let Some(process) = user_of(dir) {
+            bail!("{}: dqlite runs there, in process {process}: stop it first", dir.display());
+        }
+        Ok(())
+    }
+
     /// Reads and checks all but the snapshot's databases.
     pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<Source> {
         let shown = |name: &str| dir.join(name).display().to_string();
@@ -64,9 +73,6 @@ impl Source {
             all.map(|it| Ok(it?.file_name().to_string_lossy().into_owned())).collect()
         });
         let names: Vec<String> = names.with_context(|| dir.display().to_string())?;
-        if let Some(process) = user_of(dir) {
-            bail!("{}: dqlite runs there, in process {process}: stop it first", dir.display());
-        }
         // A crash can leave one of a snapshot's two files. The entries before it are still there then.
         let (whole, halves): (Vec<_>, Vec<_>) = [("", ".meta"), (".meta", "")]
             .into_iter()

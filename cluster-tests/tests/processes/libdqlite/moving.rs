@@ -57,7 +57,7 @@ fn move_all(command: &str, hosts: &[Host], new: &Path) -> Result<()> {
     replace_all(hosts, new, command)
 }
 
-fn replace_all(hosts: &[Host], new: &Path, suffix: &str) -> Result<()> {
+pub fn replace_all(hosts: &[Host], new: &Path, suffix: &str) -> Result<()> {
     for Host { dir, .. } in hosts {
         let old = dir.with_extension(suffix);
         fs::rename(dir, &old)?;
@@ -114,6 +114,7 @@ fn refuses(file: &Path, damaged: Option<&[u8]>, named: &Path, new: &Path) -> Res
     let name = named.file_name().context("its name")?.to_string_lossy();
     let complaint = said.split_once("quire: ").unwrap_or_default().1;
     ensure!(complaint.contains(&*name), "{file:?}, {:?} bytes: {said}", damaged.map(<[u8]>::len));
+    ensure!(complaint.contains("name only those of the other members"), "{said}");
     ensure!((contents(dir)?, file_names(parent)?) == before);
     Ok(fs::write(file, whole)?)
 }

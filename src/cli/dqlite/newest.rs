@@ -1,0 +1,116 @@
+//! Finds the newest among the directories of a cluster's members.
+//!
+//! *Invariant*: a directory without data, or a second mention of one, never counts as a member.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+
+use super::source::Source;
+use crate::node::hosted::HostDir;
+use quire_admin::process::{CommandError, note, say};
+use quire_base::MemberInfo;
+
+/// Advice for a member's directory that cannot be used.
+pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it out, and name only \
+                                        those of the other members";
+
+/// The state of a member's directory.
+pub(super) struct Log {
+    pub dir: PathBuf,
+    /// Term and index of the last entry.
+    last: (u64, u64),
+    pub members: Vec<MemberInfo>,
+    /// dqlite's clusters have no id.
+    cluster: Option<u64>,
+}
+
+impl Log {
+    pub(super) fn of_dqlite(source: &Source) -> Log {
+        let Source { dir, last, members, .. } = source.clone();
+        Log { dir, last, members, cluster: None }
+    }
+
+    pub(super) fn of_quire(path: &Path) -> Result<Log, CommandError> {
+        let dir = HostDir::new(path);
+        if let Some(name) = dir.file_of_dqlite()? {
+            return Err(CommandError::Usage(format!(
+                "{} has dqlite's file {name}: name the directories that Quire's library has used",
+                path.display()
+            )));
+        }
+
+        let unreadable = |error| {
+            let message = anyhow!("{}: {error}. {OTHER_MEMBERS}", path.display());
+            CommandError::Operation(message)
+        };
+        let last = dir.last_entry().map_err(|error| {
+            if error.is_configuration() { error.into() } else { unreadable(error) }
+        })?;
+        let Some(last) = last else {
+            return Ok(Log { dir: path.into(), last: (0, 0), members: Vec::new(), cluster: None });
+        };
+        let (cluster, members) = dir.cluster()?;
+        Ok(Log { dir: path.into(), last: (last.term, last.index), members, cluster: Some(cluster) })
+    }
+
+    fn is_of_other_cluster(&self, newest: &Log) -> bool {
+        if let Some((own, other)) = self.cluster.zip(newest.cluster) {
+            return own != other;
+        }
+        // A cluster begins with one member, which may have left since.
+        let is_listed = |it: &MemberInfo| newest.members.iter().any(|of| of.address == it.address);
+        self.members.len() > 1 && !self.members.iter().any(is_listed)
+    }
+
+    fn addresses(&self) -> String {
+        let addresses: Vec<&str> = self.members.iter().map(|it| it.address.as_str()).collect();
+        addresses.join(", ")
+    }
+}
+
+/// Prints how far each directory is, and returns the position of the newest.
+pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
+    let with_data = (0..logs.len()).filter(|at| !logs[*at].members.is_empty());
+    let Some(at) = with_data.rev().max_by_key(|at| logs[*at].last) else {
+        let dirs: Vec<String> = logs.iter().map(|it| it.dir.display().to_string()).collect();
+        return Err(CommandError::Usage(format!(
+            "{} has no cluster's data: name the directory that the program gives to the library. It \
+             has the file metadata1, and LXD's is database/global",
+            dirs.join(", ")
+        )));
+    };
+    let newest = &logs[at];
+
+    let mut counted = BTreeSet::new();
+    for log in logs {
+        let shown = log.dir.display();
+        if log.members.is_empty() {
+            say(format_args!("{shown}: no data"));
+            continue;
+        }
+        if log.is_of_other_cluster(newest) {
+            return Err(CommandError::Usage(format!(
+                "{} (members: {}) and {shown} (members: {}) are of different clusters: name only \
+                 the directories of the one to keep",
+                newest.dir.display(),
+                newest.addresses(),
+                log.addresses(),
+            )));
+        }
+        let (term, index) = log.last;
+        let mark = if std::ptr::eq(log, newest) { ", the newest" } else { "" };
+        say(format_args!("{shown}: term {term}, entry {index}{mark}"));
+        counted.insert(log.dir.canonicalize().unwrap_or_else(|_| log.dir.clone()));
+    }
+
+    let voters = newest.members.iter().filter(|it| it.votes()).count();
+    if counted.len() <= voters / 2 {
+        note(format_args!(
+            "warning: the cluster has {voters} voters, and one that you did not name may have newer \
+             writes: name the directories of all"
+        ));
+    }
+    Ok(at)
+}
