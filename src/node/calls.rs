@@ -126,6 +126,8 @@ pub(crate) struct Hooks {
     founding: OnceLock<Weak<Founding>>,
     /// Time when another founder last sent [`Question::Found`] while this node had no cluster.
     asked_at: Mutex<Option<Instant>>,
+    /// Address that the leader of a hosted cluster has last told this node.
+    inviter: Mutex<Option<String>>,
 }
 
 impl Hooks {
@@ -140,7 +142,19 @@ impl Hooks {
         let (founding, asked_at) = (OnceLock::new(), Mutex::new(None));
         Arc::new_cyclic(|own| {
             let own = own.clone();
-            Hooks { own, disk, log, executor, stored, list, member, gate, founding, asked_at }
+            Hooks {
+                own,
+                disk,
+                log,
+                executor,
+                stored,
+                list,
+                member,
+                gate,
+                founding,
+                asked_at,
+                inviter: Mutex::default(),
+            }
         })
     }
 
@@ -166,6 +180,9 @@ impl Hooks {
     /// with the same list of founders, and this node has no cluster yet, this node takes part.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let asked = NodeStatus::decode(body).map_err(PeerRefusal::new)?;
+        if asked.standing == FoundingState::Belongs {
+            *self.inviter.lock() = Some(asked.address.clone());
+        }
         let own = self.status_for(&asked.address);
         let founding = self.founding.get().and_then(Weak::upgrade);
         let agrees = !self.list.is_empty() && own.list == asked.list;
@@ -183,6 +200,11 @@ impl Hooks {
         // with the same list needs the id, and only until the cluster has a leader.
         let cluster = if agrees && own.standing == FoundingState::Founds { own.cluster } else { 0 };
         Ok(NodeStatus { cluster, ..own }.encode())
+    }
+
+    /// Returns where a hosted node that has lost its data can ask for the leader.
+    pub(crate) fn inviter(&self) -> Option<String> {
+        self.inviter.lock().clone()
     }
 
     /// Notes durably that this node has founded `cluster` alone.

@@ -310,13 +310,13 @@ impl Node {
         let member = Member::start_with(parts, config.clone());
         let running = Running { member: Some(member.clone()), threads: None };
         // Only after `running` exists: it stops the threads if this start is cancelled or fails.
+        if is_hosted {
+            hosted::founder::call(&member).await;
+        }
         let others = core.view().members.into_iter().filter(|member| member.id != stored.id);
         let mut unasked: Vec<String> = others.map(|member| member.address).collect();
         unasked.retain(|address| !config.known_addresses().contains(address));
         ended::ask(&unasked, &identity, &dialer).await;
-        if is_hosted {
-            hosted::founder::call(&member).await;
-        }
         check_not_ended(&*disk, &stored, &identity)?;
         let is_new_founder = founding::founds_alone(&config) && identity.cluster() == 0;
         let is_lone_copy = doubt.is_some() && core.view().members.len() == 1;
@@ -395,7 +395,7 @@ impl Node {
             registration::found(&member, &hooks).await?;
         }
         if is_hosted {
-            tasks.push(quire_base::spawn(hosted::emptied::readmit(member.clone())));
+            tasks.push(quire_base::spawn(hosted::emptied::invite(member.clone())));
         }
         let verification = Verification {
             cause: doubt,

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -159,6 +160,8 @@ func (h *host) run(command, argument string) (result any, err error) {
 		err = h.transaction(strings.Split(argument, "|"))
 	case "query":
 		err = h.db.QueryRow(argument).Scan(&result)
+	case "length":
+		err = h.db.QueryRow("SELECT length(?)", make([]byte, must(strconv.Atoi(argument)))).Scan(&result)
 	case "write":
 		go h.write()
 	case "check":

@@ -1,34 +1,40 @@
-//! Lets an emptied voter of a hosted cluster catch up.
+//! Lets an emptied member of a hosted cluster catch up.
 //!
-//! A voter that has lost its data takes no entries until the leader has removed its vote. Under
-//! `quire serve` it asks for that. A hosted node knows no address to ask at, so the leader acts on
-//! the voter's refusal.
+//! A member that has lost its data takes no entries until it has asked the leader to remove its
+//! vote. Under `quire serve` it has addresses from `--join` or `--cluster`. A hosted node has none,
+//! so the leader tells its own address to each member that refuses its connections.
 //!
-//! *Invariant*: the vote is removed by the same rules as if the voter had asked.
+//! *Invariant*: only the member's own request changes its role.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
+
 use crate::member::Member;
-use crate::member::membership::{JoinAnswer, Past};
+use crate::node::startup::founding::{ANSWER_MAX, FoundingState, NodeStatus};
+use crate::raft::messages::Question;
 
 const LOOK: Duration = Duration::from_millis(500);
 
-pub(crate) async fn readmit(member: Arc<Member>) {
+pub(crate) async fn invite(member: Arc<Member>) {
+    let network = member.network();
     loop {
         tokio::time::sleep(LOOK).await;
-        if member.leading_term().is_err() {
+        let leadership = member.leadership();
+        let Some((_, address)) = leadership.leader.filter(|(id, _)| *id == member.id()) else {
             continue;
-        }
+        };
 
-        let identity = member.network().identity();
-        let mut emptied = member.leadership().members;
-        emptied.retain(|other| other.votes() && identity.has_lost_its_data(other.id));
-        for voter in emptied {
-            let answer = member.admit_node(voter.id, Past::Fresh, &voter.address).await;
-            if let Some(JoinAnswer::Refused(why)) = answer {
-                tracing::debug!(node = voter.id, why, "cannot remove an emptied voter's vote yet");
-            }
-        }
+        let standing = FoundingState::Belongs;
+        let status = NodeStatus { standing, cluster: 0, id: 0, address, list: Vec::new() }.encode();
+        let refusing =
+            leadership.members.iter().filter(|it| network.identity().is_refused_by(it.id));
+        // An emptied voter refuses each call that has its id, so these have none.
+        let calls = refusing.map(|other| {
+            network.call_address(0, &other.address, Question::Found, status.clone(), ANSWER_MAX)
+        });
+        // A call that fails is repeated in the next round.
+        join_all(calls).await;
     }
 }

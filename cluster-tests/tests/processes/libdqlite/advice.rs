@@ -81,7 +81,9 @@ async fn each_database_that_is_refused_has_an_option() -> Result<()> {
 
     start_on(&mut hosts, &dir.join("new"), Library::Quire).await?;
     let client = Client::new([hosts[0].address.clone()], Default::default())?;
-    ensure!(client.databases().await? == ["app", "broken", "shop"]);
+    let mut names = client.databases().await?;
+    names.sort();
+    ensure!(names == ["app", "broken", "shop"], "{names:?}");
     for (name, value) in [("app", 7), ("broken", -1)] {
         ensure!(
             Raw::open(&hosts[0].address, name).await?.integer("SELECT v FROM t").await? == value

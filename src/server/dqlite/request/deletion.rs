@@ -59,7 +59,7 @@ impl DqliteConnection {
         }
 
         // One statement at a time, because the COMMIT may be in the middle of the script.
-        if !params.is_empty() {
+        if asks && !params.is_empty() {
             return Err(Failure::BindParameters.into());
         }
         let mut answer = Response::Result { last_insert_id: 0, rows_affected: 0 };
@@ -179,7 +179,8 @@ impl DqliteConnection {
     /// Creates the open database again if it is gone. In dqlite, the connections to a deleted
     /// database go on with an empty one, and hosts keep them in their pools.
     pub(super) async fn revive(&mut self) -> Result<(), Refusal> {
-        let Some(open) = self.open.as_ref().filter(|_| self.options.creates) else { return Ok(()) };
+        // Quire's own clients send Hello, and expect an error that says what has happened.
+        let Some(open) = self.open.as_ref().filter(|_| self.version == 0) else { return Ok(()) };
         let member = self.client.member();
         let name = open.session.name();
         if open.session.client_has_transaction() || member.catalog().by_name(name).is_some() {
