@@ -130,8 +130,10 @@ impl HostDir {
             return Err(NodeError::Configuration(self.lost_writes_advice()));
         }
 
-        let has_cluster = StoredIdentity::load(&*disk)?.is_some_and(|it| it.cluster.is_some());
-        if config.bootstrap && !has_cluster && self.was_member() {
+        let stored = StoredIdentity::load(&*disk)?.unwrap_or_default();
+        let has_cluster = stored.cluster.is_some();
+        let was_called = stored.joined || stored.silent;
+        if config.bootstrap && !has_cluster && (was_called || self.was_member()) {
             tracing::warn!(
                 "{} has no data, but was a member's: this node founds no cluster, and waits for the \
                  data of the others. To begin a new, empty cluster instead, stop the program, and \
