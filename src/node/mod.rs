@@ -310,21 +310,11 @@ impl Node {
         let member = Member::start_with(parts, config.clone());
         let running = Running { member: Some(member.clone()), threads: None };
         // Only after `running` exists: it stops the threads if this start is cancelled or fails.
-        if is_hosted {
-            hosted::founder::call(&member).await;
-        }
         let others = core.view().members.into_iter().filter(|member| member.id != stored.id);
         let mut unasked: Vec<String> = others.map(|member| member.address).collect();
         unasked.retain(|address| !config.known_addresses().contains(address));
         ended::ask(&unasked, &identity, &dialer).await;
         check_not_ended(&*disk, &stored, &identity)?;
-        let is_new_founder = founding::founds_alone(&config) && identity.cluster() == 0;
-        let is_lone_copy = doubt.is_some() && core.view().members.len() == 1;
-        // Other members may reach a hosted node only after its start has returned.
-        let listens_later = is_hosted && !listen.is_zero() && (is_new_founder || is_lone_copy);
-        if listens_later {
-            identity.other_clusters().listening().prepare();
-        }
         let members = Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() });
         let gate = program.map(|program| NodeGate::new(program, &member, members.clone(), &disk));
         let gate = gate.transpose()?;
@@ -343,6 +333,8 @@ impl Node {
             refused: Mutex::default(),
         });
         core.raft().run();
+        let listens_later =
+            is_hosted && hosted::founder::prepare(&member, doubt.is_some(), listen).await;
         let (stopping, _) = watch::channel(false);
         let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.demands_peers());
         let access = Access::open(member.clone(), tls.clone(), is_secure).await;
@@ -395,6 +387,7 @@ impl Node {
             registration::found(&member, &hooks).await?;
         }
         if is_hosted {
+            hosted::founder::call(&member).await;
             tasks.push(quire_base::spawn(hosted::emptied::invite(member.clone())));
         }
         let verification = Verification {

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{ELECTION_MAX, FOUNDERS, HostDir};
 use crate::member::Member;
@@ -25,6 +25,29 @@ use quire_base::limits;
 
 /// Interval at which a listening node checks if it was called.
 const LOOK: Duration = Duration::from_millis(20);
+
+/// Time limit for consensus to report the members that the log has.
+const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Makes clients wait, and returns true, if the node would lead alone and must listen first. It
+/// cannot listen within its start, because other members may reach it only afterwards.
+pub(crate) async fn prepare(member: &Member, is_copy: bool, listen: Duration) -> bool {
+    let identity = member.network().identity();
+    let has_cluster = identity.cluster() != 0;
+    let (view, changed) = member.core().watch_view();
+    if has_cluster && view.members.is_empty() {
+        // Consensus has only just started. A log without members is no error here.
+        let _ = timeout(MEMBERS_WAIT_MAX, changed).await;
+    }
+
+    let is_new_founder = member.config().bootstrap && !has_cluster;
+    let is_lone_copy = is_copy && member.core().view().members.len() == 1;
+    let must_listen = !listen.is_zero() && (is_new_founder || is_lone_copy);
+    if must_listen {
+        identity.other_clusters().listening().prepare();
+    }
+    must_listen
+}
 
 /// The task of a node that would lead alone: a new founder, or a lone member on a copy.
 pub(crate) struct Founder {

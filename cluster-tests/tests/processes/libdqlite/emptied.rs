@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use cluster_tests::raw::Raw;
-use cluster_tests::{file_names, leader_known_to, wait_for};
+use cluster_tests::{copy_dir, file_names, leader_known_to, wait_for};
 use quire_client::Client;
 
 use super::host::{Host, Library, kill, start, tls_flag};
@@ -43,6 +43,7 @@ async fn three_with_a_row(dir: &Path, flags: &[String]) -> Result<Vec<Host>> {
     start(&mut hosts, Library::Quire).await?;
     hosts[0].wait_for_roles("000").await?;
     hosts[0].insist("exec CREATE TABLE IF NOT EXISTS t AS SELECT 'kept' AS v").await?;
+    hosts[0].insist("exec PRAGMA user_version = 9").await?;
     for host in &hosts {
         wait_for("its list", async || Ok((listed_in_yaml(host)? == 3).then_some(()))).await?;
     }
@@ -68,7 +69,13 @@ async fn wait_until_caught_up(host: &mut Host) -> Result<()> {
     let has_all = |text: String| text.contains("joined = true") && !text.contains("lacks");
     let caught_up = async || Ok(has_all(fs::read_to_string(&identity)?).then_some(()));
     wait_for("the emptied member to catch up", caught_up).await?;
-    host.wait_for_roles("000").await.map(drop)
+    host.wait_for_roles("000").await?;
+
+    // A voter is listed before the two entries of its change are committed. These writes follow them.
+    for version in 1..=2 {
+        host.insist(&format!("exec PRAGMA user_version = {version}")).await?;
+    }
+    Ok(())
 }
 
 async fn each_catches_up(flags: &[String], dir: &Path, cases: &[(usize, Kept)]) -> Result<()> {
@@ -179,5 +186,31 @@ async fn a_new_founder_names_itself_in_its_first_answer() -> Result<()> {
     let node = Client::new([address.clone()], Default::default())?.at(address)?;
     let status = node.status().await?;
     ensure!(status.leader == status.node, "{status:?}");
+    Ok(())
+}
+
+/// A backup of the first member is from the time when it was alone. Restored, it would lead at once.
+#[tokio::test]
+#[ignore = "long"]
+async fn an_old_copy_of_the_first_member_answers_no_client() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let old = dir.path().join("old");
+    let mut hosts = Host::all(3, dir.path(), &[])?;
+    start(&mut hosts[..1], Library::Quire).await?;
+    hosts[0].kill().await?;
+    copy_dir(&hosts[0].dir.join("quire"), &old)?;
+    start(&mut hosts, Library::Quire).await?;
+    hosts[0].wait_for_roles("000").await?;
+    hosts[0].insist("exec CREATE TABLE IF NOT EXISTS t AS SELECT 'kept' AS v").await?;
+    hosts[0].insist("exec PRAGMA user_version = 9").await?;
+    hosts[0].kill().await?;
+    all_have_the_row(&mut hosts[1..]).await?;
+
+    fs::remove_dir_all(hosts[0].dir.join("quire"))?;
+    copy_dir(&old, &hosts[0].dir.join("quire"))?;
+    hosts[0].spawn(Library::Quire)?.ask("start").await?;
+    ensure!(Raw::open(&hosts[0].address, "shop").await.is_err());
+    all_have_the_row(&mut hosts[1..]).await?;
+    ensure!(listed_in_yaml(&hosts[1])? == 3 && listed_in_yaml(&hosts[2])? == 3);
     Ok(())
 }

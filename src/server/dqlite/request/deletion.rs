@@ -151,7 +151,10 @@ impl DqliteConnection {
     async fn delete(&mut self, cancel: &Cancel) -> Result<(), Refusal> {
         self.opened()?.deletion = Deletion::NotPossible;
         let dropped = self.drop_open_database().await;
-        if dropped.is_err() {
+        if dropped.as_ref().is_err_and(|refusal| refusal.code == code::OUTCOME_UNKNOWN) {
+            // The drop may still succeed, so no later answer may say that it was rolled back.
+            self.close();
+        } else if dropped.is_err() {
             // A failed COMMIT ends the transaction, so that no second COMMIT reports success.
             let session = &mut self.opened()?.session;
             session.roll_back("its database could not be deleted");
