@@ -40,6 +40,7 @@ pub use connection::{
     Request, RequestClock, Retention, RowSink, SqlError, Surplus,
 };
 pub use guard::is_reserved;
+pub(crate) use heap::ensure_installed as install_allocator;
 pub use heap::fail_allocation;
 pub(crate) use inputs::ReplayTime;
 pub use link::{Published, Seen, View};
