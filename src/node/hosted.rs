@@ -8,13 +8,13 @@
 
 pub(super) mod emptied;
 pub(super) mod founder;
+mod guard;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::Member;
 use crate::server::Listener;
 use quire_base::{Env, MemberInfo, NodeId, address};
 use quire_client::Dial;
@@ -23,18 +23,12 @@ use quire_config::{Config, Hosted};
 use quire_disk::{Disk, RealDisk};
 use quire_store::log::LogId;
 
+use self::founder::{ELECTION_MAX, FOUNDERS};
 use super::offline::{Offline, open_at_rest};
 use super::recovery::{losses, relist};
 use super::{Node, NodeError, StoredIdentity, Surroundings};
 
-/// A node with one of these ids founds a cluster, as in dqlite.
-const FOUNDERS: [NodeId; 2] = [1, 0x2dc1_7185_8c31_55be];
-
 const DATA: &str = "quire";
-
-/// dqlite reads this file first, and fails unless it begins with its format's number. A founder
-/// writes it only when it belongs to a cluster, so it also tells an emptied member from a new one.
-const GUARD: (&str, &[u8; 32]) = ("metadata1", b"Quire has this data, in quire/.\n");
 
 /// go-dqlite's list of the members. A new founder has only itself there.
 const MEMBERS_FILE: &str = "cluster.yaml";
@@ -51,13 +45,6 @@ const DATABASES_MAX: u32 = 100_000;
 /// Has room for SQLite's largest value. `limits.memory` still applies.
 const FRAME_BYTES_MAX: u64 = 1 << 30;
 
-/// Longest default of `timeouts.bootstrap`. A leader calls an absent member more than twice a
-/// second, whatever the latency is.
-pub(super) const LISTEN_MAX: Duration = Duration::from_secs(3);
-
-/// Time for which a start waits until the only voter leads.
-const ELECTION_MAX: Duration = Duration::from_secs(3);
-
 /// Returns the milliseconds since 1970, between a set bit and 21 random ones. Hosts expect the
 /// members in the order in which they have joined, and a node lists them by their ids.
 pub fn new_id() -> NodeId {
@@ -73,11 +60,6 @@ pub struct HostDir(PathBuf);
 impl HostDir {
     pub fn new(path: impl Into<PathBuf>) -> HostDir {
         HostDir(path.into())
-    }
-
-    /// Returns the directory that has the node's data directory `data` in it.
-    pub(crate) fn around(data: &Path) -> HostDir {
-        HostDir::new(quire_disk::directory_of(data))
     }
 
     pub fn path(&self) -> &Path {
@@ -127,7 +109,7 @@ impl HostDir {
             None => disk,
         };
         if self.data().join(losses::MARK).exists() && relist::pending(&*disk)?.is_none() {
-            return Err(NodeError::Configuration(self.lost_writes_advice()));
+            return Err(NodeError::Configuration(losses::advice_for_host(&self.data())));
         }
 
         let stored = StoredIdentity::load(&*disk)?.unwrap_or_default();
@@ -139,7 +121,7 @@ impl HostDir {
                  data of the others. To begin a new, empty cluster instead, stop the program, and \
                  remove {} and go-dqlite's info.yaml and {MEMBERS_FILE} there",
                 self.0.display(),
-                GUARD.0,
+                guard::NAME,
             );
             config.bootstrap = false;
             config.wait = true;
@@ -172,29 +154,11 @@ impl HostDir {
     }
 
     pub(crate) fn has_guard(&self) -> bool {
-        std::fs::read(self.0.join(GUARD.0)).is_ok_and(|content| content == GUARD.1)
+        guard::is_in(&self.0)
     }
 
     fn write_guard(&self) -> Result<(), NodeError> {
-        if self.has_guard() {
-            return Ok(());
-        }
-        let (name, content) = GUARD;
-        let beside = RealDisk::open_shared(&self.0).map_err(|error| self.wrong(error))?;
-        quire_disk::replace(&*beside, name, content).map_err(|error| self.wrong(error))
-    }
-
-    /// Says what to do with a directory that has the mark of [`losses`].
-    pub(crate) fn lost_writes_advice(&self) -> String {
-        let data = self.data();
-        format!(
-            "{data} may hold acknowledged writes that the other members lack. Do not empty it: \
-             `quire salvage {data}` saves its databases. Then move it away, and start the program \
-             again: the node gets the data of the others. If their data is the one to give up, stop \
-             them for good, and remove {data}/{mark}",
-            data = data.display(),
-            mark = losses::MARK,
-        )
+        guard::write(&self.0).map_err(|error| self.wrong(error))
     }
 
     /// Makes `members` the cluster from the next start on.
@@ -228,7 +192,7 @@ impl HostDir {
         for entry in self.0.read_dir().map_err(|error| self.wrong(error))? {
             let name = entry.map_err(|error| self.wrong(error))?.file_name();
             let name = name.to_string_lossy();
-            if is_of_dqlite(&name) && !(name == GUARD.0 && self.has_guard()) {
+            if is_of_dqlite(&name) && !(name == guard::NAME && self.has_guard()) {
                 return Ok(Some(name.into_owned()));
             }
         }
@@ -252,17 +216,6 @@ impl HostDir {
 
     fn wrong(&self, error: io::Error) -> NodeError {
         NodeError::Configuration(format!("{}: {error}", self.0.display()))
-    }
-}
-
-/// Lets a node that still listens decide, before it stops. A host may stop a new node that no client
-/// has used, and then recover its directory.
-pub(super) async fn finish_listening(member: &Member) {
-    let listening = member.network().identity().other_clusters().listening();
-    tokio::select! {
-        biased;
-        () = listening.wait_for_end() => {}
-        _ = member.wait_fatal() => {}
     }
 }
 

@@ -58,7 +58,8 @@ use quire_store::pages::Catalog;
 use calls::Hooks;
 use error::{REJOIN_ADVICE, cannot_open, failed};
 use gate::{NodeGate, Program};
-use hosted::founder::Founder;
+use hosted::emptied;
+use hosted::founder::{self, Founder};
 use in_process::InProcess;
 use memory_limit::default_memory_limit;
 use recovery::losses::LossWatch;
@@ -273,7 +274,7 @@ impl Node {
         let is_hosted = config.hosted.is_some();
         let listen = match 3 * timeouts.election_max {
             // The host's first request waits that long.
-            listen if is_hosted => listen.min(hosted::LISTEN_MAX),
+            listen if is_hosted => listen.min(founder::LISTEN_MAX),
             listen if has_directory => listen,
             _ => Duration::ZERO,
         };
@@ -333,8 +334,7 @@ impl Node {
             refused: Mutex::default(),
         });
         core.raft().run();
-        let listens_later =
-            is_hosted && hosted::founder::prepare(&member, doubt.is_some(), listen).await;
+        let listens_later = is_hosted && founder::prepare(&member, doubt.is_some(), listen).await;
         let (stopping, _) = watch::channel(false);
         let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.demands_peers());
         let access = Access::open(member.clone(), tls.clone(), is_secure).await;
@@ -387,8 +387,8 @@ impl Node {
             registration::found(&member, &hooks).await?;
         }
         if is_hosted {
-            hosted::founder::call(&member).await;
-            tasks.push(quire_base::spawn(hosted::emptied::invite(member.clone())));
+            founder::call(&member).await;
+            tasks.push(quire_base::spawn(emptied::invite(member.clone())));
         }
         let verification = Verification {
             cause: doubt,
@@ -484,7 +484,7 @@ impl Node {
     /// Stops the node without handing over its leadership or its vote. Use it when all nodes of the
     /// cluster stop. It does not stop the other nodes.
     pub async fn stop_with_cluster(self) {
-        hosted::finish_listening(&self.member).await;
+        founder::finish_listening(&self.member).await;
         let Node { member, disk, gate, stopping, serving, tasks, control, running, .. } = self;
         stopping.send_replace(true);
         // Waits until the clients have their answers. An error means that the serving task

@@ -12,7 +12,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use rusqlite::Connection;
 
-use crate::sqlite::functions;
+use crate::sqlite::{functions, install_allocator};
 use quire_base::sql::lexer::{is_any, quoted, tokens, unquote};
 
 /// Finds the indexes with an expression, a WHERE, or a generated column that is not stored.
@@ -32,6 +32,8 @@ pub(super) struct Schema(Connection);
 
 impl Schema {
     pub(super) fn open(path: &Path) -> Result<Schema> {
+        // An import starts a node afterwards, which warns if SQLite was used without its allocator.
+        install_allocator();
         let connection = Connection::open(path)?;
         functions::register(&connection)?;
         connection.execute_batch("PRAGMA synchronous = OFF")?;

@@ -3,10 +3,10 @@
 //! A host gives its first member the same id at every start, and that id means "found a cluster".
 //! So an emptied first member looks like a new one. Three things tell them apart:
 //!
-//! 1. The host's directory shows that the node was a member ([`super::HostDir::start`]).
+//! 1. The host's directory shows that the node was a member (`HostDir::start`).
 //! 2. Its cluster calls it while it listens ([`Founder`]).
 //! 3. Its cluster calls it later. The node has founded a cluster by then, and stops
-//!    ([`crate::node::recovery::losses`]). The other members call it before their own start
+//!    (`recovery::losses`). The other members call it before their own start
 //!    returns ([`call`]), so that their hosts do not find it first.
 //!
 //! *Invariant*: no client gets an answer before the node has decided.
@@ -17,11 +17,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{ELECTION_MAX, FOUNDERS, HostDir};
+use super::guard;
 use crate::member::Member;
 use crate::node::calls::Hooks;
 use crate::raft::messages::Question;
-use quire_base::limits;
+use quire_base::{NodeId, limits};
+
+/// A node with one of these ids founds a cluster, as in dqlite.
+pub(super) const FOUNDERS: [NodeId; 2] = [1, 0x2dc1_7185_8c31_55be];
+
+/// Longest default of `timeouts.bootstrap`. A leader calls an absent member more than twice a
+/// second, whatever the latency is.
+pub(crate) const LISTEN_MAX: Duration = Duration::from_secs(3);
+
+/// Time for which a start waits until the only voter leads.
+pub(super) const ELECTION_MAX: Duration = Duration::from_secs(3);
 
 /// Interval at which a listening node checks if it was called.
 const LOOK: Duration = Duration::from_millis(20);
@@ -103,9 +113,9 @@ impl Founder {
     }
 
     async fn write_guard(&self) -> Result<(), String> {
-        let dir = HostDir::around(&self.member.config().data_dir);
-        let written = self.member.env().executor.blocking(move || dir.write_guard()).await;
-        written.ok_or(STOPPING)?.map_err(|error| error.to_string())
+        let dir = quire_disk::directory_of(&self.member.config().data_dir).to_owned();
+        let written = self.member.env().executor.blocking(move || guard::write(&dir)).await;
+        written.ok_or(STOPPING)?.map_err(|error| format!("{}: {error}", guard::NAME))
     }
 }
 
@@ -123,5 +133,16 @@ pub(crate) async fn call(member: &Member) {
         // The call has its effect there, so the answer does not matter.
         let _ =
             network.call(founder.id, &founder.address, Question::Ping, Bytes::new(), limit).await;
+    }
+}
+
+/// Lets a node that still listens decide, before it stops. A host may stop a new node that no client
+/// has used, and then recover its directory.
+pub(crate) async fn finish_listening(member: &Member) {
+    let listening = member.network().identity().other_clusters().listening();
+    tokio::select! {
+        biased;
+        () = listening.wait_for_end() => {}
+        _ = member.wait_fatal() => {}
     }
 }

@@ -6,6 +6,7 @@
 //! the logs. A stopped member does not start again, so its data stays as it is.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,7 +18,6 @@ use quire_disk::{self, Disk};
 use quire_store::log::{Log, LogId};
 
 use crate::node::error::{NodeError, failed};
-use crate::node::hosted::HostDir;
 
 /// File with the spans of the terms.
 const TERMS: &str = "terms";
@@ -36,6 +36,17 @@ pub(crate) const HOLDS: &str = "this data directory holds acknowledged writes th
 const SECOND_CLUSTER: &str = "another cluster lists this node as its member, so `bootstrap` has \
     founded a second cluster, and the first one lacks its writes: stop the node, save them with \
     `quire salvage DIR`, and start it with an empty directory and --join instead of --bootstrap";
+
+/// Says what to do with the marked data directory of a hosted node.
+pub(crate) fn advice_for_host(data: &Path) -> String {
+    let data = data.display();
+    format!(
+        "{data} may hold acknowledged writes that the other members lack. Do not empty it: `quire \
+         salvage {data}` saves its databases. Then move it away, and start the program again: the \
+         node gets the data of the others. If their data is the one to give up, stop them for good, \
+         and remove {data}/{MARK}"
+    )
+}
 
 /// Body of [`Inquiry::Stop`]: the member's last committed entry.
 pub(crate) fn encode_stop(committed: LogId) -> Vec<u8> {
@@ -128,7 +139,7 @@ impl LossWatch {
         if let Some(Err(error)) = self.member.env().executor.blocking(move || mark(&*disk)).await {
             tracing::warn!(%error, "cannot store that this node must not start again");
         }
-        let advice = HostDir::around(&self.member.config().data_dir).lost_writes_advice();
+        let advice = advice_for_host(&self.member.config().data_dir);
         let why =
             "another cluster lists this node as its member, so it has founded a second cluster";
         self.member.catalog().node_end().fail(&format!("{why}. {advice}"));

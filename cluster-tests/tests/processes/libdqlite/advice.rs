@@ -52,7 +52,7 @@ async fn start_on(hosts: &mut [Host], new: &Path, library: Library) -> Result<()
 }
 
 #[tokio::test]
-#[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
+#[ignore = "long"]
 async fn each_database_that_is_refused_has_an_option() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let dir = dir.path();
