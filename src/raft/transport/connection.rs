@@ -8,7 +8,7 @@
 //! its checksum.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::io;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -101,6 +101,8 @@ struct KnownMembers {
     standings: BTreeMap<NodeId, Standing>,
     /// Last refusal by each member, so that a repeated reason is logged once.
     refusals: BTreeMap<NodeId, String>,
+    /// Members that have refused the last connection, also for a reason that is not logged.
+    refusing: BTreeSet<NodeId>,
     /// Lease that each member grants a leader, in milliseconds; 0 for a member that reports none.
     leases: BTreeMap<NodeId, u32>,
 }
@@ -173,7 +175,8 @@ impl Identity {
         };
         let mut known = self.members.lock();
         known.standings = members.iter().map(|of| (of.id, standing(of))).collect();
-        let KnownMembers { standings, refusals, leases } = &mut *known;
+        let KnownMembers { standings, refusals, refusing, leases } = &mut *known;
+        refusing.retain(|id| standings.contains_key(id));
         refusals.retain(|id, _| standings.contains_key(id));
         leases.retain(|id, _| standings.contains_key(id));
         self.promises.learn(members);
@@ -185,7 +188,7 @@ impl Identity {
 
     /// True if the member has refused the last connection from this node.
     pub(crate) fn is_refused_by(&self, node: NodeId) -> bool {
-        self.members.lock().refusals.contains_key(&node)
+        self.members.lock().refusing.contains(&node)
     }
 
     /// Records a member's answer to a [`Hello`], the first frame of a connection. Logs a refusal if
@@ -194,8 +197,12 @@ impl Identity {
         let mut known = self.members.lock();
         let Some(Rejection { cause, reason }) = refusal else {
             known.refusals.remove(&node);
+            known.refusing.remove(&node);
             return;
         };
+        if known.standings.contains_key(&node) {
+            known.refusing.insert(node);
+        }
         let new = known.refusals.get(&node).is_none_or(|before| before != reason);
         if new && *cause != Cause::NotListedYet && known.standings.contains_key(&node) {
             known.refusals.insert(node, reason.to_owned());
