@@ -180,7 +180,9 @@ impl Hooks {
     /// with the same list of founders, and this node has no cluster yet, this node takes part.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let asked = NodeStatus::decode(body).map_err(PeerRefusal::new)?;
-        if asked.standing == FoundingState::Belongs {
+        let member = self.member.get().and_then(Weak::upgrade);
+        let is_hosted = member.is_some_and(|member| member.config().hosted.is_some());
+        if is_hosted && asked.standing == FoundingState::Belongs {
             *self.inviter.lock() = Some(asked.address.clone());
         }
         let own = self.status_for(&asked.address);

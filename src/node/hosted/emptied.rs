@@ -2,7 +2,8 @@
 //!
 //! A member that has lost its data takes no entries until it has asked the leader to remove its
 //! vote. Under `quire serve` it has addresses from `--join` or `--cluster`. A hosted node has none,
-//! so the leader tells its own address to each member that refuses its connections.
+//! so the leader tells its own address to each member that refuses its connections. An old copy
+//! from the time when its node was alone learns of the other members in the same way.
 //!
 //! *Invariant*: only the member's own request changes its role.
 
@@ -15,7 +16,7 @@ use crate::member::Member;
 use crate::node::startup::founding::{ANSWER_MAX, FoundingState, NodeStatus};
 use crate::raft::messages::Question;
 
-const LOOK: Duration = Duration::from_millis(500);
+const LOOK: Duration = Duration::from_millis(200);
 
 pub(crate) async fn invite(member: Arc<Member>) {
     let network = member.network();

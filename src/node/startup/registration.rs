@@ -259,7 +259,7 @@ impl Registration {
         let members = leadership.members.into_iter().filter(|member| member.id != self.id);
         let mut all: Vec<String> = members.map(|member| now(member.id, member.address)).collect();
         all.extend(self.known.iter().cloned());
-        all.extend(self.hooks.inviter().filter(|_| self.member.config().hosted.is_some()));
+        all.extend(self.hooks.inviter());
         all.extend(leader);
         all.retain(|address| *address != self.address);
         let mut seen = std::collections::BTreeSet::new();

@@ -151,6 +151,10 @@ impl Verification {
         while !trust.is_sure() {
             let own = self.member.progress().await?;
             self.add_addresses(&mut addresses, &own.members);
+            // A hosted node has no `--join`, and its copy may be older than all other members.
+            if addresses.len() < ADDRESSES_MAX {
+                addresses.extend(self.hooks.inviter());
+            }
             if self.promises().is_silent() {
                 self.end_if_alone(&addresses);
                 sleep(ASK_PAUSE).await;
