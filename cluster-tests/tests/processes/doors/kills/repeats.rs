@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::chaos::relay::{Link, Relay};
+use cluster_tests::tools::last_release;
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -84,11 +85,27 @@ impl Faults {
     }
 }
 
-/// Runs a scenario in a cluster where a follower outlasts a silent leader for a while.
+/// Returns a cluster in which a follower outlasts a silent leader for a while.
+fn patient() -> Options {
+    Options::new(3).set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms")
+}
+
 async fn run_patiently(scenario: &str) -> Result<()> {
-    let options =
-        Options::new(3).set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
-    Faults::start(options).await?.run(scenario).await
+    Faults::start(patient()).await?.run(scenario).await
+}
+
+/// Leaves only node `older` on release 0.15. Node 1 leads first, and the client uses node 2.
+/// Node 3 leads next, because node 2 lacks the last commits.
+async fn run_during_upgrade(older: usize) -> Result<()> {
+    let mut faults = Faults::start(Options { program: Some(last_release()?), ..patient() }).await?;
+    faults.cluster.upgrade();
+    for id in (1..=3).filter(|id| *id != older) {
+        faults.cluster.stop(id)?;
+        faults.cluster.restart(id)?;
+        faults.cluster.wait_for_leader().await?;
+    }
+    faults.cluster.transfer(Some(1)).await?;
+    faults.run("older").await
 }
 
 /// The leader commits each kind of request, and the connection breaks before the answers arrive.
@@ -112,6 +129,20 @@ async fn the_next_leader_gives_the_lost_answer() -> Result<()> {
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn an_answer_that_cannot_be_fetched_is_unknown() -> Result<()> {
     run_patiently("unknown").await
+}
+
+/// A leader of 0.15 commits without storing an id, and dies. A repeat would write each row twice.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_write_at_an_older_leader_is_not_repeated() -> Result<()> {
+    run_during_upgrade(1).await
+}
+
+/// The next leader runs 0.15. It would ignore the id, and write each row twice.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn an_older_leader_gets_no_repeat() -> Result<()> {
+    run_during_upgrade(3).await
 }
 
 /// Without any fault, a client must not notice that a follower gives ids to its requests.
