@@ -63,18 +63,18 @@ impl Effect {
     }
 }
 
-/// Place of a statement in its request.
+/// Place of a statement in relation to the transaction of its request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    BeforeTransaction,
-    InTransaction,
-    AfterTransaction,
+    Before,
+    Inside,
+    After,
 }
 
 impl Repeat {
     /// Judges the statements that a request runs in a new session.
     pub(crate) fn of<'a>(statements: impl IntoIterator<Item = (&'a str, Needs)>) -> Repeat {
-        let mut phase = Phase::BeforeTransaction;
+        let mut phase = Phase::Before;
         let mut may_write = false;
         // True while the last statement can have run only inside the transaction.
         let mut is_inside = false;
@@ -85,26 +85,26 @@ impl Repeat {
         for (sql, needs) in statements {
             is_inside = needs == Needs::Transaction || (is_inside && needs == Needs::Success);
             match (phase, Effect::of(sql)) {
-                (_, Effect::Setting) | (Phase::InTransaction, Effect::Read) => {}
+                (_, Effect::Setting) | (Phase::Inside, Effect::Read) => {}
                 (_, Effect::Read) => reads_outside = true,
-                (Phase::BeforeTransaction, Effect::Write) => {
+                (Phase::Before, Effect::Write) => {
                     writes = true;
                     commits = true;
-                    phase = Phase::AfterTransaction;
+                    phase = Phase::After;
                 }
-                (Phase::BeforeTransaction, Effect::Begin) => {
+                (Phase::Before, Effect::Begin) => {
                     may_write = is_plain_begin(sql);
                     is_inside = true;
-                    phase = Phase::InTransaction;
+                    phase = Phase::Inside;
                 }
                 // Any other write would commit by itself if BEGIN failed, or after a rollback.
-                (Phase::InTransaction, Effect::Write) if is_inside && may_write => writes = true,
-                (Phase::InTransaction, Effect::Commit) => {
+                (Phase::Inside, Effect::Write) if is_inside && may_write => writes = true,
+                (Phase::Inside, Effect::Commit) => {
                     commits = true;
-                    phase = Phase::AfterTransaction;
+                    phase = Phase::After;
                 }
-                (Phase::InTransaction | Phase::AfterTransaction, Effect::Rollback) => {
-                    phase = Phase::AfterTransaction;
+                (Phase::Inside | Phase::After, Effect::Rollback) => {
+                    phase = Phase::After;
                 }
                 _ => return Repeat::Never,
             }
