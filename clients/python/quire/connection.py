@@ -242,6 +242,8 @@ class Connection:
         """Begins a transaction if `sqlite3` would. Returns true if it has begun one."""
         if session.in_transaction or self._autocommit is True:
             return False
+        if is_dml:
+            session.check_may_write()
         if self._autocommit is False:
             session.begin_later()
         elif not is_dml or self._isolation_level is None:

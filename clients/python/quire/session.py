@@ -19,7 +19,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from . import doubt, errors, sql, wire
+from . import doubt, errors, retry, sql, wire
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 from .link import Cluster, Link, LinkLost, TlsFailed
 from .sql import Kind, Statement
@@ -66,6 +66,8 @@ class Session:
         self._changes = 0
         # Error of the last commit, until the application goes on with a write, BEGIN or ROLLBACK.
         self._commit_error: tuple[type, str] | None = None
+        # Set if `sqlite3` would have kept the transaction open after that error.
+        self._seems_open = False
         self._call_lock = threading.Lock()
         # Stays set after an interrupt. So the next call cleans up even after a second interrupt.
         self._is_unfinished = False
@@ -121,9 +123,11 @@ class Session:
         """Runs any one statement."""
         kind, transaction = statement.kind, self._transaction
         answer = wire.Answer()
-        # A program may look at the data before it repeats a failed commit. That must fail again.
-        if transaction is not None or kind not in (Kind.READ, Kind.COMMIT):
+        if kind is Kind.WRITE:
+            self.check_may_write()
+        elif kind in (Kind.ROLLBACK, Kind.SAVEPOINT) and transaction is None:
             self._commit_error = None
+
         if not statement.text:
             pass
         elif kind is Kind.COMMIT and self._commit_error is not None:
@@ -134,6 +138,7 @@ class Session:
             return self._begin_by_savepoint(statement, request)
         elif transaction is None and kind is Kind.WRITE:
             answer = self._write_once(statement, request)
+            self._commit_error = None
         elif transaction is None:
             answer = self._repeat(lambda: self._try_without_id(statement, request))
         elif kind is Kind.ROLLBACK:
@@ -143,6 +148,15 @@ class Session:
         else:
             return self._run_in_transaction(transaction, statement, request)
         return answer, LastRowid(self._rowid)
+
+    def check_may_write(self) -> None:
+        """Refuses a write that the program may take for a part of its failed transaction.
+
+        With `sqlite3`, a program can add a missing parent after a failed commit, and commit again.
+        Here that second commit would store the parent alone.
+        """
+        if self._commit_error is not None and self._seems_open:
+            raise TransactionRolledBack(f"{self._commit_error[1]}: call rollback() first")
 
     def begin_later(self) -> None:
         """Begins a deferred transaction. BEGIN is sent before its first statement."""
@@ -158,13 +172,16 @@ class Session:
 
     def commit(self) -> None:
         """Commits the open transaction, if there is one. An error ends the transaction, too."""
+        # Programs for `sqlite3` retry a failed commit. The retry must not report success.
+        if self._commit_error is not None:
+            self._end_transaction()
+            kind, message = self._commit_error
+            raise kind(message)
         if self._transaction is None:
-            # Programs for `sqlite3` retry a failed commit. The retry must not report success.
-            if self._commit_error is not None:
-                kind, message = self._commit_error
-                raise kind(message)
             return
+
         self._commit_error = OutcomeUnknown, "the commit was interrupted, so check the data"
+        self._seems_open = False
         try:
             self._commit_once(self._transaction)
         except OutcomeUnknown as error:
@@ -173,6 +190,7 @@ class Session:
             raise
         except sqlite3.Error as error:
             self._commit_error = TransactionRolledBack, f"the commit has failed already: {error}"
+            self._seems_open = _leaves_open_in_sqlite(error)
             self._end_transaction()
             raise
         self._transaction.is_committed = True
@@ -363,6 +381,8 @@ class Session:
         last_rowid = LastRowid(self._rowid)
         transaction.record(Step(statement, request, _describe(statement, answer), last_rowid))
         transaction.follow_savepoints(statement)
+        if statement.kind is Kind.WRITE:
+            self._commit_error = None
         # SQLite ignores `PRAGMA foreign_keys` in a transaction.
         if statement.kind is Kind.SETTING and statement.name != "foreign_keys":
             transaction.settings[statement.name] = request
@@ -462,6 +482,13 @@ class Session:
                 text = step.statement.text[:60]
                 raise SessionLost(f"{lost}, and the replay of {text!r} gave another result")
             rowid.value = self._rowid
+
+
+def _leaves_open_in_sqlite(error: sqlite3.Error) -> bool:
+    """True for the errors of a COMMIT after which SQLite's own transaction is still open."""
+    if isinstance(error, sqlite3.IntegrityError):
+        return not retry.is_conflict(error)
+    return getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_BUSY
 
 
 @contextlib.contextmanager

@@ -239,6 +239,21 @@ class Connections(NodeTest):
         self.assertFalse(shop.in_transaction)
         self.assertEqual(shop.execute("SELECT * FROM t").fetchall(), [])
 
+    def test_a_repair_after_a_failed_commit_is_not_stored_alone(self):
+        self.connect().execute("CREATE TABLE t(a PRIMARY KEY, b REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
+        for options in [{}, {"isolation_level": "IMMEDIATE"}, {"autocommit": False}]:
+            shop = self.connect(foreign_keys=True, **options)
+            shop.execute("INSERT INTO t VALUES (1, 2)")
+            self.assertRaises(quire.IntegrityError, shop.commit)
+            self.assertRaises(quire.TransactionRolledBack, shop.execute, "INSERT INTO t VALUES (2, NULL)")
+            shop.execute("PRAGMA recursive_triggers = ON")
+            self.assertRaises(quire.Error, shop.execute, "nonsense")
+            self.assertRaises(quire.TransactionRolledBack, shop.commit)
+
+            shop.rollback()
+            self.assertEqual(shop.execute("DELETE FROM t").rowcount, 0)
+            shop.commit()
+
     def test_a_transaction_that_the_node_ended_stays_ended(self):
         shop = self.connect()
         shop.execute("CREATE TABLE t(n UNIQUE)")

@@ -1,18 +1,21 @@
 """The connection and its cursor. Django imports `DatabaseWrapper` from this module."""
 
+import contextlib
 import os
 import sqlite3
 import urllib.parse
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, ClassVar
 
 from django.core.exceptions import ImproperlyConfigured  # type: ignore[import-untyped]
+from django.db import DatabaseError  # type: ignore[import-untyped]
 from django.db.backends.base.client import BaseDatabaseClient  # type: ignore[import-untyped]
 from django.db.backends.sqlite3 import base, features, introspection  # type: ignore[import-untyped]
 from django.utils.asyncio import async_unsafe  # type: ignore[import-untyped]
 
 from ..connection import Connection, Cursor
 from ..credentials import FILE_OPTIONS
+from ..errors import TransactionRolledBack
 from .creation import DatabaseCreation
 from .settings import addresses_of
 
@@ -99,6 +102,27 @@ class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]
 
     def create_cursor(self, name: str | None = None) -> Cursor:
         return _Cursor(self.connection)
+
+    def _savepoint_rollback(self, sid: str) -> None:
+        with self._leaving_loss_to_commit():
+            super()._savepoint_rollback(sid)
+
+    def _savepoint_commit(self, sid: str) -> None:
+        with self._leaving_loss_to_commit():
+            super()._savepoint_commit(sid)
+
+    @contextlib.contextmanager
+    def _leaving_loss_to_commit(self) -> Iterator[None]:
+        """Lets an inner `atomic` end although the whole transaction is lost.
+
+        After an error here, the outer `atomic` would roll back and return as if it had committed.
+        This way its next statement or its commit fails.
+        """
+        try:
+            yield
+        except DatabaseError as error:
+            if not (self.in_atomic_block and isinstance(error.__cause__, TransactionRolledBack)):
+                raise
 
     def disable_constraint_checking(self) -> bool:
         return not self._set_foreign_keys("OFF")
