@@ -163,10 +163,17 @@ impl Source {
         for (at, ([number], name)) in open.iter().enumerate() {
             let mut read = || {
                 let bytes = fs::read(self.dir.join(name))?;
-                let is_being_made =
-                    at + 1 == open.len() && at > 0 && bytes.iter().all(|it| *it == 0);
-                let is_whole = bytes.len() >= OPEN_BYTES || is_being_made || self.may_be_torn;
-                ensure!(is_whole, "it is cut short{TORN}");
+                // dqlite gives a segment its size before it writes there. So a power cut can leave
+                // a short one, but only a bad copy leaves a short one with entries.
+                let is_empty = bytes.iter().all(|it| *it == 0);
+                if bytes.len() < OPEN_BYTES {
+                    ensure!(
+                        is_empty,
+                        "it is cut short: copy it again, or leave this directory out"
+                    );
+                    let is_being_made = at + 1 == open.len() && at > 0;
+                    ensure!(is_being_made || self.may_be_torn, "it is cut short{TORN}");
+                }
                 let (entries, is_torn) = segment::entries(&bytes, true, self.may_be_torn)?;
                 if !entries.is_empty() {
                     let follows = end.is_none_or(|end| end == (*number, false));

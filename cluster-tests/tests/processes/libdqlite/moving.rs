@@ -156,6 +156,11 @@ async fn a_damaged_or_cut_file_is_refused_by_its_name() -> Result<()> {
     older.filter(|it| *it != meta.0 && *it != snapshot.0).try_for_each(fs::remove_file)?;
     refuses(&snapshot.0, None, &snapshot.0, &new)?;
 
+    // An interrupted copy has lost acknowledged writes, whatever the operator takes it for.
+    fs::write(&open.0, &open.1[..used(open.1) / 2])?;
+    let cut = convert("import-dqlite", &[&hosts[0].dir], &new, &["--drop-torn-end"]);
+    ensure!(cut.is_err_and(|error| error.to_string().contains("copy it again")));
+
     // After a power cut, the last write may be unfinished. It was never acknowledged.
     let mut torn = open.1.to_vec();
     torn[used(open.1) - 100..].fill(0);
