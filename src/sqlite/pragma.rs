@@ -230,9 +230,16 @@ pub(crate) fn writes(sql: &str) -> bool {
 /// True when `statement` is dqlite's `PRAGMA delete_database`, which takes no argument. SQLite does
 /// not know it, so [`judge`] denies it.
 pub(crate) fn deletes_database(statement: &str) -> bool {
-    parse(statement).is_some_and(|(name, rest)| {
-        name.eq_ignore_ascii_case("delete_database") && quire_base::sql::is_blank(rest)
-    })
+    // With another schema before it, the PRAGMA must not delete the main database.
+    let mut words = quire_base::sql::tokens(skip_blank(statement)).skip(1);
+    let schema = words.next().filter(|_| words.next() == Some("."));
+    let is_of_main =
+        schema.is_none_or(|it| super::tokens::unquote(it).eq_ignore_ascii_case("main"));
+
+    is_of_main
+        && parse(statement).is_some_and(|(name, rest)| {
+            name.eq_ignore_ascii_case("delete_database") && quire_base::sql::is_blank(rest)
+        })
 }
 
 /// A value for one of the PRAGMAs that each session may set for itself.
@@ -316,6 +323,13 @@ pub(crate) fn is_setting(sql: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_main_database_can_be_deleted() {
+        assert!(deletes_database("PRAGMA delete_database;"));
+        assert!(deletes_database("pragma \"main\".delete_database"));
+        assert!(!deletes_database("PRAGMA temp.delete_database"));
+    }
 
     #[test]
     fn pragmas_that_only_inform_are_allowed_anywhere() {
