@@ -69,17 +69,14 @@ pub(crate) struct AttemptRunner {
 
 impl AttemptRunner {
     /// Returns `None` unless the request has an id of a follower.
-    pub(in crate::server::http) fn of(
-        call: &HttpRequest,
-        session: &JsonSession,
-    ) -> Option<Box<AttemptRunner>> {
+    pub(crate) fn of(call: &HttpRequest, session: &JsonSession) -> Option<Box<AttemptRunner>> {
         let running = call.running_attempt()?;
         let once = running.attempt.key.once(call, session.session.database_id()).ok();
         Some(Box::new(AttemptRunner { running, stage: Stage::Unused(once) }))
     }
 
     /// Begins a statement, like [`JsonSession::start`].
-    pub(in crate::server::http) async fn start(
+    pub(crate) async fn start(
         &mut self,
         session: &mut JsonSession,
         sql: &str,
