@@ -74,7 +74,7 @@ pub enum Command {
     Access(users::AdminArgs<users::AccessCommand>),
     /// Turn the recording of a database's changes on or off
     Changes(users::AdminArgs<users::ChangesCommand>),
-    /// Let the transactions of a database run side by side, without a change of its programs
+    /// Let the transactions of a database run side by side, if its programs repeat them
     Concurrent(users::AdminArgs<concurrent::ConcurrentCommand>),
     /// Choose who may keep embedded replicas of a database
     Replicas(users::AdminArgs<replicas::ReplicasCommand>),
