@@ -337,6 +337,15 @@ class Django(Patterns, NodeTest):
         TestCase._rollback_atomics(atomics)
         self.assert_account(0, runs=0)
 
+    def test_a_plain_atomic_reports_a_conflict_that_an_inner_block_has_hidden(self):
+        atomic = self.db.transaction.atomic
+        with self.assertRaisesRegex(self.db.OperationalError, "rolled back"), atomic():
+            self.add_and_read(None, 1, 30)
+            self.other.execute("UPDATE account SET n = n + 1 WHERE id = 1")
+            with contextlib.suppress(self.db.DatabaseError), atomic():
+                self.execute(None, "INSERT INTO entry(amount, balance) SELECT 1, 1")
+        self.assert_account(1, runs=0)
+
 
 @functools.cache
 def define_alchemy_models():
@@ -356,15 +365,6 @@ def define_alchemy_models():
         balance: Mapped[int]
 
     return Account, Entry
-
-    def test_a_plain_atomic_reports_a_conflict_that_an_inner_block_has_hidden(self):
-        atomic = self.db.transaction.atomic
-        with self.assertRaisesRegex(self.db.OperationalError, "rolled back"), atomic():
-            self.add_and_read(None, 1, 30)
-            self.other.execute("UPDATE account SET n = n + 1 WHERE id = 1")
-            with contextlib.suppress(self.db.DatabaseError), atomic():
-                self.execute(None, "INSERT INTO entry(amount, balance) SELECT 1, 1")
-        self.assert_account(1, runs=0)
 
 
 @needs("sqlalchemy")
