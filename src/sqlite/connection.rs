@@ -66,7 +66,7 @@ pub use error::SqlError;
 pub use imported::AllRows;
 pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
-pub(crate) use replay::Replayed;
+pub(crate) use replay::{Company, Replayed};
 pub use rows::{Column, Columns, Delivery, RowSink};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
@@ -343,7 +343,6 @@ impl Connection {
         if !self.guard.allows(prepared.needed) {
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
-        self.report_statement(&sql)?;
         Ok(prepared)
     }
 
@@ -606,6 +605,7 @@ impl Connection {
         if surplus == Surplus::Refused && params.len() > parameters {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
         }
+        self.report_statement(sql, params)?;
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
         if let Some(reporter) = &self.numbering.reporter
             && (ran.is_err() || Verb::of(sql) == Verb::Rollback)

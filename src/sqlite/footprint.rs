@@ -18,6 +18,27 @@ const INSTRUCTIONS_MAX: usize = 20_000;
 /// those rows, but not the ones that a REPLACE deletes.
 const REPORTED_DELETE: i64 = 0x01 | 0x40;
 
+/// The functions that can read the clock.
+const CLOCKS: [&str; 11] = [
+    "current_date",
+    "current_time",
+    "current_timestamp",
+    "date",
+    "datetime",
+    "julianday",
+    "strftime",
+    "time",
+    "timediff",
+    "unixepoch",
+    "uuidv7",
+];
+
+/// The instructions of an UPDATE that neither compares nor shows a value.
+const BLIND_UPDATE: &str = "Add Affinity Close Column Copy DeferredSeek Delete FinishSeek Halt \
+    HaltIfNull IdxDelete IdxGT IdxInsert IdxRowid Init Insert Int64 IntCopy Integer IsNull \
+    MakeRecord Noop NotExists Null OpenWrite Real RealAffinity Rowid SCopy SeekGE SeekRowid \
+    String8 Subtract TypeCheck Variable";
+
 /// Hash of a table's name. Two tables with one hash can only cause a needless conflict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct TableId(u64);
@@ -31,15 +52,25 @@ impl TableId {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Footprint {
     pub written: BTreeSet<TableId>,
-    /// Tables in which it goes from row to row, so that it can notice their order. Finding one row
-    /// by a unique key is no scan.
+    /// Rows that it reads or overwrites, as far as it names their rowids. Adding to a value is
+    /// neither, because additions give the same sum in any order.
+    pub looked_up: Vec<(TableId, Rowid)>,
+    /// Tables in which it reads or overwrites any other rows: in their order, by an index, or by
+    /// rowids that it computes.
     pub scanned: BTreeSet<TableId>,
-    /// Tables of which it reads or overwrites stored values. Adding to a value is neither, because
-    /// additions give the same sum in any order.
-    pub inspected: BTreeSet<TableId>,
+    pub may_read_clock: bool,
     /// Set for a write that takes values from other rows, or changes rows that SQLite's update hook
     /// does not report.
     pub has_hidden_effects: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rowid {
+    Literal(i64),
+    /// The value of the parameter with this number.
+    Parameter(i64),
+    /// That of the row which the transaction has just inserted.
+    LastInserted,
 }
 
 /// What the schema says about the pages that a program opens.
@@ -82,8 +113,8 @@ struct Cursor {
     may_write: bool,
     /// False for an index, and for a table WITHOUT ROWID.
     has_rowids: bool,
-    /// Set if it points to the row that the transaction has just inserted.
-    is_on_own_row: bool,
+    /// Set if the statement names the rowid of its row.
+    is_on_named_row: bool,
 }
 
 impl Footprint {
@@ -99,15 +130,21 @@ impl Footprint {
             return Ok(None);
         }
 
+        let may_read_clock = program.iter().any(|it| {
+            let name = it.p4.split('(').next().unwrap_or_default();
+            it.opcode == "Function" && CLOCKS.contains(&name)
+        });
+        let mut footprint = Footprint { may_read_clock, ..Footprint::default() };
+
         // Each trigger and each action of a foreign key has a program of its own, from address 0.
-        let mut footprint = Footprint::default();
         let mut reads_other_rows = false;
         for part in program.chunk_by(|_, next| next.address > 0) {
             reads_other_rows |= footprint.add(&without_bookkeeping(part), roots);
         }
         footprint.has_hidden_effects |= reads_other_rows && !footprint.written.is_empty();
         if !footprint.has_hidden_effects && only_adds(raw, &without_bookkeeping(&program))? {
-            footprint.inspected.clear();
+            footprint.looked_up.clear();
+            footprint.scanned.clear();
         }
         Ok(Some(footprint))
     }
@@ -124,6 +161,8 @@ impl Footprint {
                 cursors.extend(open(instruction, roots).map(|it| (instruction.p1, it)));
             }
             if instruction.opcode == "Clear" {
+                // A DELETE without a condition empties the table at once, and reports no rows.
+                self.scanned.extend(roots.tables.get(&instruction.p1));
                 self.has_hidden_effects = true;
                 continue;
             }
@@ -139,16 +178,26 @@ impl Footprint {
                     reads_other_rows |= !cursor.may_write;
                 }
                 "SeekRowid" => {
-                    cursor.is_on_own_row = program[..at].last().is_some_and(|before| {
-                        before.p4 == "last_insert_rowid(0)" && before.p3 == instruction.p3
-                    });
+                    let rowid = named_rowid(program, at);
+                    cursor.is_on_named_row = rowid.is_some();
+                    match rowid {
+                        Some(rowid) => self.looked_up.push((table, rowid)),
+                        None => drop(self.scanned.insert(table)),
+                    }
                 }
-                "Column" if !cursor.is_on_own_row => {
-                    self.inspected.insert(table);
+                "SeekGE" | "SeekLE" | "Found" | "NotFound" => {
+                    self.scanned.insert(table);
+                }
+                "Column" => {
+                    if !cursor.is_on_named_row {
+                        self.scanned.insert(table);
+                    }
                     reads_other_rows |= !cursor.may_write;
                 }
                 "Delete" => {
-                    self.inspected.insert(table);
+                    if cursor.has_rowids && !cursor.is_on_named_row {
+                        self.scanned.insert(table);
+                    }
                     // The entry of an index has no name in P4. It goes with its table's row.
                     let is_row = !instruction.p4.is_empty();
                     let is_reported = cursor.has_rowids && instruction.p2 & REPORTED_DELETE != 0;
@@ -205,6 +254,26 @@ fn without_bookkeeping(program: &[Instruction]) -> Vec<&Instruction> {
     kept
 }
 
+/// Returns the rowid that the `SeekRowid` at `at` looks for, unless that is computed.
+fn named_rowid(program: &[&Instruction], at: usize) -> Option<Rowid> {
+    let [.., load, seek] = program.get(..=at)? else { return None };
+    // Another branch of a CASE or of `coalesce()` would come here with another value.
+    let jumps_here = |it: &&Instruction| {
+        matches!(it.opcode.as_str(), "Goto" | "NotNull") && it.p2 == seek.address
+    };
+    if program.iter().any(jumps_here) {
+        return None;
+    }
+    match load.opcode.as_str() {
+        "Integer" if load.p2 == seek.p3 => Some(Rowid::Literal(load.p1)),
+        "Variable" if load.p2 == seek.p3 => Some(Rowid::Parameter(load.p1)),
+        "Function" if load.p3 == seek.p3 && load.p4 == "last_insert_rowid(0)" => {
+            Some(Rowid::LastInserted)
+        }
+        _ => None,
+    }
+}
+
 /// Returns `None` for a cursor on anything but the database `main`.
 fn open(instruction: &Instruction, roots: &Roots) -> Option<Cursor> {
     let is_stored = matches!(instruction.opcode.as_str(), "OpenRead" | "OpenWrite" | "ReopenIdx");
@@ -215,18 +284,16 @@ fn open(instruction: &Instruction, roots: &Roots) -> Option<Cursor> {
         table: *roots.tables.get(&instruction.p2)?,
         may_write: instruction.opcode == "OpenWrite",
         has_rowids: !instruction.p4.starts_with("k("),
-        is_on_own_row: false,
+        is_on_named_row: false,
     })
 }
 
 /// True for an UPDATE like `SET n = n + ?`: each column of the new row is the old one, plus or
 /// minus a value that does not come from the row.
 fn only_adds(raw: &rusqlite::Connection, program: &[&Instruction]) -> rusqlite::Result<bool> {
-    // Branches could choose another value. RETURNING and triggers get to see the sum.
-    let disturbs = |it: &&Instruction| {
-        matches!(it.opcode.as_str(), "Goto" | "NotNull" | "ResultRow" | "Program")
-    };
-    if program.iter().any(disturbs) || program.iter().all(|it| it.opcode != "Delete") {
+    // A condition, a CHECK, a trigger or RETURNING would see the sum.
+    let is_blind = |it: &&Instruction| BLIND_UPDATE.split(' ').any(|opcode| opcode == it.opcode);
+    if !program.iter().all(is_blind) || program.iter().all(|it| it.opcode != "Delete") {
         return Ok(false);
     }
 
@@ -274,15 +341,17 @@ mod tests {
         CREATE VIEW newest AS SELECT max(id) FROM o;
         CREATE TRIGGER g AFTER INSERT ON t BEGIN UPDATE i SET n = (SELECT * FROM newest); END";
 
-    /// Returns the tables that are written, scanned and inspected, and a `!` for hidden effects.
+    /// Returns the tables that are written, scanned, and used by rowid. A `!` stands for hidden
+    /// effects.
     fn describe(raw: &rusqlite::Connection, sql: &str) -> Option<String> {
         let footprint = Footprint::read(raw, &Roots::read(raw).unwrap(), sql).unwrap()?;
         let names = |tables: &BTreeSet<TableId>| -> String {
             let all = ["a", "i", "o", "sqlite_sequence", "t", "w"].into_iter();
             all.filter(|it| tables.contains(&TableId::of(it))).map(|it| &it[..1]).collect()
         };
-        let lists = [&footprint.written, &footprint.scanned, &footprint.inspected].map(names);
-        Some(lists.join("/") + if footprint.has_hidden_effects { "!" } else { "" })
+        let by_rowid = footprint.looked_up.iter().map(|(table, _)| *table).collect();
+        let lists = [&footprint.written, &footprint.scanned, &by_rowid];
+        Some(lists.map(names).join("/") + if footprint.has_hidden_effects { "!" } else { "" })
     }
 
     /// Another version of SQLite may compile other programs. This test then shows what has changed.
@@ -292,36 +361,46 @@ mod tests {
         raw.execute_batch(SCHEMA).unwrap();
         for (sql, expected) in [
             ("SELECT n FROM a WHERE id = ?", "//a"),
-            ("SELECT n FROM a WHERE k = 'ORDER BY'", "//a"),
-            ("SELECT n FROM a WHERE id = last_insert_rowid()", "//"),
-            ("SELECT n FROM a WHERE id IN (1, 2)", "//a"),
-            ("SELECT x FROM a WHERE n = 1 LIMIT 1", "/a/a"),
-            ("SELECT n FROM a WHERE id > ? LIMIT 1", "/a/a"),
+            ("SELECT 1 FROM a WHERE k = 'ORDER BY'", "/a/"),
+            ("SELECT n FROM a WHERE id = last_insert_rowid()", "//a"),
+            ("SELECT n FROM a WHERE id = coalesce(?, 1)", "/a/"),
+            ("SELECT n FROM a WHERE id = ? + 1", "/a/"),
+            ("SELECT n FROM a WHERE id IN (1, 2)", "/a/"),
+            ("SELECT x FROM a WHERE n = 1 LIMIT 1", "/a/"),
+            ("SELECT n FROM a WHERE id > ? LIMIT 1", "/a/"),
             ("SELECT * FROM newest", "/o/"),
             ("SELECT count(*) FROM o", "/o/"),
-            ("SELECT seq FROM sqlite_sequence", "/s/s"),
+            ("SELECT seq FROM sqlite_sequence", "/s/"),
             ("SELECT value FROM json_each(?)", "//"),
             ("INSERT INTO o(a) VALUES(?) RETURNING id", "os//"),
             ("INSERT INTO w VALUES(1, 2)", "w//"),
             ("INSERT INTO i(n) VALUES((SELECT n FROM a WHERE id = 1))", "i//a!"),
-            ("INSERT INTO t VALUES(1)", "it/io/i!"),
-            ("UPDATE a SET n = n - ? WHERE k = ?", "a//"),
-            ("UPDATE a SET n = n + 1.5, x = x - 1 WHERE id = 1", "a//"),
-            ("UPDATE a SET n = n + 1 WHERE id = 1 RETURNING n", "a//a"),
-            ("UPDATE a SET n = n + 1, x = NULL WHERE id = 1", "a//a"),
-            ("UPDATE a SET n = n * 2 + 1 WHERE id = 1 AND n > 0", "a//a"),
-            ("UPDATE a SET n = n + n WHERE id = 1", "a//a"),
-            ("UPDATE a SET n = x + 1 WHERE id = 1", "a//a"),
+            ("INSERT INTO t VALUES(1)", "it/io/!"),
+            ("UPDATE a SET x = x - ? WHERE k = ?", "a//"),
+            ("UPDATE a SET x = x + 1.5 WHERE id = 1", "a//"),
+            ("UPDATE a SET n = n - 1 WHERE id = 1", "a//a"),
+            ("UPDATE a SET x = x - 1 WHERE id = 1 AND x > 0", "a//a"),
+            ("UPDATE a SET x = x + 1 WHERE id = 1 RETURNING x", "a//a"),
+            ("UPDATE a SET x = NULL WHERE id = 1", "a//a"),
+            ("UPDATE a SET x = x * 2 + 1 WHERE id = 1", "a//a"),
+            ("UPDATE a SET x = x + x WHERE id = 1", "a//a"),
+            ("UPDATE a SET x = n + 1 WHERE id = 1", "a//a"),
             ("UPDATE a SET x = coalesce(x, 1) WHERE id = 1", "a//a"),
-            ("UPDATE a SET x = iif(x, 0, x + 1) WHERE id = 1", "a//a"),
-            ("UPDATE t SET n = 1 WHERE rowid = 1", "t//t"),
-            ("UPDATE w SET n = n + 1 WHERE k = 1", "w//w!"),
+            ("UPDATE a SET x = 1 WHERE k = 1", "a/a/"),
+            ("UPDATE w SET n = n + 1 WHERE k = 1", "w/w/!"),
             ("DELETE FROM t WHERE rowid = 1", "t//t"),
-            ("DELETE FROM t WHERE rowid < 5", "t/t/t"),
-            ("REPLACE INTO a(k) VALUES(1)", "a/o/ao!"),
+            ("DELETE FROM t WHERE rowid < 5", "t/t/"),
+            ("DELETE FROM w", "/w/!"),
+            ("REPLACE INTO a(k) VALUES(1)", "a/ao/!"),
         ] {
             assert_eq!(describe(&raw, sql).as_deref(), Some(expected), "{sql}");
         }
+
+        let sql = "SELECT (SELECT n FROM a WHERE id = 7), unixepoch() FROM t WHERE rowid = ?2";
+        let footprint = Footprint::read(&raw, &Roots::read(&raw).unwrap(), sql).unwrap().unwrap();
+        let rowids =
+            [(TableId::of("t"), Rowid::Parameter(2)), (TableId::of("a"), Rowid::Literal(7))];
+        assert_eq!((&footprint.looked_up[..], footprint.may_read_clock), (&rowids[..], true));
 
         raw.execute_batch("CREATE VIRTUAL TABLE f USING fts5(x, content = 'a')").unwrap();
         assert_eq!(describe(&raw, "SELECT max(rowid) FROM f"), None);

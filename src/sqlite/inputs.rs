@@ -1,5 +1,5 @@
 //! What a statement takes from outside of its database: the time, random bytes, and new rowids.
-//! A replay gives the statement the same again. The time is the exception: see [`ReplayTime`].
+//! A replay gives the statement the same again. It may also give the present time.
 //!
 //! *Invariant*: outside of [`Inputs::supply`], the time and the random functions are SQLite's own.
 #![allow(unsafe_code)]
@@ -17,13 +17,10 @@ pub(super) const ROWID_FUNCTION: &CStr = c"quire_rowid";
 /// Later random bytes of a statement differ in its replay. That is a conflict if the client saw them.
 const RANDOM_BYTES_MAX: usize = 64 << 10;
 
-/// The time that the statements of a replay get.
+/// The time that a statement gets in a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ReplayTime {
-    /// That of their first run. No other writer has had a turn since.
+pub(super) enum ReplayTime {
     Original,
-    /// The present. With their old time, they would go back in time behind another writer: a bid
-    /// would count after the auction has closed, and the newest row would not be the last.
     Present,
 }
 
@@ -31,6 +28,8 @@ pub(crate) enum ReplayTime {
 pub(super) struct Inputs {
     /// In SQLite's unit.
     now: Option<i64>,
+    /// The time of the first run, once a replay has begun.
+    original: Option<Option<i64>>,
     random: Vec<u8>,
     /// Bytes of `random` that this run has used.
     random_used: usize,
@@ -62,9 +61,13 @@ impl Inputs {
     /// Prepares another run of the statement.
     pub(super) fn rewind(&mut self, time: ReplayTime) {
         self.random_used = 0;
-        if time == ReplayTime::Present {
-            self.now = None;
-        }
+        let original = *self.original.get_or_insert(self.now);
+        self.now = original.filter(|_| time == ReplayTime::Original);
+    }
+
+    /// Returns the time that the statement has read in its first run.
+    pub(super) fn original_time(&self) -> Option<i64> {
+        self.original.unwrap_or(self.now)
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -42,7 +42,6 @@ pub use connection::{
 pub use guard::is_reserved;
 pub(crate) use heap::ensure_installed as install_allocator;
 pub use heap::fail_allocation;
-pub(crate) use inputs::ReplayTime;
 pub use link::{Published, Seen, View};
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};

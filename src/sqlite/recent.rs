@@ -1,7 +1,8 @@
 //! How the holders of the write slot have recently used a database's tables and rows.
 //!
 //! A concurrent transaction is *overtaken* if a higher rowid was committed before its own. Its rows
-//! then seem older than rows that were committed earlier. This record tells if that can matter.
+//! then seem older than rows that were committed earlier. So they do if it keeps an early time. This
+//! record tells if that can matter.
 //!
 //! Each use is noted with the version that its transaction would make. Uses that were rolled back
 //! stay in the record.
@@ -11,7 +12,8 @@
 
 use std::collections::BTreeMap;
 
-use super::footprint::{Footprint, TableId};
+use super::footprint::{Footprint, Rowid, TableId};
+use super::{Value, ValueRef};
 
 /// Limit of each of the two generations of rows.
 const ROWS_MAX: usize = 4096;
@@ -26,60 +28,106 @@ pub(super) struct RecentUse {
     older_rows: Rows,
     older_until: u64,
     unknown_until: u64,
+    /// The writers that may have read the clock.
+    clock: Uses,
 }
 
-type Rows = BTreeMap<(TableId, i64), Writes>;
+type Rows = BTreeMap<(TableId, i64), RowUse>;
+
+#[derive(Clone, Copy, Default)]
+struct RowUse {
+    reads: Uses,
+    writes: Uses,
+}
 
 #[derive(Default)]
 struct TableUse {
-    /// The last versions with such a use: see [`Footprint`].
+    /// The last version that has [scanned](Footprint::scanned) the table.
     scanned: u64,
-    inspected: u64,
-    /// The last writer of the table, and the latest of the earlier writers of its rows.
-    writes: Writes,
+    /// The last version that has changed rows of the table.
+    writer: u64,
+    /// The last other version that has read such a row, or has changed one that `writer` has read.
+    rival: u64,
 }
 
-/// The versions of the last writer, and of the one before it.
+/// The versions of the last two transactions with some kind of use.
 #[derive(Clone, Copy, Default)]
-struct Writes {
+struct Uses {
     last: u64,
     earlier: u64,
 }
 
-impl RecentUse {
-    pub(super) fn note_statement(&mut self, footprint: &Footprint, version: u64) {
-        for table in &footprint.scanned {
-            self.table(*table, version).scanned = version;
-        }
-        for table in &footprint.inspected {
-            self.table(*table, version).inspected = version;
+impl Uses {
+    fn note(&mut self, version: u64) {
+        if self.last != version {
+            *self = Uses { last: version, earlier: self.last };
         }
     }
 
-    pub(super) fn note_row(&mut self, table: TableId, rowid: i64, version: u64) {
-        if self.rows.len() >= ROWS_MAX {
-            self.note_unknown(self.older_until);
-            self.older_rows = std::mem::take(&mut self.rows);
-            self.older_until = version;
+    /// Returns the last use by another transaction than that of `version`.
+    fn other_than(self, version: u64) -> u64 {
+        if self.last == version { self.earlier } else { self.last }
+    }
+}
+
+impl RecentUse {
+    pub(super) fn note_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
+        if footprint.may_read_clock {
+            self.clock.note(version);
+        }
+        for table in &footprint.scanned {
+            self.table(*table, version).scanned = version;
         }
 
-        let older = || self.older_rows.get(&(table, rowid)).copied().unwrap_or_default();
-        let row = self.rows.entry((table, rowid)).or_insert_with(older);
-        if row.last != version {
-            *row = Writes { last: version, earlier: row.last };
+        for (table, rowid) in &footprint.looked_up {
+            let rowid = match *rowid {
+                Rowid::Literal(rowid) => Some(rowid),
+                Rowid::Parameter(number) => integer(params, number),
+                // No other transaction can have used that row.
+                Rowid::LastInserted => continue,
+            };
+            match rowid {
+                Some(rowid) => self.note_row(*table, rowid, version, |row| &mut row.reads),
+                None => self.table(*table, version).scanned = version,
+            }
         }
-        let earlier = row.earlier;
+    }
 
-        let writes = &mut self.table(table, version).writes;
-        if writes.last != version {
-            *writes = Writes { last: version, earlier: 0 };
-        }
-        writes.earlier = writes.earlier.max(earlier);
+    pub(super) fn note_write(&mut self, table: TableId, rowid: i64, version: u64) {
+        self.note_row(table, rowid, version, |row| &mut row.writes);
     }
 
     /// Notes that the transaction of this version may have used any table in any way.
     pub(super) fn note_unknown(&mut self, version: u64) {
         self.unknown_until = self.unknown_until.max(version);
+    }
+
+    fn note_row(
+        &mut self,
+        table: TableId,
+        rowid: i64,
+        version: u64,
+        kind: fn(&mut RowUse) -> &mut Uses,
+    ) {
+        if self.rows.len() >= ROWS_MAX {
+            self.note_unknown(self.older_until);
+            self.older_rows = std::mem::take(&mut self.rows);
+            self.older_until = version;
+        }
+        let older = || self.older_rows.get(&(table, rowid)).copied().unwrap_or_default();
+        let row = self.rows.entry((table, rowid)).or_insert_with(older);
+        kind(row).note(version);
+        let RowUse { reads, writes } = *row;
+        if writes.last != version {
+            return;
+        }
+
+        // Two additions to a value that neither transaction reads are no conflict.
+        let seen_writer = if reads.last == version { writes.earlier } else { 0 };
+        let rival = reads.other_than(version).max(seen_writer);
+        let used = self.table(table, version);
+        used.rival = if used.writer == version { used.rival.max(rival) } else { rival };
+        used.writer = version;
     }
 
     fn table(&mut self, table: TableId, version: u64) -> &mut TableUse {
@@ -88,6 +136,11 @@ impl RecentUse {
             self.note_unknown(version);
         }
         self.tables.entry(table).or_default()
+    }
+
+    /// True if another writer than that of `version` may have read the clock since `snapshot`.
+    pub(super) fn has_read_clock(&self, snapshot: u64, version: u64) -> bool {
+        self.unknown_until.max(self.clock.other_than(version)) > snapshot
     }
 
     /// Returns true if it can matter that the writes to `table`, by the transaction of `version`,
@@ -100,10 +153,18 @@ impl RecentUse {
 
         // "The newest row" would be another one than the last that was committed.
         let is_scanned = used.scanned > snapshot;
-        // The row keeps the value of this transaction, though a higher rowid says that another came
-        // later. That is harmless for a sum that no writer has looked at.
-        let shares_a_row = used.writes.last == version && used.writes.earlier > snapshot;
-        is_scanned || (shares_a_row && used.inspected > snapshot)
+        // One transaction has seen a row that the other has changed, but in the opposite order.
+        let shares_a_row = used.writer == version && used.rival > snapshot;
+        is_scanned || shares_a_row
+    }
+}
+
+/// Returns the parameter with this number, if it is an integer.
+fn integer(params: &[Value], number: i64) -> Option<i64> {
+    let at = usize::try_from(number).ok()?.checked_sub(1)?;
+    match params.get(at)?.as_ref().stored() {
+        ValueRef::Integer(integer) => Some(integer),
+        _ => None,
     }
 }
 
@@ -115,13 +176,14 @@ mod tests {
     #[test]
     fn a_forgotten_row_counts_as_shared() {
         let account = TableId::of("account");
-        let reads = Footprint { inspected: [account].into(), ..Footprint::default() };
+        let reads =
+            Footprint { looked_up: vec![(account, Rowid::Literal(1))], ..Footprint::default() };
         for bulk in [0, 5000, 20_000] {
             let mut recent = RecentUse::default();
-            recent.note_row(account, 1, 11);
-            (0..bulk).for_each(|rowid| recent.note_row(TableId::of("bulk"), rowid, 12));
-            recent.note_statement(&reads, 13);
-            recent.note_row(account, 1, 13);
+            recent.note_write(account, 1, 11);
+            (0..bulk).for_each(|rowid| recent.note_write(TableId::of("bulk"), rowid, 12));
+            recent.note_statement(&reads, &[], 13);
+            recent.note_write(account, 1, 13);
             assert!(recent.shows_order(account, 10, 13), "{bulk}");
             assert!(!recent.shows_order(account, 12, 13), "{bulk}");
         }

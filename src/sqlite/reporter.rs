@@ -1,7 +1,7 @@
 //! Reports what one connection writes and reads to its database's [`Rowids`], while concurrent
 //! transactions are open. SQLite's update hook calls this for each changed row.
 //!
-//! *Invariant*: a transaction that adds a row beside reserved rowids has reported all of its
+//! *Invariant*: a transaction that writes beside a concurrent one has reported all of its
 //! statements, or else that they are unknown.
 #![allow(unsafe_code)]
 
@@ -12,6 +12,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use rusqlite::ffi;
 
+use super::Value;
 use super::footprint::Footprint;
 use super::link::Link;
 use super::rowids::{Period, Rowids, Write};
@@ -66,13 +67,17 @@ impl Reporter {
     }
 
     /// Notes a statement of the open transaction. `None` if its footprint is not known.
-    pub(super) fn note_statement(&self, footprint: Option<&Footprint>) {
-        let period = footprint.map(|it| self.rowids.note_statement(it, self.next_version()));
+    pub(super) fn note_statement(&self, footprint: Option<&Footprint>, params: &[Value]) {
+        let period =
+            footprint.map(|it| self.rowids.note_statement(it, params, self.next_version()));
         let reported = &mut self.transaction.lock().reported;
         *reported = match period.map(Reported::AllStatements) {
             Some(all) if *reported == all || *reported == Reported::NoStatement => all,
             _ => Reported::NotAll,
         };
+        if *reported == Reported::NotAll && self.is_reporting() {
+            self.rowids.note_unknown(self.next_version());
+        }
     }
 
     /// Returns the largest rowid that the open transaction has inserted into `table`.
@@ -107,13 +112,13 @@ impl Reporter {
             }
         }
         if self.link.may_write() {
-            let reported_in = match transaction.reported {
-                Reported::AllStatements(period) => Some(period),
-                Reported::NoStatement | Reported::NotAll => None,
-            };
             let is_delete = operation == ffi::SQLITE_DELETE;
             let version = self.next_version();
-            self.rowids.note_write(&Write { table, rowid, is_delete, version, reported_in });
+            self.rowids.note_write(&Write { table, rowid, is_delete, version });
+            // The statement may have begun before any concurrent transaction did.
+            if transaction.reported == Reported::NotAll {
+                self.rowids.note_unknown(version);
+            }
         }
     }
 }

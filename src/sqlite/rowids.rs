@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 
+use super::Value;
 use super::footprint::{Footprint, TableId};
 use super::recent::RecentUse;
 
@@ -76,8 +77,6 @@ pub(super) struct Write<'a> {
     pub is_delete: bool,
     /// The version that its transaction will make.
     pub version: u64,
-    /// Set if [`Rowids::note_statement`] has got each statement of its transaction in one period.
-    pub reported_in: Option<Period>,
 }
 
 /// Keeps the counters alive. A transaction has it until its commit is applied: a transaction that
@@ -193,9 +192,14 @@ impl Rowids {
         Some(Reserved { rowids: self.clone(), table: table.into(), numbers, is_claimed: false })
     }
 
-    pub(super) fn note_statement(&self, footprint: &Footprint, version: u64) -> Period {
+    pub(super) fn note_statement(
+        &self,
+        footprint: &Footprint,
+        params: &[Value],
+        version: u64,
+    ) -> Period {
         let mut state = self.state.lock();
-        state.recent.note_statement(footprint, version);
+        state.recent.note_statement(footprint, params, version);
         state.period
     }
 
@@ -204,14 +208,9 @@ impl Rowids {
         if self.users() == 0 {
             return;
         }
-        state.recent.note_row(TableId::of(write.table), write.rowid, write.version);
-
-        let is_reported = write.reported_in == Some(state.period);
-        let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) else { return };
-        counter.note_written(write.rowid);
-        let overtakes = counter.free.first().is_some_and(|reserved| *reserved < write.rowid);
-        if overtakes && !is_reported {
-            state.recent.note_unknown(write.version);
+        state.recent.note_write(TableId::of(write.table), write.rowid, write.version);
+        if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
+            counter.note_written(write.rowid);
         }
     }
 
@@ -219,6 +218,16 @@ impl Rowids {
         if let Some(counter) = self.state.lock().counters.get_mut(table) {
             counter.raise(rowid);
         }
+    }
+
+    /// Notes that the holder of the slot has statements with unknown footprints.
+    pub(super) fn note_unknown(&self, version: u64) {
+        self.state.lock().recent.note_unknown(version);
+    }
+
+    /// See [`RecentUse::has_read_clock`].
+    pub(super) fn has_read_clock(&self, snapshot: u64, version: u64) -> bool {
+        self.state.lock().recent.has_read_clock(snapshot, version)
     }
 
     /// See [`RecentUse::shows_order`].

@@ -233,7 +233,7 @@ async fn a_write_never_takes_another_writers_row_for_the_newest() {
         (view, "UPDATE u SET v = v - 1 WHERE v > 0", true),
         (view, "UPDATE u SET v = v - 1 WHERE rowid = 1 AND v > 0", false),
         (view, "INSERT INTO u VALUES((SELECT 'max(id) FROM t' WHERE 1 < 2))", false),
-        (&trigger("INSERT ON u", "SELECT max(id) FROM t"), "DELETE FROM u WHERE v = 0", false),
+        (&trigger("INSERT ON u", "SELECT max(id) FROM t"), "DELETE FROM u WHERE rowid = 0", false),
     ] {
         let (_node, [mut ada, mut bob]) = users(&format!("{schema}; {more}")).await;
         let begin = "BEGIN CONCURRENT; INSERT INTO t(v) VALUES(1)";

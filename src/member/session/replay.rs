@@ -8,8 +8,8 @@
 use rusqlite::ffi;
 
 use crate::metrics::series;
-use crate::sqlite::connection::Replayed;
-use crate::sqlite::{Cancel, Connection, ReplayTime, SqlError};
+use crate::sqlite::connection::{Company, Replayed};
+use crate::sqlite::{Cancel, Connection, SqlError};
 use quire_base::Permission;
 use quire_base::sql::{self, Control, Verb};
 
@@ -287,22 +287,22 @@ impl Session {
 
     async fn replay(&mut self, cancel: &Cancel) -> Result<Replayed, Failure> {
         self.member.metrics().replays.inc();
-        let time = if self.database.slot().turns() == self.contention.turns_before {
-            ReplayTime::Original
+        let company = if self.database.slot().turns() == self.contention.turns_before {
+            Company::None
         } else {
-            ReplayTime::Present
+            Company::OtherWriters
         };
 
         let own = self.own.take().ok_or(Failure::NotLeader)?;
         let permit = self.member.executor.try_inline().filter(|_| !self.is_long);
         let quick =
-            permit.and_then(|_permit| own.borrowed.connection.try_short_replay(time, cancel));
+            permit.and_then(|_permit| own.borrowed.connection.try_short_replay(company, cancel));
         let (replayed, own) = match quick {
             Some(replayed) => (replayed, own),
             None => {
                 let job = if own.slot.is_some() { Job::Write } else { Job::Query };
                 let stop = cancel.clone();
-                let replay = move || (own.borrowed.connection.replay(time, &stop), own);
+                let replay = move || (own.borrowed.connection.replay(company, &stop), own);
                 match Box::pin(self.member.executor.run(job, None, cancel, replay)).await? {
                     ((Err(error), own), true) => (Err(explain_displaced(error, cancel)), own),
                     (done, _) => done,

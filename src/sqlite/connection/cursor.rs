@@ -22,6 +22,7 @@ impl Connection {
             if surplus == Surplus::Refused && given > statement.parameters() {
                 return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
             }
+            self.report_statement(sql, &params)?;
             OpenQuery::new(statement, params)
         });
         let query = query.map_err(|error| self.explain(self.note_refusal(error)))?;

@@ -22,7 +22,7 @@ use quire_base::sql::Verb;
 
 use super::super::footprint::{Footprint, Roots};
 use super::transcript::Transcript;
-use super::{Connection, SqlError};
+use super::{Connection, SqlError, Value};
 
 /// Limit of [`Footprints::known`].
 const FOOTPRINTS_MAX: usize = 128;
@@ -60,19 +60,28 @@ fn uses_rows(sql: &str) -> bool {
 impl Connection {
     /// Reports a client's statement before it runs, if its transaction may overtake another.
     #[inline]
-    pub(super) fn report_statement(&self, sql: &str) -> Result<(), SqlError> {
+    pub(super) fn report_statement(&self, sql: &str, params: &[Value]) -> Result<(), SqlError> {
         let Some(reporter) = &self.numbering.reporter else { return Ok(()) };
         let is_lone_read = self.is_autocommit() && !self.link.may_write();
-        if is_lone_read || !uses_rows(sql) {
+        // `CREATE TEMP TABLE .. AS SELECT` reads rows too, but has no footprint.
+        if is_lone_read || !(uses_rows(sql) || Verb::of(sql) == Verb::Create) {
             return Ok(());
         }
 
-        let footprint = if reporter.is_reporting() { self.footprint(sql)? } else { None };
-        reporter.note_statement(footprint.as_deref());
+        let is_known = reporter.is_reporting() && uses_rows(sql);
+        let footprint = if is_known { self.footprint(sql)? } else { None };
+        reporter.note_statement(footprint.as_deref(), params);
         Ok(())
     }
 
-    /// Returns true if an overtaken transaction must not commit. It has just been replayed.
+    /// True if another writer may have used a later time than the transaction that is replayed.
+    pub(super) fn is_behind_clock(&self, transcript: &Transcript) -> bool {
+        let known = self.numbering.reporter.as_ref().zip(transcript.snapshot);
+        known.is_none_or(|(it, snapshot)| it.rowids.has_read_clock(snapshot, it.next_version()))
+    }
+
+    /// Returns true if the transaction must not commit with rowids or times that make it seem
+    /// earlier than the last commits. It has just been replayed.
     pub(super) fn order_matters(&self, transcript: &Transcript) -> Result<bool, SqlError> {
         let (Some(reporter), Some(snapshot)) = (&self.numbering.reporter, transcript.snapshot)
         else {

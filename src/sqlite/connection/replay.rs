@@ -25,6 +25,24 @@ use super::{
 
 const BEGIN: &str = "/* quire */ BEGIN";
 
+/// Who has held the write slot since a transaction began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Company {
+    None,
+    OtherWriters,
+}
+
+/// How a replay runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Run {
+    /// With the original times, which no other writer can contradict.
+    Plain,
+    /// With the original times, although other writers came later. It counts as overtaken.
+    Backdated,
+    /// With the present time.
+    Now,
+}
+
 /// Result of a replay.
 #[derive(Debug)]
 pub(crate) enum Replayed {
@@ -191,8 +209,8 @@ impl Connection {
     ///
     /// A concurrent transaction must hold the write slot. Afterwards it is a plain one without a
     /// transcript, or it is rolled back. A plain transaction stays at its snapshot if this fails.
-    pub(crate) fn replay(&self, time: ReplayTime, cancel: &Cancel) -> Result<Replayed, SqlError> {
-        let replayed = self.stop.watch(cancel, || self.replay_or_undo(time));
+    pub(crate) fn replay(&self, company: Company, cancel: &Cancel) -> Result<Replayed, SqlError> {
+        let replayed = self.stop.watch(cancel, || self.replay_or_undo(company));
         self.after_replay();
         match self.within_time(replayed) {
             Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(Replayed::Conflict),
@@ -203,10 +221,10 @@ impl Connection {
     /// Like [`Connection::replay`]. Returns `None` if it takes too many steps: call that one next.
     pub(crate) fn try_short_replay(
         &self,
-        time: ReplayTime,
+        company: Company,
         cancel: &Cancel,
     ) -> Option<Result<Replayed, SqlError>> {
-        self.within_budget(cancel, || self.replay_or_undo(time)).inspect(|_| self.after_replay())
+        self.within_budget(cancel, || self.replay_or_undo(company)).inspect(|_| self.after_replay())
     }
 
     fn after_replay(&self) {
@@ -216,13 +234,13 @@ impl Connection {
         }
     }
 
-    fn replay_or_undo(&self, time: ReplayTime) -> Result<Replayed, SqlError> {
+    fn replay_or_undo(&self, company: Company) -> Result<Replayed, SqlError> {
         note_blocking();
         let Some(mut transcript) = self.transcript.take() else { return Ok(Replayed::Conflict) };
         transcript.snapshot = transcript.snapshot.or(self.link.held().map(|held| held.version));
         let counters = self.counters();
         let (replayed, is_open) = match self.begin_again(&mut transcript) {
-            Ok(snapshot) => match self.run_again(&mut transcript, time) {
+            Ok(snapshot) => match self.run_in_time(&mut transcript, company) {
                 Ok(Replayed::Equal) => (Ok(Replayed::Equal), true),
                 failed if transcript.is_concurrent => (failed, false),
                 failed => match self.go_back(&mut transcript, snapshot) {
@@ -255,13 +273,36 @@ impl Connection {
         Ok(snapshot)
     }
 
-    fn run_again(
+    /// Runs the statements with times that SQLite could have given them. They must not go back in
+    /// time behind another writer: a bid would count after the auction has closed, and the newest
+    /// row would not be the last.
+    fn run_in_time(
         &self,
         transcript: &mut Transcript,
-        time: ReplayTime,
+        company: Company,
     ) -> Result<Replayed, SqlError> {
+        let mut times = transcript.steps.iter().filter_map(|step| step.inputs.original_time());
+        let Some(first) = times.next().filter(|_| company == Company::OtherWriters) else {
+            return self.run_again(transcript, Run::Plain);
+        };
+        // The present would make several times equal: a stored duration would be 0, and rows would
+        // lose their order. A plain transaction has only read, so any such change shows.
+        let may_move = !transcript.is_concurrent || times.all(|time| time == first);
+
+        if transcript.is_concurrent && !transcript.goes_on && !self.is_behind_clock(transcript) {
+            let replayed = self.run_again(transcript, Run::Backdated)?;
+            if replayed.is_equal() || !may_move {
+                return Ok(replayed);
+            }
+            self.begin_again(transcript)?;
+        }
+        if may_move { self.run_again(transcript, Run::Now) } else { Ok(Replayed::Conflict) }
+    }
+
+    fn run_again(&self, transcript: &mut Transcript, run: Run) -> Result<Replayed, SqlError> {
+        let time = if run == Run::Now { ReplayTime::Present } else { ReplayTime::Original };
         let mut schema_version = None;
-        let mut is_overtaken = false;
+        let mut is_overtaken = run == Run::Backdated;
         for (number, step) in transcript.steps.iter_mut().enumerate() {
             if step.told.cut_after == Some(0) {
                 continue;

@@ -111,6 +111,7 @@ impl Numbering {
     }
 
     pub(super) fn end_transaction(&self) {
+        self.note_no_transaction();
         self.spares_reserved.set(false);
         if let Some(reporter) = &self.reporter {
             reporter.end_transaction();

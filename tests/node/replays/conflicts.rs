@@ -68,12 +68,14 @@ async fn a_request_with_a_whole_transaction_never_conflicts() {
 }
 
 /// A bid is accepted before the deadline, and commits after another writer has named the winner.
-/// That writer goes by a clock of its own, and may change nothing.
+/// That writer may go by a clock of its own, and may change nothing. If it has seen neither the
+/// clock nor the bids, the bid simply came first.
 #[tokio::test(start_paused = true)]
 async fn no_transaction_goes_back_in_time_behind_another_writer() {
     let is_open = "SELECT ends > unixepoch('subsec') FROM auction";
     for (begin, closes, conflicts_at) in [
-        ("BEGIN CONCURRENT", "UPDATE auction SET winner = 'bob'", Some("COMMIT")),
+        ("BEGIN CONCURRENT", "UPDATE auction SET winner = datetime()", Some("COMMIT")),
+        ("BEGIN CONCURRENT", "UPDATE auction SET winner = 'bob'", None),
         ("BEGIN CONCURRENT", "UPDATE auction SET winner = (SELECT who FROM bid)", Some("COMMIT")),
         ("BEGIN", "UPDATE auction SET winner = 'bob'", Some("INSERT INTO bid VALUES('ada')")),
         ("BEGIN CONCURRENT", "", None),
@@ -98,5 +100,25 @@ async fn no_transaction_goes_back_in_time_behind_another_writer() {
         }
         let bids = bob.read("SELECT count(*) FROM bid").await;
         assert_eq!(bids, if conflicts_at.is_some() { "0" } else { "1" }, "{closes}");
+    }
+}
+
+/// A job notes its start and its end. Its replay must not give both the same time.
+#[tokio::test(start_paused = true)]
+async fn the_times_of_one_transaction_stay_apart() {
+    let now = "INSERT INTO job VALUES(unixepoch('subsec'))";
+    for (other, duration) in
+        [("UPDATE t SET v = 0", "2.0"), ("UPDATE t SET v = unixepoch()", "NULL")]
+    {
+        quire::sqlite::set_thread_clock(Arc::new(Stopped(Instant::now())));
+        let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; CREATE TABLE job(at)")).await;
+        ada.run(&format!("BEGIN CONCURRENT; {now}")).await;
+        sleep(Duration::from_secs(2)).await;
+        ada.run(now).await;
+        bob.run(other).await;
+
+        assert_eq!(ada.try_run("COMMIT").await.is_err(), duration == "NULL", "{other}");
+        let stored = bob.read("SELECT quote(round(max(at) - min(at))) FROM job").await;
+        assert_eq!(stored, duration);
     }
 }

@@ -1,5 +1,9 @@
 //! Reserved rowids: the leader's rewriting of an INSERT, its counters, and commits out of order.
 
+use std::time::Duration;
+
+use quire_base::RequestId;
+
 use super::{SETTING, TABLE, users};
 
 /// After many conflicts the leader begins plain transactions, which still get rowids from it.
@@ -85,8 +89,15 @@ async fn an_overtaken_transfer_conflicts_only_if_the_order_shows() {
         (read_and_add(1), read_and_add(2), false),
         (read_and_add(1), add(1), true),
         (add(1), read_and_add(1), true),
+        (add(1), "SELECT 1 FROM t WHERE id = 1 AND v < 0".to_owned(), true),
+        (add(1), "SELECT 1 FROM t WHERE id = 2 AND v < 0".to_owned(), false),
+        (add(1), "SELECT 1 FROM t WHERE id = abs(-1) AND v < 0".to_owned(), true),
+        (format!("{} AND v > 0", add(1)), add(1), true),
+        (format!("{}; DELETE FROM transfer WHERE id IN (7, 8)", add(1)), add(2), true),
         (overwrite.to_owned(), overwrite.to_owned(), true),
         (add(1), overwrite.to_owned(), true),
+        (add(1), "DELETE FROM t; INSERT INTO t VALUES(1, 0)".to_owned(), true),
+        (add(1), format!("{record}; CREATE TEMP TABLE seen AS SELECT * FROM t"), true),
         (add(1), sum_up.to_owned(), true),
     ] {
         for begin in ["BEGIN", "BEGIN IMMEDIATE"] {
@@ -110,6 +121,32 @@ async fn a_writer_that_began_earlier_may_have_seen_anything() {
     ada.run("BEGIN; INSERT INTO t(v) VALUES(5)").await;
     bob.run("INSERT INTO t(v) VALUES('30 so far'); COMMIT").await;
     ada.conflicts("COMMIT").await;
+}
+
+/// Eve adds no row to the table, but stores its sum. After her DDL the leader reads no programs.
+#[tokio::test(start_paused = true)]
+async fn a_writer_with_unknown_statements_may_have_seen_the_gap() {
+    let (_node, [mut ada, mut bob, mut eve]) =
+        users(&format!("{TABLE}; CREATE TABLE u(v); {SETTING}")).await;
+    ada.run("BEGIN; INSERT INTO t(v) VALUES(5)").await;
+    bob.run("INSERT INTO t(v) VALUES(7)").await;
+    eve.run("BEGIN IMMEDIATE; DROP TABLE IF EXISTS x; INSERT INTO u SELECT sum(v) FROM t; COMMIT")
+        .await;
+    ada.conflicts("COMMIT").await;
+}
+
+/// Our clients send a request id with each write. Such an insert is no reason for a conflict.
+#[tokio::test(start_paused = true)]
+async fn an_insert_with_a_request_id_overtakes_without_harm() {
+    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {SETTING}")).await;
+    let mut once = async |id: u8, sql: &str| {
+        bob.0.set_request(RequestId([id; 16]), Duration::ZERO);
+        bob.run(sql).await
+    };
+    once(1, "CREATE TABLE u(v)").await;
+    assert_eq!(ada.run("BEGIN; INSERT INTO u VALUES('ada')").await, 1);
+    assert_eq!(once(2, "INSERT INTO u VALUES('bob')").await, 2);
+    ada.run("COMMIT").await;
 }
 
 /// The leader asks SQLite for the program of each write, which must not change any counter.

@@ -124,12 +124,12 @@ async fn run_seed(ledger: &Ledger, seed: u64) {
     let mut rng = Rng(seed);
     let mut committed = 0;
     while committed < TRANSACTIONS {
-        // Time passes only while the slot is free, and always with another writer's commit. So the
+        // Time passes only while the slot is free, and always with a commit that stores it. So the
         // only time that SQLite could give a transaction is that of its commit.
         let holder = clients.iter().position(|it| it.session.holds_write_slot());
         if holder.is_none() {
             millis.fetch_add(1, Relaxed);
-            run_script(&mut admin, "UPDATE tick SET n = n + 1").await;
+            run_script(&mut admin, "UPDATE tick SET n = unixepoch('subsec')").await;
         }
 
         let any = usize::try_from(rng.below(SESSIONS as u64)).unwrap();
@@ -188,6 +188,20 @@ fn ordered_by_rowid_with_the_balance_in_another_table() {
          UPDATE account SET balance = $amount WHERE id = 1",
     ];
     compare(&Ledger { schema: BY_ROWID, scripts, entries: ENTRIES_BY_ROWID });
+}
+
+/// Payments only add to the account. A closing balance must cover exactly the payments before it.
+#[test]
+fn ordered_by_rowid_with_closing_balances() {
+    let scripts = &[
+        "UPDATE account SET balance = balance + $tag WHERE id = 1;
+         INSERT INTO entry(amount) VALUES($tag)",
+        "SELECT balance FROM account WHERE id = 1;
+         INSERT INTO entry(tag, balance) VALUES($tag, $read)",
+    ];
+    let entries = "SELECT balance, (SELECT sum(amount) FROM entry WHERE id < it.id)
+                   FROM entry AS it WHERE tag IS NOT NULL ORDER BY id";
+    compare(&Ledger { schema: BY_ROWID, scripts, entries });
 }
 
 /// Most entries only have an amount, and may come in any order. A statement of account must cover
