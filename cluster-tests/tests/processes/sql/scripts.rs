@@ -156,8 +156,9 @@ fn pragmas(script: &mut Script) {
 /// The session of a request to `/query` ends at once, so the PRAGMA cannot have an effect.
 fn lone_pragma(script: &mut Script) {
     script.family();
-    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((TAKE_SCRIPTS, "foreign_keys"));
-    script.step(&["DELETE FROM parent WHERE id >= $n"]);
+    script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((&[Door::Shell], "foreign_keys"));
+    let over_http = &[Door::Query, Door::QueryLines, Door::Pipeline, Door::Cursor];
+    script.step(&["DELETE FROM parent"]).refusal = Some((over_http, "child tables"));
 }
 
 /// SQLite ignores this PRAGMA in a transaction, and the DROP would delete the children.
