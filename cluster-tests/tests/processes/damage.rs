@@ -244,7 +244,7 @@ async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
 /// Past bug: with a different damaged page in each copy, no member was repaired.
 #[tokio::test(flavor = "multi_thread")]
 async fn different_damage_on_all_members_is_repaired() -> Result<()> {
-    let (mut cluster, client) = start().await?;
+    let (mut cluster, _) = start().await?;
     // Restarts all nodes to empty their page caches, so that reads go to the base files.
     cluster.kill_all()?;
     let mut pages = Vec::new();
@@ -252,6 +252,8 @@ async fn different_damage_on_all_members_is_repaired() -> Result<()> {
         pages.push(damage_after(&cluster, id, id as u64)?);
         cluster.restart(id)?;
     }
+    // The old client may not have noticed yet that its connections are closed.
+    let client = cluster.client()?;
     client.database("other").execute("INSERT INTO t VALUES (1)", params![]).await?;
     for (id, page) in (1..=3).zip(pages) {
         let at = client.at(cluster.address(id))?;
