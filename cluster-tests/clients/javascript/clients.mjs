@@ -155,7 +155,7 @@ async function replica() {
   const headers = { authorization: `Bearer ${config.authToken}` };
   const body = await (await fetch(`${urls[0]}file`, { headers })).arrayBuffer();
   await remote.executeMultiple("DROP TABLE number; CREATE TABLE other(a)");
-  await follows("SELECT name FROM sqlite_schema WHERE tbl_name <> '_quire_requests'");
+  await follows("SELECT name FROM sqlite_schema WHERE tbl_name NOT GLOB '_quire_*'");
   assert.ok((await fetch(`${urls[0]}file?replace`, { method: "PUT", headers, body })).ok);
   await follows("SELECT i FROM number");
 }

@@ -123,7 +123,7 @@ async function loseAnswers(fault) {
   const answered = await told;
   await ask("choose the nodes");
   await compare(answered);
-  assert.equal(await count("_quire_requests"), answered.length);
+  assert.equal(await count("_quire_attempts"), answered.length);
 }
 
 const isUnknown = (request) => assert.rejects(request, (error) => /OUTCOME_UNKNOWN|status 504/.test(`${error.code} ${error}`));
@@ -191,12 +191,16 @@ async function unnoticed() {
     'SELECT NAME, (SELECT count(*) FROM "sqlite_schema") FROM SQLITE_MASTER m ORDER BY m.name',
     "SELECT name FROM pragma_table_list ORDER BY 1",
     "PRAGMA table_list",
+    "PRAGMA main.table_list;",
+    "SELECT ROWID, name, sql FROM sqlite_master WHERE type IN ('table', 'index') ORDER BY rowid",
+    "WITH a AS (SELECT * FROM sqlite_master) SELECT * FROM a",
+    "with /* all */ recursive a(n) AS (SELECT count(*) FROM sqlite_schema UNION SELECT n - 1 FROM a WHERE n) SELECT n FROM a",
   ];
   const listed = async () => JSON.stringify(await http.batch(lists, "read"));
   const before = await listed();
 
   // Reads store nothing.
-  const hasIds = "SELECT 1 FROM sqlite_schema WHERE name = '_quire_requests'";
+  const hasIds = "SELECT 1 FROM sqlite_schema WHERE name = '_quire_attempts'";
   await http.batch(["SELECT 1", "WITH a AS (SELECT 1) SELECT * FROM a"], "write");
   await query(follower, "SELECT 1; SELECT 2");
   assert.deepEqual(await rows(hasIds), []);
@@ -206,10 +210,15 @@ async function unnoticed() {
   assert.deepEqual(await rows(hasIds), [[1]]);
   assert.equal(await listed(), before);
   assert.deepEqual(await rows("SELECT name FROM sqlite_schema"), [["t"]]);
-  assert.deepEqual((await rows("SELECT name FROM sqlite_schema ORDER BY rowid"))[0], ["t"]);
+  assert.deepEqual(await rows("SELECT name FROM sqlite_schema ORDER BY rowid"), [["t"]]);
+
+  // A query that could notice a filter runs as it is.
+  assert.deepEqual(await rows("WITH sqlite_master AS (SELECT 7) SELECT * FROM sqlite_master"), [[7]]);
+  assert.equal((await rows("SELECT * FROM sqlite_schema ORDER BY rowid"))[0].length, 5);
+  assert.deepEqual((await query(leader, "SELECT oid FROM sqlite_schema ORDER BY 1")).columns, ["rowid"]);
 
   // A client that knows an id still gets no stored answer.
-  const [[id]] = await rows("SELECT lower(hex(id)) FROM _quire_requests");
+  const [[id]] = await rows("SELECT lower(hex(id)) FROM _quire_attempts");
   const { headers } = await fetch(`http://${leader}/db/shop/query`, { method: "POST", body: "SELECT 1" });
   const forged = { "quire-attempt": `repeat ${headers.get("quire-position")}.${id}`, "quire-caller": "{}" };
   for (const node of [leader, follower]) assert.notDeepEqual((await query(node, insert("one"), forged)).rows, told.rows);
@@ -243,7 +252,73 @@ async function unnoticed() {
 
   // The follower has no copy of a database that its request creates.
   await connect("http", follower, "main").execute(SCHEMA);
-  assert.deepEqual(JSON.parse(await post(leader, "main/query", "SELECT count(*) FROM _quire_requests")).rows, [[1]]);
+  assert.deepEqual(JSON.parse(await post(leader, "main/query", "SELECT count(*) FROM _quire_attempts")).rows, [[1]]);
+}
+
+async function budget() {
+  const [http] = await prepare();
+  const pay = () => query(follower, insert("payment"), { "idempotency-key": "order-17" });
+  const paid = await pay();
+  // These answers exceed the limit for the keys of clients.
+  for (let sent = 0; sent < 600; sent++) await query(follower, "UPDATE t SET tag = tag RETURNING zeroblob(60000)");
+  assert.deepEqual(await pay(), paid);
+  assert.equal(await count(), 1);
+  assert.ok((await rows("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"))[0][0] < 5 << 20);
+
+  // The follower's id is forgotten before its repeat.
+  await ask("hold the answers");
+  const forgotten = isUnknown(http.execute(insert("forgotten")));
+  await until(async () => (await count()) === 2);
+  await ask("choose the other follower");
+  const large = "UPDATE t SET tag = tag WHERE id = 1 RETURNING zeroblob(60000)";
+  const isKnown = "SELECT 1 FROM _quire_attempts WHERE instr(result, CAST('lot' AS BLOB))";
+  while ((await rows(isKnown)).length > 0) await query(follower, large);
+  await ask("choose the other follower");
+  await ask("break the connection");
+  await forgotten;
+  assert.equal(await count(), 2);
+
+  // A file with both tables of ids can be imported.
+  const file = await (await fetch(`http://${leader}/db/shop/file`)).arrayBuffer();
+  const imported = await fetch(`http://${leader}/db/copy/file`, { method: "PUT", body: file });
+  assert.ok(imported.ok, await imported.text());
+}
+
+async function settings() {
+  const [http] = await prepare();
+  await query(follower, `${insert("script")}; PRAGMA query_only = 1; SELECT 1`);
+  await http.batch([insert("batch"), "PRAGMA query_only = 1", "SELECT 1"], "write");
+  assert.equal(await count(), 2);
+
+  assert.ok((await fetch(`http://${leader}/db/empty`, { method: "PUT" })).ok);
+  await post(follower, "empty/query", "DROP TABLE IF EXISTS t");
+  await connect("http", follower, "empty").batch(["DROP TABLE IF EXISTS t"], "deferred");
+  await post(follower, "empty/query", `PRAGMA auto_vacuum = FULL; ${SCHEMA}`);
+  assert.deepEqual(JSON.parse(await post(leader, "empty/query", "PRAGMA auto_vacuum")).rows, [[1]]);
+
+  // The first attempt could still arrive after the client's next PRAGMA.
+  const before = await forwarded();
+  await ask("hold the requests");
+  const lone = ["ON", "OFF"].map((value) => isUnknown(http.execute(`PRAGMA foreign_keys = ${value}`)));
+  await until(async () => (await forwarded()) >= before + 2);
+  await ask("break the connection");
+  await Promise.all(lone);
+}
+
+async function unawaited() {
+  await query(leader, `${insert("parent")}; CREATE TABLE child(id REFERENCES t ON DELETE CASCADE); INSERT INTO child VALUES(1)`);
+  for (const node of [leader, follower]) {
+    const client = connect("ws", node);
+    const send = async (...texts) => (await Promise.allSettled(texts.map((sql) => client.execute(sql)))).map((it) => it.status);
+    await client.execute("SELECT 1");
+    const keys = await send("PRAGMA foreign_keys = OFF", "DELETE FROM t", "PRAGMA foreign_keys = ON");
+    assert.deepEqual(keys, ["fulfilled", "rejected", "fulfilled"]);
+    for (const lone of ["PRAGMA query_only = 1", "BEGIN"]) {
+      assert.deepEqual(await send(lone, "DELETE FROM t", "SELECT 1"), ["rejected", "rejected", "fulfilled"]);
+    }
+    assert.equal(await count("child"), 1);
+    await client.execute(insert("later"));
+  }
 }
 
 async function codes() {
@@ -296,6 +371,9 @@ const SCENARIOS = {
   unknown,
   unnoticed,
   codes,
+  budget,
+  settings,
+  unawaited,
 };
 
 await ask("choose the nodes");

@@ -42,6 +42,17 @@ impl Session {
     /// Like [`Session::set_request`]. With `after`, a position of [`Request::after`] replaces
     /// `age`.
     pub fn set_request_after(&mut self, id: RequestId, age: Duration, after: Option<i64>) {
+        self.set_request_within(id, age, after, Retention::default());
+    }
+
+    /// Like [`Session::set_request_after`], with the limits within which the id is remembered.
+    pub(crate) fn set_request_within(
+        &mut self,
+        id: RequestId,
+        age: Duration,
+        after: Option<i64>,
+        retention: Retention,
+    ) {
         // A reader changes nothing that must happen once, and may not store a result.
         if self.permission == Permission::Read {
             return;
@@ -54,7 +65,7 @@ impl Session {
             now: clock.monotonic(),
             leads_since: self.member.leader.leads_since(),
             unix: clock.unix(),
-            retention: Retention::default(),
+            retention,
         });
     }
 

@@ -15,6 +15,7 @@ use crate::member::database::Database;
 use crate::member::session::{Answer, Outlook, WAITED_TOO_LONG};
 use crate::member::{Failure, Session};
 use crate::server::admin::Operation;
+use crate::sqlite::Retention;
 use crate::sqlite::connection::Described;
 use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
 use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, sql};
@@ -61,6 +62,7 @@ pub(crate) struct Once {
     pub sent_after: Option<Duration>,
     /// Position of the remembered requests before the first attempt. It replaces the age.
     pub position: Option<i64>,
+    pub retention: Retention,
 }
 
 pub(crate) struct ClientSession {
@@ -282,10 +284,10 @@ impl ClientSession {
     }
 
     fn set_request_id(&mut self, once: Option<Once>) {
-        let Some(Once { id, age, sent_after, position }) = once else { return };
+        let Some(Once { id, age, sent_after, position, retention }) = once else { return };
         let since = |sent| self.client.member().env().clock.monotonic().saturating_sub(sent);
         let age = age.saturating_add(sent_after.map_or(Duration::ZERO, since));
-        self.session.set_request_after(id, age, position);
+        self.session.set_request_within(id, age, position, retention);
     }
 
     /// Logs a statement that was not authorized, without its literals: they may be secret.

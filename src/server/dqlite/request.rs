@@ -22,7 +22,7 @@ use crate::server::client::records::SessionRecord;
 use crate::server::client::{BY_OPERATOR, Client, ClientSession, Once, Replica, SessionOptions};
 use crate::server::net::accepted::Counted;
 use crate::server::net::sockets::ConnectionPermit;
-use crate::sqlite::Cancel;
+use crate::sqlite::{Cancel, Retention};
 use quire_base::memory::Held;
 use quire_base::sql::is_read_only;
 use quire_base::{Freshness, ReadLevel, RequestId};
@@ -252,7 +252,9 @@ impl DqliteConnection {
             // this answer. After a failure here, the statement would run without its id.
             Request::RequestId { id, age_ms, .. } => {
                 let (id, age) = (RequestId(id), Duration::from_millis(age_ms));
-                self.once = Some(Once { id, age, sent_after: Some(self.answered), position: None });
+                let sent_after = Some(self.answered);
+                let retention = Retention::default();
+                self.once = Some(Once { id, age, sent_after, position: None, retention });
                 Response::Empty
             }
             Request::Outcome { outcome, .. } => {

@@ -1,12 +1,13 @@
 //! Hrana over a WebSocket. One task reads messages, runs all streams of the socket, and writes the
 //! answers. `lane` runs one stream, and `transport` has the socket itself. `lone` notices a
-//! setting that ends with its stream.
+//! setting that ends with its stream, and `order` lets writes wait for it.
 //!
-//! *Invariant*: the requests of one stream run in their order, and wait for no other stream. The
-//! node stops reading while too many requests have no answer.
+//! *Invariant*: the requests of one stream run in their order. Only the first may wait for another
+//! stream. The node stops reading while too many requests have no answer.
 
 mod lane;
 mod lone;
+mod order;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ use super::messages::{RequestKind, StreamRequest};
 use super::streams::Streams;
 use lane::{Job, Lane};
 use lone::{Lone, Lost};
+use order::{Order, Turn};
 use transport::{Closing, Reader, Reply};
 
 /// Limit of the unanswered requests of a socket. Each [`PLACE_BYTES`] of a request count as one.
@@ -106,6 +108,7 @@ struct Socket {
     places: Arc<Semaphore>,
     open: BTreeMap<i32, OpenStream>,
     lost: Lost,
+    order: Order,
     /// The stream of each open cursor.
     cursors: BTreeMap<i32, i32>,
     texts: BTreeMap<i32, String>,
@@ -131,6 +134,7 @@ impl Socket {
             places: Arc::new(Semaphore::new(PLACES)),
             open: BTreeMap::new(),
             lost: Lost::default(),
+            order: Order::default(),
             cursors: BTreeMap::new(),
             texts: BTreeMap::new(),
             texts_held: account.hold_nothing(),
@@ -204,6 +208,8 @@ impl Socket {
             (_, None) => return Err(Closing::wrong("a request lacks its id or its content")),
         };
         let (mut place, mut held) = (place, parsed.unwrap_or_else(|| self.account.hold_nothing()));
+        let stream = request.stream_id.and_then(|id| self.open.get(&id));
+        let is_first = stream.is_some_and(|stream| !stream.has_request);
         let queued = match request.kind {
             RequestKind::StoreSql => self.store(&mut request)?.map(|()| None),
             RequestKind::CloseSql => self.forget(&request)?.map(|()| None),
@@ -230,8 +236,9 @@ impl Socket {
         Ok(match queued {
             Ok(Some(queue)) => {
                 let call = self.call.clone();
+                let turn = if is_first { self.order.add(&request) } else { Turn::default() };
                 // A stream reads its queue until the queue is closed.
-                let _ = queue.unbounded_send(Job { id, request, call, place, held });
+                let _ = queue.unbounded_send(Job { id, request, call, place, held, turn });
                 None
             }
             Ok(None) => Some(lane::done(id, request.kind, place)),

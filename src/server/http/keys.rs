@@ -73,6 +73,16 @@ impl ClientKeys {
         }
     }
 
+    /// True once the client has said ON or OFF.
+    pub(super) fn has_spoken(&self) -> bool {
+        self.said != Said::Nothing
+    }
+
+    /// True if the client's last ON or OFF is meant for its later sessions.
+    pub(super) fn is_lone(&self) -> bool {
+        matches!(self.said, Said::UnusedOff | Said::UnusedOn)
+    }
+
     pub(super) fn note_use(&mut self) {
         self.said = match self.said {
             Said::UnusedOff => Said::UsedOff,

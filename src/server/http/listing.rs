@@ -1,13 +1,14 @@
-//! Leaves the table of request ids out of a client's list of tables.
+//! Leaves the tables of request ids out of a client's list of tables.
 //!
 //! A follower gives ids to the writes of clients that know nothing of them. Their tools drop, empty
-//! or compare all tables that they find, and would fail on the node's table.
+//! or compare all tables that they find, and would fail on the node's tables.
 //!
 //! *Invariant*: a query keeps its columns. It stays as it is if it could notice the change.
 
 use std::borrow::Cow;
 
-use crate::sqlite::tokens::{tokens, unquote};
+use crate::sqlite::connection::ID_TABLES;
+use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Verb};
 
 /// The lists of tables, each with its column for the name of a table.
@@ -15,17 +16,18 @@ const LISTS: [(&str, &str); 3] =
     [("sqlite_master", "tbl_name"), ("sqlite_schema", "tbl_name"), ("pragma_table_list", "name")];
 
 /// Words that work with a table, but not with a common table expression that stands for it.
-const OF_TABLES: [&str; 5] = ["rowid", "_rowid_", "oid", "INDEXED", "arg"];
+const OF_TABLES: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
 
-const HIDDEN: &str = "_quire_requests";
+/// A longer query stays as it is.
+const TOKENS_MAX: usize = 10_000;
 
 /// Returns `sql`, with a filter before each list of tables that it reads.
 pub(super) fn without_request_ids(sql: &str) -> Cow<'_, str> {
     match Verb::of(sql) {
-        Verb::Select if may_name_list(sql) => filtered(sql).map_or(sql.into(), Cow::Owned),
-        Verb::Pragma if is_table_list(sql) => {
-            format!("SELECT * FROM main.pragma_table_list WHERE name <> '{HIDDEN}'").into()
+        Verb::Select | Verb::With if may_name_list(sql) && sql::is_read_only(sql) => {
+            filtered(sql).map_or(sql.into(), Cow::Owned)
         }
+        Verb::Pragma => table_list(sql).map_or(sql.into(), Cow::Owned),
         _ => sql.into(),
     }
 }
@@ -38,38 +40,99 @@ fn may_name_list(sql: &str) -> bool {
     })
 }
 
-fn is_table_list(sql: &str) -> bool {
-    let mut rest = tokens(sql::skip_blank(sql)).skip(1);
-    rest.next().is_some_and(|name| name.eq_ignore_ascii_case("table_list"))
-        && rest.all(|token| token == ";")
+/// Returns the query that stands for `PRAGMA table_list` or `PRAGMA main.table_list`.
+fn table_list(sql: &str) -> Option<String> {
+    let rest = tokens(sql::skip_blank(sql)).skip(1).filter(|token| *token != ";");
+    let words: Vec<&str> = rest.take(4).collect();
+    let of_schema = match words[..] {
+        [name] if is_any(name, &["table_list"]) => "",
+        [schema, ".", name] if is_any(schema, &["main"]) && is_any(name, &["table_list"]) => {
+            " AND schema = 'main'"
+        }
+        _ => return None,
+    };
+    Some(format!("SELECT * FROM main.pragma_table_list WHERE {}{of_schema}", is_shown("name")))
+}
+
+/// Returns the condition that `column` names no table of request ids.
+fn is_shown(column: &str) -> String {
+    format!("{column} NOT IN ('{}')", ID_TABLES.join("', '"))
+}
+
+/// True for a query of `sqlite_schema` alone that names its columns. It cannot notice a further
+/// column `rowid`.
+fn may_get_rowid(words: &[&str]) -> bool {
+    let count = |any: &[&str]| words.iter().filter(|word| is_any(word, any)).count();
+    let is_only_source = |three: &[&str]| {
+        matches!(three, [from, list, next] if is_any(from, &["FROM"])
+            && is_any(&unquote(list), &["sqlite_master", "sqlite_schema"])
+            && is_any(next, &["WHERE", "ORDER"]))
+    };
+    // `IN sqlite_schema` would compare all columns, as `*` would show them.
+    let names =
+        words.iter().filter(|word| LISTS.iter().any(|(list, _)| is_any(&unquote(word), &[list])));
+    count(&["SELECT", "FROM"]) == 2
+        && count(&["*"]) == 0
+        && names.count() == 1
+        && words.windows(3).any(is_only_source)
 }
 
 fn filtered(sql: &str) -> Option<String> {
+    let sql = sql::skip_blank(sql);
+    let words: Vec<&str> = tokens(sql).take(TOKENS_MAX + 1).collect();
+    if words.len() > TOKENS_MAX {
+        return None;
+    }
+
     let mut is_read = [false; LISTS.len()];
+    let mut needs_rowid = false;
     let mut before = "";
-    let mut rest = tokens(sql).peekable();
-    while let Some(token) = rest.next() {
+    for (at, token) in words.iter().enumerate() {
         let word = unquote(token);
-        let needs_table = OF_TABLES.iter().any(|it| it.eq_ignore_ascii_case(&word));
-        if needs_table || sql::is_reserved(&word) {
+        if is_any(&word, &OF_TABLES) || sql::is_reserved(&word) {
             return None;
         }
-        if let Some(at) = LISTS.iter().position(|(list, _)| list.eq_ignore_ascii_case(&word)) {
-            // A name with a schema, or with arguments, means the table itself.
-            if before == "." || rest.peek() == Some(&"(") {
+        needs_rowid |= word.eq_ignore_ascii_case("rowid");
+        if let Some(list) = LISTS.iter().position(|(list, _)| list.eq_ignore_ascii_case(&word)) {
+            let is_other = match &words[at + 1..] {
+                ["(", ..] => true,
+                [next, after, ..] => {
+                    is_any(next, &["AS"]) && is_any(after, &["(", "NOT", "MATERIALIZED"])
+                }
+                _ => false,
+            };
+            // A name with a schema, or with arguments, means the table itself. A query may also
+            // define the name.
+            if before == "." || is_other {
                 return None;
             }
-            is_read[at] = true;
+            is_read[list] = true;
         }
         before = token;
     }
+    if needs_rowid && !may_get_rowid(&words) {
+        return None;
+    }
 
+    let columns = if needs_rowid { "rowid AS rowid, *" } else { "*" };
     let filter = |(list, column): &(&str, &str)| {
-        format!(
-            "{list} AS NOT MATERIALIZED (SELECT * FROM main.{list} WHERE {column} <> '{HIDDEN}')"
-        )
+        let is_shown = is_shown(column);
+        format!("{list} AS NOT MATERIALIZED (SELECT {columns} FROM main.{list} WHERE {is_shown})")
     };
     let read = LISTS.iter().zip(is_read).filter(|(_, is_read)| *is_read);
     let filters: Vec<String> = read.map(|(list, _)| filter(list)).collect();
-    (!filters.is_empty()).then(|| format!("WITH {} {}", filters.join(", "), sql::skip_blank(sql)))
+    if filters.is_empty() {
+        return None;
+    }
+
+    let filters = filters.join(", ");
+    if Verb::of(sql) == Verb::Select {
+        return Some(format!("WITH {filters} {sql}"));
+    }
+    // The filters join the query's own WITH. SQLite needs no RECURSIVE.
+    let mut rest = sql::skip_blank(sql.get("WITH".len()..)?);
+    if words.get(1).is_some_and(|word| is_any(word, &["RECURSIVE"])) {
+        rest = rest.get("RECURSIVE".len()..)?;
+    }
+    Some(format!("WITH {filters}, {rest}"))
 }

@@ -14,7 +14,7 @@ use hyper::http::StatusCode;
 
 use crate::server::admin::tables;
 use crate::server::client::Once;
-use crate::sqlite::{AllRows, Cancel, Request, Value};
+use crate::sqlite::{AllRows, Cancel, Request, Retention, Value};
 use quire_base::{DatabaseId, DatabaseName, RequestId, limits};
 
 use super::problem::Problem;
@@ -23,9 +23,6 @@ use super::request::{HttpRequest, KEY_HEADER};
 pub(super) const POSITION_HEADER: &str = "quire-position";
 
 const KEY_BYTES_MAX: usize = 255;
-
-const END: &str =
-    "SELECT position + ? + length(result) FROM _quire_requests ORDER BY position DESC LIMIT 1";
 
 /// A place in a table that only grows at its end. As text: `HISTORY-OFFSET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -76,6 +73,7 @@ pub(super) fn reused() -> Problem {
 pub(super) struct Key {
     id: RequestId,
     after: Option<Position>,
+    retention: Retention,
 }
 
 impl fmt::Display for Key {
@@ -87,14 +85,22 @@ impl fmt::Display for Key {
 impl Key {
     /// Makes the key of a follower. No client can guess it.
     pub(super) fn random(after: Position) -> Key {
-        Key { id: RequestId(rand::random()), after: Some(after) }
+        Key {
+            id: RequestId(rand::random()),
+            after: Some(after),
+            retention: Retention::OF_FOLLOWERS,
+        }
     }
 
     /// Reads the key of a follower: `POSITION.ID`.
     pub(super) fn parse(text: &str) -> Option<Key> {
         let (position, id) = text.split_once('.')?;
         let id = RequestId(u128::from_str_radix(id, 16).ok()?.to_be_bytes());
-        Some(Key { id, after: Some(Position::parse(position)?) })
+        Some(Key {
+            id,
+            after: Some(Position::parse(position)?),
+            retention: Retention::OF_FOLLOWERS,
+        })
     }
 
     /// Returns the key of a client.
@@ -108,7 +114,7 @@ impl Key {
         // The user is part of the id, because a repeat gets the stored answer.
         let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.client.caller));
         let after = key.split_once('.').and_then(|(position, _)| Position::parse(position));
-        Ok(Some(Key { id: RequestId(hash(id.as_bytes())), after }))
+        Ok(Some(Key { id: RequestId(hash(id.as_bytes())), after, retention: Retention::default() }))
     }
 
     /// Returns the key as a request id for `database`.
@@ -118,15 +124,29 @@ impl Key {
             return Err(Request::forgotten().into());
         }
         let position = self.after.map(|after| after.offset);
-        Ok(Once { id: self.id, age: Duration::ZERO, sent_after: None, position })
+        Ok(Once {
+            id: self.id,
+            age: Duration::ZERO,
+            sent_after: None,
+            position,
+            retention: self.retention,
+        })
     }
 }
 
-/// Returns the end of the remembered requests, as this member has applied them.
-pub(super) async fn position(call: &HttpRequest, name: &DatabaseName) -> Option<Position> {
+/// Returns the end of the requests that are remembered within `retention`, as this member has
+/// applied them.
+pub(super) async fn position(
+    call: &HttpRequest,
+    name: &DatabaseName,
+    retention: Retention,
+) -> Option<Position> {
     let mut session = tables::reader(call.member(), name)?;
     let overhead = vec![Value::Integer(limits::REQUEST_OVERHEAD_BYTES.cast_signed())];
-    let rows = session.query(END, overhead, &Cancel::default(), AllRows::default()).await;
+    let table = retention.table_name();
+    let end =
+        format!("SELECT position + ? + length(result) FROM {table} ORDER BY position DESC LIMIT 1");
+    let rows = session.query(&end, overhead, &Cancel::default(), AllRows::default()).await;
     // The table does not exist before the first key. An earlier position is always safe.
     let offset = match rows.map(|rows| rows.into_sink().0.concat()).as_deref() {
         Ok([Value::Integer(end)]) => *end,

@@ -7,6 +7,8 @@ use crate::sqlite::pragma;
 use crate::sqlite::tokens::tokens;
 use quire_base::sql::{self, Control, Verb};
 
+use super::keys::ClientKeys;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
     Never,
@@ -81,9 +83,14 @@ impl Repeat {
         let mut writes = false;
         let mut commits = false;
         let mut reads_outside = false;
+        let mut forbids_writes = false;
+        let mut keys = ClientKeys::default();
 
         for (sql, needs) in statements {
             is_inside = needs == Needs::Transaction || (is_inside && needs == Needs::Success);
+            forbids_writes |=
+                pragma::setting(sql).is_some_and(|it| it.name() == "query_only" && it.is_on);
+            keys.follow(sql, phase == Phase::Inside);
             match (phase, Effect::of(sql)) {
                 (_, Effect::Setting) | (Phase::Inside, Effect::Read) => {}
                 (_, Effect::Read) => reads_outside = true,
@@ -110,8 +117,13 @@ impl Repeat {
             }
         }
 
+        // The leader stores `PRAGMA foreign_keys` without an id. A late attempt would undo what the
+        // client has said since.
         if !(writes && commits) {
-            Repeat::Freely
+            if keys.has_spoken() { Repeat::Never } else { Repeat::Freely }
+        } else if keys.is_lone() || forbids_writes {
+            // With `query_only`, the session could not store the id.
+            Repeat::Never
         } else if reads_outside {
             // The answer of such a read is not stored, and a second one would see the write.
             Repeat::Never
@@ -161,6 +173,12 @@ mod tests {
             ("BEGIN |>CREATE TEMP TABLE t(a) |>COMMIT", Repeat::Never),
             ("SAVEPOINT a |>DELETE FROM t |>RELEASE a", Repeat::Never),
             ("PRAGMA user_version = 1", Repeat::Never),
+            ("PRAGMA foreign_keys = ON", Repeat::Never),
+            ("PRAGMA foreign_keys = OFF | SELECT 1", Repeat::Never),
+            ("DELETE FROM t | PRAGMA foreign_keys = ON", Repeat::Never),
+            ("PRAGMA foreign_keys = ON | DELETE FROM t", Repeat::WithId),
+            ("BEGIN |>DELETE FROM t |>PRAGMA query_only = 1 |>COMMIT", Repeat::Never),
+            ("PRAGMA query_only = 1 | SELECT 1", Repeat::Freely),
             ("VACUUM", Repeat::Never),
             ("COMMIT", Repeat::Never),
         ] {

@@ -7,7 +7,7 @@ use rusqlite::ffi;
 use super::super::CONCURRENT_TABLE;
 use super::super::guard::{defines_reserved, is_reserved};
 use super::changes::CHANGES_TABLES;
-use super::once::COLUMNS;
+use super::once::{COLUMNS, ID_TABLES};
 use super::{Cancel, Columns, Connection, RowSink, SqlError, Surplus, Value, ValueRef};
 use quire_base::sql::lexer::quoted;
 
@@ -182,10 +182,11 @@ impl Definition {
     /// True unless the only use of a reserved name is one of the node's own tables. A backup has
     /// those tables.
     fn misuses_reserved(&self) -> bool {
-        let mut own =
-            CHANGES_TABLES.into_iter().chain([("_quire_requests", COLUMNS), CONCURRENT_TABLE]);
+        let of_ids = ID_TABLES.map(|name| (name, COLUMNS));
+        let mut own = CHANGES_TABLES.into_iter().chain(of_ids).chain([CONCURRENT_TABLE]);
         let is_own_table = own.any(|(name, of)| self.sql == format!("CREATE TABLE {name}{of}"));
-        let is_own_index = self.name == "sqlite_autoindex__quire_requests_1" && self.sql.is_empty();
+        let is_own_index = self.sql.is_empty()
+            && ID_TABLES.iter().any(|table| self.name == format!("sqlite_autoindex_{table}_1"));
         let is_used = is_reserved(&self.name) || is_reserved(&self.table);
         (is_used || defines_reserved(&self.sql)) && !is_own_table && !is_own_index
     }

@@ -15,6 +15,9 @@
 //! beyond the limits of [`Retention`]. A request is refused if it is so old that its row may have
 //! been deleted. So no request runs twice.
 //!
+//! The ids that followers add are in `_quire_attempts`, which has the same columns and smaller
+//! limits. So they never push out the id of a client.
+//!
 //! *Invariant*: one transaction commits both the effect of a request and its row.
 
 use std::collections::BTreeMap;
@@ -38,13 +41,43 @@ const COMMIT: &str = "/* quire */ COMMIT";
 pub(super) const COLUMNS: &str = "(\
     position INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE, at INTEGER NOT NULL, \
     result BLOB NOT NULL)";
-const FIND: &str = "/* quire */ SELECT result FROM main._quire_requests WHERE id = ?1";
-const FIRST: &str = "/* quire */ SELECT position, at FROM main._quire_requests \
-    ORDER BY position LIMIT 1";
-const LAST: &str = "/* quire */ SELECT position, at, length(result) FROM main._quire_requests \
-    ORDER BY position DESC LIMIT 1";
-const INSERT: &str = "/* quire */ INSERT INTO main._quire_requests VALUES(?1, ?2, ?3, ?4)";
-const FORGET: &str = "/* quire */ DELETE FROM main._quire_requests WHERE position <= ?1";
+
+/// A table of request ids, with the statements for it.
+struct Table {
+    name: &'static str,
+    find: &'static str,
+    first: &'static str,
+    last: &'static str,
+    insert: &'static str,
+    forget: &'static str,
+}
+
+macro_rules! table {
+    ($name:literal) => {
+        Table {
+            name: $name,
+            find: concat!("/* quire */ SELECT result FROM main.", $name, " WHERE id = ?1"),
+            first: concat!(
+                "/* quire */ SELECT position, at FROM main.",
+                $name,
+                " ORDER BY position LIMIT 1"
+            ),
+            last: concat!(
+                "/* quire */ SELECT position, at, length(result) FROM main.",
+                $name,
+                " ORDER BY position DESC LIMIT 1"
+            ),
+            insert: concat!("/* quire */ INSERT INTO main.", $name, " VALUES(?1, ?2, ?3, ?4)"),
+            forget: concat!("/* quire */ DELETE FROM main.", $name, " WHERE position <= ?1"),
+        }
+    };
+}
+
+const OF_CLIENTS: Table = table!("_quire_requests");
+const OF_FOLLOWERS: Table = table!("_quire_attempts");
+
+/// Names of the tables of request ids.
+pub(crate) const ID_TABLES: [&str; 2] = [OF_CLIENTS.name, OF_FOLLOWERS.name];
 
 /// Maximum number of expired rows that one request deletes. Each request also adds a row, so the
 /// table can shrink only if this number exceeds 1.
@@ -53,7 +86,7 @@ const AGED_AT_ONCE: usize = 4;
 /// Size of rows that certainly fit into a stored result, with its head.
 const OPTIONAL_ROWS_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
     /// Limit of the total size of the stored results. Each result counts with an extra
     /// [`limits::REQUEST_OVERHEAD_BYTES`].
@@ -62,6 +95,22 @@ pub struct Retention {
     pub kept_for: Duration,
     /// The newest rows, up to this many bytes, are kept even if they are older than `kept_for`.
     pub bytes_min: u64,
+}
+
+impl Retention {
+    /// Limits for the ids that followers add. A follower repeats a request within seconds. These
+    /// limits also select the table of those ids, and need a [`Request::after`].
+    pub(crate) const OF_FOLLOWERS: Retention =
+        Retention { bytes_max: 4 << 20, kept_for: Duration::from_secs(60), bytes_min: 0 };
+
+    /// Returns the name of the table that has these limits.
+    pub(crate) fn table_name(self) -> &'static str {
+        self.table().name
+    }
+
+    fn table(self) -> &'static Table {
+        if self == Retention::OF_FOLLOWERS { &OF_FOLLOWERS } else { &OF_CLIENTS }
+    }
 }
 
 impl Default for Retention {
@@ -354,7 +403,7 @@ impl Connection {
     }
 
     fn find(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
-        let found = self.run_own_statement(FIND, |statement| {
+        let found = self.run_own_statement(request.retention.table().find, |statement| {
             let mut rows = statement.query([request.id.0.as_slice()])?;
             rows.next()?.map(|row| row.get::<_, Vec<u8>>(0)).transpose()
         });
@@ -373,9 +422,12 @@ impl Connection {
     /// than the oldest remaining row. A client's first attempt is checked too, because it can be
     /// delayed and arrive after the client's retry.
     fn check_not_forgotten(&self, request: &Request) -> Result<(), SqlError> {
-        let Some((position, oldest)) = self.run_own_statement(FIRST, first)? else { return Ok(()) };
+        let table = request.retention.table();
+        let Some((position, oldest)) = self.run_own_statement(table.first, first)? else {
+            return Ok(());
+        };
         if let Some(after) = request.after {
-            let end = self.run_own_statement(LAST, last)?.map_or(0, |last| last.end());
+            let end = self.run_own_statement(table.last, last)?.map_or(0, |last| last.end());
             let is_known = (position..=end).contains(&after);
             return if is_known { Ok(()) } else { Err(Request::forgotten()) };
         }
@@ -384,7 +436,7 @@ impl Connection {
         }
         // The client measured the age, and its clock may run slower than the node's: add a margin.
         let age = request.age + request.age / limits::CLOCK_DRIFT_PARTS;
-        let last = self.run_own_statement(LAST, last)?.map_or(oldest, |last| last.at);
+        let last = self.run_own_statement(table.last, last)?.map_or(oldest, |last| last.at);
         if self.time_of(request, last).saturating_sub(millis(age)) > oldest {
             return Ok(());
         }
@@ -392,6 +444,11 @@ impl Connection {
     }
 
     fn time_of(&self, request: &Request, last: i64) -> i64 {
+        // The rows of followers must not set the clock by which the age of a client's id is judged.
+        // Their own time only decides when they are deleted.
+        if request.retention == Retention::OF_FOLLOWERS {
+            return millis(request.unix);
+        }
         self.requests.time_of(request, self.link.store(), last)
     }
 
@@ -400,11 +457,12 @@ impl Connection {
         if planted(Bug::RequestForgotten) {
             return Ok(());
         }
+        let table = request.retention.table();
         let result = stored.encode()?;
-        let before = match self.run_own_statement(LAST, last) {
+        let before = match self.run_own_statement(table.last, last) {
             Err(error) if error.is_no_table() => {
                 self.protect_keys("CREATE TABLE")?;
-                let create = format!("{MARK} CREATE TABLE main._quire_requests{COLUMNS}");
+                let create = format!("{MARK} CREATE TABLE main.{}{COLUMNS}", table.name);
                 self.run_own_statement(&create, execute)?;
                 None
             }
@@ -413,7 +471,7 @@ impl Connection {
         let overhead = i64::try_from(limits::REQUEST_OVERHEAD_BYTES).unwrap_or(i64::MAX);
         let position = before.as_ref().map_or(0, Last::end);
         let at = self.time_of(request, before.map_or(millis(request.unix), |before| before.at));
-        let inserted = self.run_own_statement(INSERT, |statement| {
+        let inserted = self.run_own_statement(table.insert, |statement| {
             statement.execute(params![position, request.id.0.as_slice(), at, result])
         });
         if let Err(error) = inserted {
@@ -427,22 +485,22 @@ impl Connection {
         let bytes = i64::try_from(result.len()).unwrap_or(i64::MAX);
         let end = position.saturating_add(overhead).saturating_add(bytes);
         let bytes_max = i64::try_from(request.retention.bytes_max).unwrap_or(i64::MAX);
-        self.forget(position.min(end.saturating_sub(bytes_max)).saturating_sub(1))?;
+        self.forget(table, position.min(end.saturating_sub(bytes_max)).saturating_sub(1))?;
         let aged = at.saturating_sub(millis(request.retention.kept_for));
         let bytes_min = i64::try_from(request.retention.bytes_min).unwrap_or(i64::MAX);
         let kept = position.min(end.saturating_sub(bytes_min));
         for _ in 0..AGED_AT_ONCE {
-            match self.run_own_statement(FIRST, first)? {
-                Some((oldest, at)) if at < aged && oldest < kept => self.forget(oldest)?,
+            match self.run_own_statement(table.first, first)? {
+                Some((oldest, at)) if at < aged && oldest < kept => self.forget(table, oldest)?,
                 _ => break,
             }
         }
         Ok(())
     }
 
-    fn forget(&self, position: i64) -> Result<(), SqlError> {
+    fn forget(&self, table: &Table, position: i64) -> Result<(), SqlError> {
         if position >= 0 {
-            self.run_own_statement(FORGET, |statement| statement.execute([position]))?;
+            self.run_own_statement(table.forget, |statement| statement.execute([position]))?;
         }
         Ok(())
     }

@@ -32,7 +32,8 @@ use crate::server::net::sockets::ConnectionPermit;
 use quire_base::limits;
 use quire_base::memory::{Account, Held};
 
-use super::lone::{CLOSE_WAIT_MAX, Lone, leftovers};
+use super::lone::{CLOSE_WAIT_MAX, Lone};
+use super::order::Turn;
 use super::transport::Reply;
 
 /// Interval of the empty requests that keep a baton valid.
@@ -45,6 +46,7 @@ pub(super) struct Job {
     pub call: HttpRequest,
     pub place: OwnedSemaphorePermit,
     pub held: Held,
+    pub turn: Turn,
 }
 
 /// Returns the answer to a request that has no result.
@@ -109,18 +111,14 @@ impl Lane {
         replies: mpsc::UnboundedSender<Reply>,
     ) {
         let mut next = None;
-        let mut is_first = true;
         loop {
-            let Some(job) = (if next.is_some() { next } else { self.wait(&mut jobs).await }) else {
+            let Some(mut job) = (if next.is_some() { next } else { self.wait(&mut jobs).await })
+            else {
                 return;
             };
             next = jobs.try_recv().ok();
 
-            let mut left = Vec::new();
-            if is_first && job.request.kind != RequestKind::OpenStream {
-                is_first = false;
-                left = leftovers(&job.request);
-            }
+            let left = &job.turn.left;
             if !left.is_empty() && next.is_none() {
                 next = tokio::time::timeout(CLOSE_WAIT_MAX, jobs.next()).await.ok().flatten();
             }
@@ -128,7 +126,8 @@ impl Lane {
             let closes =
                 next.as_ref().is_some_and(|it| it.request.kind == RequestKind::CloseStream);
             if !left.is_empty() && !closes {
-                self.lone.note(&left);
+                self.lone.note(left);
+                job.turn.note_open();
             }
             let _ = replies.unbounded_send(self.answer(job, closes).await);
         }
@@ -165,7 +164,7 @@ impl Lane {
 
     /// `closes`: the stream's next request is `close_stream`.
     async fn answer(&mut self, job: Job, closes: bool) -> Reply {
-        let Job { id, request, call, place, held } = job;
+        let Job { id, request, call, place, held, mut turn } = job;
         if !call.is_same(&self.call) {
             if let State::Here { run, .. } = &mut self.state {
                 run.authenticate(&call.client);
@@ -174,6 +173,7 @@ impl Lane {
         }
         let mut out = Output::whole(self.account.hold_nothing());
         out.put_json(r#"{"request_id":"#, &id, ",");
+        let refusal = turn.wait().await.err();
         let ran = match (request.kind, &self.state) {
             (RequestKind::CloseStream, _) => {
                 if let Some(close) = self.close() {
@@ -185,6 +185,7 @@ impl Lane {
                 self.entries = None;
                 return done(id, request.kind, place);
             }
+            _ if refusal.is_some() => Err(Fault::OfRequest(json!(refusal))),
             (_, State::Failed(error)) => Err(Fault::OfRequest(error.clone())),
             (RequestKind::FetchCursor, _) => Box::pin(self.fetch(&request, &mut out)).await,
             _ if self.entries.is_some() => {
@@ -197,6 +198,7 @@ impl Lane {
         if ran.is_err() {
             // The client hears of this failure, so no later write has to tell it.
             self.lone.note_use();
+            turn.note_failure();
         }
         out.put(r#""type":"response_ok"}"#);
         let (json, held) = match ran.and_then(|()| Ok(out.into_whole()?)) {

@@ -85,22 +85,30 @@ impl Lost {
         if lost != Leftover::Transaction && stream.0.lock().leftover == Some(lost) {
             return Ok(());
         }
-        let may_write = |sql: &str| {
-            Verb::of(sql) != Verb::Pragma
-                && sql::control(sql).is_none()
-                && !sql::is_read_only(sql)
-                && !sql::leaves_state(sql)
-        };
-        if !request.statements(|_| None).any(may_write) {
+        if !may_write(request) {
             return Ok(());
         }
 
         self.0 = None;
-        let (what, remedy) = (lost.name(), lost.remedy());
-        let why = format!(
-            "nothing was run, because {what} on an earlier stream has had no effect: it ended \
-             with that stream, so {remedy}"
-        );
-        Err(Problem::bad("SQL_INPUT_ERROR", why))
+        Err(without(lost))
     }
+}
+
+pub(super) fn may_write(request: &StreamRequest) -> bool {
+    request.statements(|_| None).any(|sql| {
+        Verb::of(sql) != Verb::Pragma
+            && sql::control(sql).is_none()
+            && !sql::is_read_only(sql)
+            && !sql::leaves_state(sql)
+    })
+}
+
+/// Returns the error for a write that would run without the state `lost`.
+pub(super) fn without(lost: Leftover) -> Problem {
+    let (what, remedy) = (lost.name(), lost.remedy());
+    let why = format!(
+        "nothing was run, because {what} on an earlier stream has had no effect: it ended with \
+         that stream, so {remedy}"
+    );
+    Problem::bad("SQL_INPUT_ERROR", why)
 }

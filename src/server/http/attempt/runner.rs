@@ -21,6 +21,7 @@ use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, sql_error};
 use crate::sqlite::{Ran, Request, Value};
+use quire_base::sql::{self, Verb};
 use quire_base::{Permission, limits};
 
 use super::{RunningAttempt, Verdict};
@@ -65,6 +66,8 @@ enum Stage {
 pub(crate) struct AttemptRunner {
     running: Arc<RunningAttempt>,
     stage: Stage,
+    /// True for a first attempt in a database that has no page yet.
+    finds_no_page: bool,
 }
 
 impl AttemptRunner {
@@ -72,7 +75,10 @@ impl AttemptRunner {
     pub(crate) fn of(call: &HttpRequest, session: &JsonSession) -> Option<Box<AttemptRunner>> {
         let running = call.running_attempt()?;
         let once = running.attempt.key.once(call, session.session.database_id()).ok();
-        Some(Box::new(AttemptRunner { running, stage: Stage::Unused(once) }))
+        let database = call.database().ok().and_then(|name| call.member().find_database(&name));
+        let is_empty = database.is_some_and(|it| it.store().head().page_count == 0);
+        let finds_no_page = is_empty && !running.attempt.is_repeat;
+        Some(Box::new(AttemptRunner { running, stage: Stage::Unused(once), finds_no_page }))
     }
 
     /// Begins a statement, like [`JsonSession::start`].
@@ -90,7 +96,9 @@ impl AttemptRunner {
         match (&mut self.stage, effect) {
             (_, Effect::Setting | Effect::Rollback) => session.start_into(sql, params, sink).await,
             (Stage::Unused(once), Effect::Write | Effect::Begin) => {
-                let once = *once;
+                // The id must not write the first page, because that page fixes `auto_vacuum`. The
+                // follower then sends the request without an id.
+                let once = once.filter(|_| !self.finds_no_page || writes_first_page(sql));
                 self.stage = Stage::Spent;
                 let answer = match once {
                     Some(once) if effect == Effect::Begin => {
@@ -195,6 +203,16 @@ impl AttemptRunner {
         let answer = session.start_into(sql, Vec::new(), sink).await?;
         *self.running.verdict.lock() = Verdict::Committed;
         Ok(answer)
+    }
+}
+
+/// True if `sql` writes to an empty database whenever it succeeds.
+fn writes_first_page(sql: &str) -> bool {
+    let locks =
+        |word: &str| ["IMMEDIATE", "EXCLUSIVE"].iter().any(|it| it.eq_ignore_ascii_case(word));
+    match Verb::of(sql) {
+        Verb::Begin => sql::words(sql).any(locks),
+        verb => verb == Verb::Create,
     }
 }
 

@@ -24,6 +24,7 @@ use crate::server::http::problem::{
     Answer, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
 };
 use crate::server::http::repeat::Repeat;
+use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 
 use super::{CALLER_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Services};
@@ -190,7 +191,7 @@ impl HttpRequest {
     }
 
     async fn position(&self) -> Option<Position> {
-        once::position(self, &self.database().ok()?).await
+        once::position(self, &self.database().ok()?, Retention::OF_FOLLOWERS).await
     }
 
     // ---- the follower's side

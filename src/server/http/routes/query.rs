@@ -19,7 +19,7 @@ use crate::server::http::request::{HttpRequest, as_text};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, bind, changes, check_all_bound, check_script};
 use crate::server::http::unused::unused;
-use crate::sqlite::{Ran, Value, pragma, tokens};
+use crate::sqlite::{Ran, Retention, Value, pragma, tokens};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, limits};
 
@@ -53,7 +53,7 @@ pub(super) async fn query(call: HttpRequest) -> Answer {
         let options = SessionOptions { is_single_request: true, ..call.session_options() };
         let mut session = JsonSession::open(&call.client, &name, options).await?;
         session.serve(&call);
-        let position = Box::pin(once::position(&call, &name)).await;
+        let position = Box::pin(once::position(&call, &name, Retention::default())).await;
         let content_type = if query.form == RowForm::Objects { NDJSON } else { JSON };
         let work = |out| async move { query.run(&call, session, out).await };
         let mut response = respond(content_type, work).await?;

@@ -35,6 +35,8 @@ impl Faults {
                 self.leader = self.cluster.wait_for_leader().await?;
                 self.follower = follower(&self.cluster).await?;
             }
+            // The ids of the three nodes add up to 6.
+            "choose the other follower" => self.follower = 6 - self.leader - self.follower,
             "hold the answers" => self.relay.set(self.leader, self.follower, Link::CUT),
             "hold the requests" => self.relay.set(self.follower, self.leader, Link::CUT),
             "break the connection" => {
@@ -150,6 +152,30 @@ async fn an_older_leader_gets_no_repeat() -> Result<()> {
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn the_ids_of_a_follower_change_no_answer() -> Result<()> {
     run_patiently("unnoticed").await
+}
+
+/// Writes with large answers went through a follower. Their ids pushed out a client's key, so its
+/// payment ran twice. A follower's id that is pushed out itself must not run twice either.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn the_ids_of_a_follower_push_out_no_key() -> Result<()> {
+    run_patiently("budget").await
+}
+
+/// A follower's id failed a COMMIT after `query_only`, and fixed `auto_vacuum` in an empty database.
+/// A follower also repeated a lone `PRAGMA foreign_keys`, although the leader stores it.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn a_follower_respects_settings() -> Result<()> {
+    run_patiently("settings").await
+}
+
+/// A client sent a lone OFF and a DELETE on one socket without waiting. The DELETE overtook the OFF,
+/// and removed the child rows.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn a_write_on_a_socket_waits_for_a_lone_statement() -> Result<()> {
+    run_patiently("unawaited").await
 }
 
 /// Payload reports a duplicate only if the error's code is `SQLITE_CONSTRAINT_UNIQUE`.

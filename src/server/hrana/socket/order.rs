@@ -1,0 +1,100 @@
+//! Keeps the order between a lone statement and the writes around it on one socket. Each has its
+//! own stream, and a client may send them all before the first answer.
+//!
+//! *Invariant*: only the first request of a stream waits, and only for earlier requests. Such a
+//! stream holds no lock, so the waits form no circle.
+
+use tokio::sync::watch;
+
+use crate::server::hrana::messages::StreamRequest;
+use crate::server::http::problem::Problem;
+use crate::server::http::unused::Leftover;
+use crate::sqlite::pragma;
+
+use super::lone::{leftovers, may_write, without};
+
+/// A request that others may wait for. The channel closes when they may go on. Its value is the
+/// state that the request has failed to leave.
+type Unanswered = watch::Receiver<Option<Leftover>>;
+
+/// The unanswered first requests of a socket's streams. The socket's places limit their number.
+#[derive(Default)]
+pub(super) struct Order {
+    lone: Vec<Unanswered>,
+    writes: Vec<Unanswered>,
+}
+
+impl Order {
+    /// Adds the first request of a stream.
+    pub(super) fn add(&mut self, request: &StreamRequest) -> Turn {
+        let left = leftovers(request);
+        let writes = may_write(request);
+        let last_setting = request.statements(|_| None).last().and_then(pragma::setting);
+        let sets_keys = left.contains(&Leftover::KeysOff)
+            || last_setting.is_some_and(|it| it.name() == pragma::FOREIGN_KEYS);
+        let is_lone = sets_keys || !left.is_empty();
+        if !is_lone && !writes {
+            return Turn::default();
+        }
+
+        for requests in [&mut self.lone, &mut self.writes] {
+            requests.retain(|request| request.has_changed().is_ok());
+        }
+        let mut earlier = Vec::new();
+        if writes || sets_keys {
+            earlier.extend_from_slice(&self.lone);
+        }
+        // An ON must not end the protection of a write that was sent before it.
+        if sets_keys {
+            earlier.extend_from_slice(&self.writes);
+        }
+
+        let (later, unanswered) = watch::channel(None);
+        if is_lone {
+            self.lone.push(unanswered);
+        } else {
+            self.writes.push(unanswered);
+        }
+        Turn { left, writes, sets_keys, earlier, later: Some(later) }
+    }
+}
+
+/// The place of one request in the [`Order`]. Later requests go on when it is dropped.
+#[derive(Default)]
+pub(super) struct Turn {
+    /// The states that the request leaves for later requests.
+    pub left: Vec<Leftover>,
+    writes: bool,
+    sets_keys: bool,
+    earlier: Vec<Unanswered>,
+    later: Option<watch::Sender<Option<Leftover>>>,
+}
+
+impl Turn {
+    /// Notes that the stream stays open. Then only its foreign keys concern other streams.
+    pub(super) fn note_open(&mut self) {
+        if !self.sets_keys {
+            self.later = None;
+        }
+    }
+
+    /// Waits for the earlier requests. Fails for a write behind a lone statement that has failed.
+    pub(super) async fn wait(&mut self) -> Result<(), Problem> {
+        for mut request in std::mem::take(&mut self.earlier) {
+            while request.changed().await.is_ok() {}
+            let lost = *request.borrow();
+            if let Some(lost) = lost.filter(|_| self.writes) {
+                return Err(without(lost));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_failure(&self) {
+        // No write depends on `auto_vacuum`.
+        let lost = self.left.iter().find(|it| **it != Leftover::AutoVacuum);
+        if let Some(later) = &self.later {
+            later.send_replace(lost.copied());
+        }
+    }
+}
