@@ -330,6 +330,29 @@ fn a_first_sending_that_comes_too_late_is_refused() {
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
 }
 
+/// The ids of followers have their own table. The next one deletes all that are a minute old, and
+/// a repeat of a deleted one is refused.
+#[test]
+fn the_ids_of_followers_live_for_a_minute() {
+    let (_replicas, writer) = replicas();
+    let retention =
+        Retention { bytes_max: 4 << 20, kept_for: Duration::from_secs(60), bytes_min: 0 };
+    let of_follower = |id: u8| Request { retention, after: Some(0), ..first(id) };
+    let sql = "INSERT INTO t(b) VALUES(NULL)";
+    once(&writer, &first(100), sql).unwrap();
+    for id in 1..=20 {
+        once(&writer, &of_follower(id), sql).unwrap();
+    }
+    assert_eq!(one(&writer, "SELECT count(*) FROM _quire_attempts"), "20");
+
+    let later = Request { unix: NOW + Duration::from_secs(61), ..of_follower(21) };
+    once(&writer, &later, sql).unwrap();
+    assert_eq!(one(&writer, "SELECT count(*) FROM _quire_attempts"), "1");
+    assert_eq!(once(&writer, &of_follower(1), sql).unwrap_err().code, Request::FORGOTTEN);
+    once(&writer, &again(100), sql).unwrap();
+    assert_eq!(one(&writer, "SELECT count(*) FROM t"), "22");
+}
+
 #[test]
 fn the_clock_of_what_is_remembered_never_goes_back() {
     let (_replicas, writer) = replicas();

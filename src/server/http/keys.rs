@@ -13,7 +13,7 @@ use crate::server::client::Client;
 use crate::sqlite::connection::keys::dropped_table;
 use crate::sqlite::pragma;
 use quire_base::DatabaseId;
-use quire_base::sql::{self, Verb};
+use quire_base::sql::{self, Control, Verb};
 
 use super::problem::Problem;
 
@@ -57,7 +57,13 @@ impl ClientKeys {
     pub(super) fn follow(&mut self, sql: &str, in_transaction: bool) {
         let setting = pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS);
         let Some(setting) = setting else {
-            if self.said != Said::Nothing && concerned_by(sql).is_some() {
+            // A dump of empty tables has an OFF and a transaction, but writes no row.
+            let ends_script = || {
+                in_transaction
+                    && self.said == Said::UnusedOff
+                    && sql::control(sql) == Some(Control::Commit)
+            };
+            if self.said != Said::Nothing && (concerned_by(sql).is_some() || ends_script()) {
                 self.note_use();
             }
             return;

@@ -489,7 +489,11 @@ impl Connection {
         let aged = at.saturating_sub(millis(request.retention.kept_for));
         let bytes_min = i64::try_from(request.retention.bytes_min).unwrap_or(i64::MAX);
         let kept = position.min(end.saturating_sub(bytes_min));
-        for _ in 0..AGED_AT_ONCE {
+        // A follower's rows have answers that no client has asked to store, so all expired ones go.
+        // The limit of bytes bounds their number.
+        let is_of_follower = request.retention == Retention::OF_FOLLOWERS;
+        let aged_max = if is_of_follower { usize::MAX } else { AGED_AT_ONCE };
+        for _ in 0..aged_max {
             match self.run_own_statement(table.first, first)? {
                 Some((oldest, at)) if at < aged && oldest < kept => self.forget(table, oldest)?,
                 _ => break,

@@ -196,6 +196,8 @@ impl AttemptRunner {
         match std::mem::replace(&mut self.stage, Stage::Spent) {
             // The node has rolled the transaction back, and COMMIT reports the reason.
             Stage::Recording(_) if !session.session.in_transaction() => {}
+            // The transaction of a reader carries no id.
+            Stage::Recording(_) if session.session.permission() == Permission::Read => {}
             Stage::Recording(lines) => session.session.set_outcome(&lines.unwrap_or_default())?,
             Stage::Replaying(answers) if answers.as_slice().is_empty() => {}
             _ => return Err(forgotten()),

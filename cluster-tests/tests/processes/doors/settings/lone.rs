@@ -270,6 +270,32 @@ async fn any_other_lone_state_fails_or_the_next_write_does() -> Result<()> {
     Ok(())
 }
 
+/// The dump of an empty table has an OFF and writes no row. It held up the application's deletes.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_off_of_a_committed_transaction_is_used() -> Result<()> {
+    let (_cluster, mut http) = database("empty-dump", FAMILY).await?;
+    let dump = [OFF, "BEGIN", "CREATE TABLE empty(a)", "COMMIT"].map(execute);
+    assert_eq!(kinds(&closed(&mut http, "empty-dump", &dump).await?), "ok ok ok ok ok");
+    fails(http.rows("empty-dump", "DROP TABLE parent").await, IN_DOUBT)?;
+    http.rows("empty-dump", "DELETE FROM parent WHERE id = 1").await?;
+    assert_eq!(http.rows("empty-dump", CHILDREN).await?, json!([[1]]));
+    Ok(())
+}
+
+/// A reader's transaction seemed to write, so a follower gave it an id. Its COMMIT then failed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_commits_through_a_follower() -> Result<()> {
+    let secure = Secure::start(Options::new(3)).await?;
+    secure.as_admin().await?.create("shop", FAMILY).await?;
+    let reader = secure.user("reader", json!({ "shop": "read" })).await?;
+    let node = follower(&secure.cluster).await?;
+    let mut reader = secure.http(node, &reader)?;
+    let script =
+        json!({ "type": "sequence", "sql": "BEGIN; DROP TABLE IF EXISTS missing; COMMIT" });
+    assert_eq!(kinds(&closed(&mut reader, "shop", &[script]).await?), "ok ok");
+    Ok(())
+}
+
 /// These clients know their streams, and got right results before the rule.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_knows_its_stream_is_not_held_up() -> Result<()> {
