@@ -156,7 +156,8 @@ async function unknown() {
   await until(async () => (await forwarded()) >= before + 2);
   await ask("break the connection");
   await duplicate;
-  assert.deepEqual(await rows("SELECT id, lot, 1, id FROM t WHERE tag = 'late'"), [ofClient(await written)]);
+  const late = ofClient(await written);
+  assert.deepEqual(await rows("SELECT id, lot, 1, id FROM t WHERE tag = 'late'"), [late]);
 
   // A new database of the same name knows nothing of the first attempt.
   await prepare();

@@ -29,9 +29,7 @@ impl Order {
     pub(super) fn add(&mut self, request: &StreamRequest) -> Turn {
         let left = leftovers(request);
         let writes = may_write(request);
-        let last_setting = request.statements(|_| None).last().and_then(pragma::setting);
-        let sets_keys = left.contains(&Leftover::KeysOff)
-            || last_setting.is_some_and(|it| it.name() == pragma::FOREIGN_KEYS);
+        let sets_keys = left.contains(&Leftover::KeysOff) || has_lone_on(request);
         let is_lone = sets_keys || !left.is_empty();
         if !is_lone && !writes {
             return Turn::default();
@@ -57,6 +55,15 @@ impl Order {
         }
         Turn { left, writes, sets_keys, earlier, later: Some(later) }
     }
+}
+
+/// True if the request ends with an ON that closes no OFF of its own, unlike that of `migrate()`.
+fn has_lone_on(request: &StreamRequest) -> bool {
+    let keys_of = |sql: &str| {
+        pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on)
+    };
+    request.statements(|_| None).last().and_then(keys_of) == Some(true)
+        && !request.statements(|_| None).any(|sql| keys_of(sql) == Some(false))
 }
 
 /// The place of one request in the [`Order`]. Later requests go on when it is dropped.
