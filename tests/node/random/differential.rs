@@ -234,6 +234,10 @@ impl Both {
             // (docs/differences.md). Plain SQLite needs an explicit ROLLBACK.
             self.plain.run(step.session, "ROLLBACK", &[], false).unwrap();
         }
+        if node.is_err() && ends_transaction(&step.sql) && !session.client_has_transaction() {
+            // A node remembers a failed COMMIT until ROLLBACK, and SQLite does not.
+            let _ = ask(session, &Step::query("ROLLBACK")).await;
+        }
         if let (true, Ok(rows)) = (step.is_query, &mut sqlite) {
             rows.counters = <_>::default();
         }
