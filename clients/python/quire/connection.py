@@ -233,7 +233,7 @@ class Connection:
             except sqlite3.OperationalError as error:
                 # `sqlite3` begins no transaction for a statement that does not compile.
                 if has_begun and error.sqlite_errorcode == sqlite3.SQLITE_ERROR:
-                    session.rollback()
+                    session.undo_begin()
                 raise
 
         return self._use(run)
@@ -251,7 +251,7 @@ class Connection:
         elif self._isolation_level in ("", "DEFERRED"):
             session.begin_later()
         else:
-            session.begin(f"BEGIN {self._isolation_level}")
+            session.begin_implicitly(f"BEGIN {self._isolation_level}")
         return True
 
 

@@ -123,9 +123,9 @@ class Session:
         """Runs any one statement."""
         kind, transaction = statement.kind, self._transaction
         answer = wire.Answer()
-        if kind is Kind.WRITE:
+        if kind in (Kind.WRITE, Kind.SAVEPOINT):
             self.check_may_write()
-        elif kind in (Kind.ROLLBACK, Kind.SAVEPOINT) and transaction is None:
+        if kind in (Kind.ROLLBACK, Kind.SAVEPOINT) and transaction is None:
             self._commit_error = None
 
         if not statement.text:
@@ -153,9 +153,10 @@ class Session:
         """Refuses a write that the program may take for a part of its failed transaction.
 
         With `sqlite3`, a program can add a missing parent after a failed commit, and commit again.
-        Here that second commit would store the parent alone.
+        Here that second commit would store the parent alone. One refusal tells the program so.
         """
         if self._commit_error is not None and self._seems_open:
+            self._seems_open = False
             raise TransactionRolledBack(f"{self._commit_error[1]}: call rollback() first")
 
     def begin_later(self) -> None:
@@ -166,6 +167,12 @@ class Session:
         transaction = Transaction(text, (self._rowid, self._changes), is_internal=is_internal)
         self._repeat(lambda: self._resume(transaction))
         self._transaction, self._commit_error = transaction, None
+
+    def begin_implicitly(self, text: str) -> None:
+        """Like `begin`. The application has not asked for it, so a failed commit stays failed."""
+        commit_error = self._commit_error
+        self.begin(text)
+        self._commit_error = commit_error
 
     def get_transaction(self) -> Transaction | None:
         return self._transaction
@@ -201,6 +208,10 @@ class Session:
         """Ends the open transaction, if there is one. Needs no leader."""
         self._end_transaction()
         self._commit_error = None
+
+    def undo_begin(self) -> None:
+        """Ends a transaction that has had no statement. An earlier failed commit stays failed."""
+        self._end_transaction()
 
     def _end_transaction(self) -> None:
         transaction = self._transaction

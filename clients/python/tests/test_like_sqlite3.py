@@ -254,6 +254,19 @@ class Connections(NodeTest):
             self.assertEqual(shop.execute("DELETE FROM t").rowcount, 0)
             shop.commit()
 
+    def test_no_savepoint_or_wrong_statement_hides_a_failed_commit(self):
+        shop = self.connect(foreign_keys=True)
+        shop.execute("CREATE TABLE t(a PRIMARY KEY, b REFERENCES t DEFERRABLE INITIALLY DEFERRED)")
+        shop.execute("INSERT INTO t VALUES (1, 2)")
+        self.assertRaises(quire.IntegrityError, shop.commit)
+        self.assertRaises(quire.TransactionRolledBack, shop.execute, "SAVEPOINT s")
+        self.assertRaisesRegex(quire.Error, "no such table", shop.execute, "INSERT INTO nope VALUES (1)")
+        self.assertRaises(quire.TransactionRolledBack, shop.commit)
+
+        # A program that was told can go on without `rollback()`.
+        shop.execute("INSERT INTO t VALUES (2, NULL)")
+        shop.commit()
+
     def test_a_transaction_that_the_node_ended_stays_ended(self):
         shop = self.connect()
         shop.execute("CREATE TABLE t(n UNIQUE)")
