@@ -612,6 +612,10 @@ impl Connection {
             && (ran.is_err() || Verb::of(sql) == Verb::Rollback)
         {
             reporter.note_undone();
+            if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_CONSTRAINT) {
+                // The error tells the client of a row that the footprint does not show.
+                reporter.note_statement(None, &[]);
+            }
         }
         Ok(Ran { parameters: parameters.min(params.len()), ..ran? })
     }

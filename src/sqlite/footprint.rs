@@ -106,6 +106,13 @@ struct Instruction {
     p4: String,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Program {
+    Statement,
+    /// Also the action of a foreign key.
+    Trigger,
+}
+
 /// A cursor on a stored table or index.
 #[derive(Clone, Copy)]
 struct Cursor {
@@ -138,8 +145,9 @@ impl Footprint {
 
         // Each trigger and each action of a foreign key has a program of its own, from address 0.
         let mut reads_other_rows = false;
-        for part in program.chunk_by(|_, next| next.address > 0) {
-            reads_other_rows |= footprint.add(&without_bookkeeping(part), roots);
+        for (number, part) in program.chunk_by(|_, next| next.address > 0).enumerate() {
+            let kind = if number == 0 { Program::Statement } else { Program::Trigger };
+            reads_other_rows |= footprint.add(&without_bookkeeping(part), kind, roots);
         }
         footprint.has_hidden_effects |= reads_other_rows && !footprint.written.is_empty();
         if !footprint.has_hidden_effects && only_adds(raw, &without_bookkeeping(&program))? {
@@ -150,7 +158,7 @@ impl Footprint {
     }
 
     /// Adds one program. Returns true if it reads other rows than those that it changes.
-    fn add(&mut self, program: &[&Instruction], roots: &Roots) -> bool {
+    fn add(&mut self, program: &[&Instruction], kind: Program, roots: &Roots) -> bool {
         let mut cursors = BTreeMap::<i64, Cursor>::new();
         let mut reads_other_rows = false;
 
@@ -169,7 +177,19 @@ impl Footprint {
 
             let Some(cursor) = cursors.get_mut(&instruction.p1) else { continue };
             let table = cursor.table;
+            let next = program.get(at + 1).map_or("", |next| next.opcode.as_str());
             match instruction.opcode.as_str() {
+                // The leader reserves no rowid for a trigger's row, so that row goes behind the last.
+                "NewRowid" if kind == Program::Trigger => {
+                    self.scanned.insert(table);
+                }
+                // With IGNORE, REPLACE or an upsert, a key that exists changes what the write does.
+                "NoConflict" if next != "Halt" => {
+                    self.scanned.insert(table);
+                }
+                "NotExists" if cursor.may_write && next == "Goto" => {
+                    self.scanned.insert(table);
+                }
                 "OpenWrite" => {
                     self.written.insert(table);
                 }
@@ -390,6 +410,9 @@ mod tests {
             ("UPDATE w SET n = n + 1 WHERE k = 1", "w/w/!"),
             ("DELETE FROM t WHERE rowid = 1", "t//t"),
             ("DELETE FROM t WHERE rowid < 5", "t/t/"),
+            ("INSERT INTO a(id, k) VALUES(1, 2)", "a//"),
+            ("INSERT OR IGNORE INTO w VALUES(1, 2)", "w/w/"),
+            ("INSERT OR IGNORE INTO i(rowid) VALUES(1)", "i/i/"),
             ("DELETE FROM w", "/w/!"),
             ("REPLACE INTO a(k) VALUES(1)", "a/ao/!"),
         ] {

@@ -147,7 +147,13 @@ async fn a_failed_commit_stays_failed_until_the_client_begins_or_rolls_back() {
             assert!(ada.try_run("COMMIT").await.is_err(), "{begin}");
             drop(bob);
 
-            for between in ["SELECT 1", "DELETE FROM t", "nonsense", "BEGIN nonsense"] {
+            for between in [
+                "SAVEPOINT a; RELEASE a",
+                "SELECT 1",
+                "DELETE FROM t",
+                "nonsense",
+                "BEGIN nonsense",
+            ] {
                 let _ = ada.try_run(between).await;
                 let again = ada.try_run("END").await;
                 assert!(matches!(again, Err(Failure::TransactionEnded(_))), "{begin}: {again:?}");
@@ -231,7 +237,7 @@ async fn a_write_never_takes_another_writers_row_for_the_newest() {
         ("", "UPDATE t SET v = 0 WHERE id = last_insert_rowid()", false),
         (view, "INSERT INTO t(v) VALUES((SELECT count(*) FROM u))", true),
         (view, "UPDATE u SET v = v - 1 WHERE v > 0", true),
-        (view, "UPDATE u SET v = v - 1 WHERE rowid = 1 AND v > 0", false),
+        (view, "UPDATE t SET v = v - 1 WHERE id = 9 AND v > 0", false),
         (view, "INSERT INTO u VALUES((SELECT 'max(id) FROM t' WHERE 1 < 2))", false),
         (&trigger("INSERT ON u", "SELECT max(id) FROM t"), "DELETE FROM u WHERE rowid = 0", false),
     ] {

@@ -54,6 +54,9 @@ impl FailedCommit {
                 self.seems_open = true;
                 Err(Failure::TransactionEnded(self.message()))
             }
+            // The client may take the savepoint for a part of its transaction, and its RELEASE for
+            // no commit.
+            Some(Control::Savepoint) => Err(needs_rollback(&self.message())),
             _ if self.seems_open => Err(needs_rollback(&self.message())),
             _ => {
                 self.has_written |= !sql::is_read_only(statement);

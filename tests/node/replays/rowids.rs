@@ -123,6 +123,34 @@ async fn a_writer_that_began_earlier_may_have_seen_anything() {
     ada.conflicts("COMMIT").await;
 }
 
+/// A trigger adds an account's opening entry, and Ada then adds a deposit. In her replay the
+/// trigger's row would go behind Eve's, and so behind her own deposit.
+#[tokio::test(start_paused = true)]
+async fn the_rows_of_one_transaction_keep_their_order() {
+    let trigger = "CREATE TABLE account(name);
+        CREATE TRIGGER g AFTER INSERT ON account BEGIN INSERT INTO t(v) VALUES('opening'); END";
+    let (_node, [mut ada, mut bob, mut eve]) =
+        users(&format!("{TABLE}; {trigger}; {SETTING}")).await;
+    bob.run("BEGIN; INSERT INTO t(v) VALUES('bob')").await;
+    ada.run("BEGIN; INSERT INTO account VALUES('ada'); INSERT INTO t(v) VALUES('deposit')").await;
+    eve.run("INSERT INTO t(v) VALUES('eve')").await;
+    ada.conflicts("COMMIT").await;
+}
+
+/// Ada releases a name, and logs that first. Bob finds the name still taken, and logs that second.
+#[tokio::test(start_paused = true)]
+async fn a_key_that_another_writer_has_found_taken_counts_as_read() {
+    for take in ["INSERT OR IGNORE INTO name VALUES('a')", "INSERT INTO name VALUES('a')"] {
+        let name = "CREATE TABLE name(text UNIQUE); INSERT INTO name VALUES('a')";
+        let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {name}; {SETTING}")).await;
+        ada.run("BEGIN; INSERT INTO t(v) VALUES('released'); DELETE FROM name WHERE rowid = 1")
+            .await;
+        let _ = bob.try_run(&format!("BEGIN IMMEDIATE; {take}")).await;
+        bob.run("INSERT INTO t(v) VALUES('taken'); COMMIT").await;
+        ada.conflicts("COMMIT").await;
+    }
+}
+
 /// Eve adds no row to the table, but stores its sum. After her DDL the leader reads no programs.
 #[tokio::test(start_paused = true)]
 async fn a_writer_with_unknown_statements_may_have_seen_the_gap() {
