@@ -55,8 +55,8 @@ impl FailedCommit {
                 Err(Failure::TransactionEnded(self.message()))
             }
             // The client may take the savepoint for a part of its transaction, and its RELEASE for
-            // no commit.
-            Some(Control::Savepoint) => Err(needs_rollback(&self.message())),
+            // no commit. After a write of its own, it has left that transaction behind.
+            Some(Control::Savepoint) if !self.has_written => Err(needs_rollback(&self.message())),
             _ if self.seems_open => Err(needs_rollback(&self.message())),
             _ => {
                 self.has_written |= !sql::is_read_only(statement);
