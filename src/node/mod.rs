@@ -40,7 +40,7 @@ use crate::raft::connection::{Identity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::log_store::LogStore;
-use crate::raft::machine::{Machine, purge as purge_log};
+use crate::raft::machine::{Machine, applied_members, purge as purge_log};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
@@ -311,7 +311,10 @@ impl Node {
         let member = Member::start_with(parts, config.clone());
         let running = Running { member: Some(member.clone()), threads: None };
         // Only after `running` exists: it stops the threads if this start is cancelled or fails.
-        let others = core.view().members.into_iter().filter(|member| member.id != stored.id);
+        // Consensus reports no members before it runs, so they come from the applied state.
+        let applied = member.catalog().clone();
+        let known = env.executor.blocking(move || applied_members(&applied)).await;
+        let others = known.into_iter().flatten().filter(|member| member.id != stored.id);
         let mut unasked: Vec<String> = others.map(|member| member.address).collect();
         unasked.retain(|address| !config.known_addresses().contains(address));
         ended::ask(&unasked, &identity, &dialer).await;

@@ -11,6 +11,7 @@ mod failover;
 mod imports;
 mod many;
 mod quiet;
+mod recovery;
 
 use std::sync::Arc;
 use std::time::Duration;
