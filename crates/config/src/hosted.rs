@@ -25,6 +25,11 @@ impl Config {
     ) -> Result<Vec<String>, ConfigError> {
         let (mut variables, mut ignored) = (Vec::new(), Vec::new());
         for (name, text) in environment {
+            if name == "QUIRE_CONFIG" {
+                // Whoever names a file expects its settings, but the library reads none.
+                ignored.push(name);
+                continue;
+            }
             let Some(key) = key_of(&name) else { continue };
             if SECTIONS.iter().any(|section| key.starts_with(section)) {
                 variables.push((name, text));
@@ -110,6 +115,12 @@ mod tests {
     fn what_the_host_decides_stays() {
         let variables = [("QUIRE_ADDRESS", "a:1"), ("QUIRE_CONTROL", "/run"), ("PATH", "/bin")];
         assert_eq!(with(&variables), Ok((of_host(), vec!["QUIRE_ADDRESS".to_owned()])));
+    }
+
+    #[test]
+    fn a_file_of_settings_is_named_as_ignored() {
+        let variables = [("QUIRE_CONFIG", "/etc/quire.toml")];
+        assert_eq!(with(&variables), Ok((of_host(), vec!["QUIRE_CONFIG".to_owned()])));
     }
 
     #[test]

@@ -138,8 +138,8 @@ impl Handle {
         let _ = quire_admin::logging::start(&config.log);
         for name in ignored {
             tracing::warn!(
-                "{name} has no effect: libdqlite reads only the settings in limits, log, member, \
-                 roles and timeouts"
+                "{name} has no effect: libdqlite reads only variables for the settings in limits, \
+                 log, member, roles and timeouts"
             );
         }
         Ok(config)
