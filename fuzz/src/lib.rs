@@ -8,6 +8,7 @@
 //! *Invariant*: the result of a target depends only on its bytes. A target uses only files that it
 //! has created.
 
+pub mod attempt;
 pub mod config;
 pub mod delta;
 pub mod files;

@@ -18,6 +18,8 @@ mod net;
 pub use admin::schema::SchemaReporter;
 pub use client::records::SessionRecords;
 pub use context::ConnectionContext;
+#[doc(hidden)]
+pub use http::attempt::rewrite_attempt;
 pub use net::closings::Closings;
 pub(crate) use net::listen::Callers;
 pub use net::listen::{Listener, Listeners, serve};

@@ -47,6 +47,11 @@ fn run(target: fn(&[u8]), cases: u32, bytes: usize, taken_max: usize) {
 }
 
 #[test]
+fn attempt() {
+    run(fuzz::attempt::one, 10_000, 12, 1 << 20);
+}
+
+#[test]
 fn peers() {
     run(fuzz::peers::one, 40_000, 300, 4 << 20);
 }

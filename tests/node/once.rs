@@ -330,6 +330,26 @@ fn a_first_sending_that_comes_too_late_is_refused() {
     assert_eq!(one(&writer, "SELECT count(*) FROM t"), "10");
 }
 
+/// A leader of any later version must answer a follower's repeat from the row that 0.16 has stored.
+#[test]
+fn the_id_of_a_follower_is_stored_as_in_the_sample() {
+    let (_replicas, writer) = replicas();
+    let retention =
+        Retention { bytes_max: 4 << 20, kept_for: Duration::from_secs(60), bytes_min: 0 };
+    let request = Request { retention, after: Some(0), ..first(1) };
+    let sql = "INSERT INTO t(b) VALUES('tea') RETURNING a, b";
+    let (_, answered) = once_with(&writer, &request, sql, &[]).unwrap();
+
+    let table = one(&writer, "SELECT sql FROM sqlite_schema WHERE name = '_quire_attempts'");
+    let row = query(&writer, "SELECT position, hex(id), at, hex(result) FROM _quire_attempts");
+    let stored = format!("{table}\n{}\n", row.concat().join(" "));
+    assert_eq!(stored, include_str!("../../cluster-tests/data/attempts-1.txt"));
+
+    let (_, repeated) = once_with(&writer, &request, sql, &[]).unwrap();
+    assert_eq!(repeated.0, answered.0);
+    assert_eq!(one(&writer, "SELECT count(*) FROM t"), "1");
+}
+
 /// The ids of followers have their own table. The next one deletes all that are a minute old, and
 /// a repeat of a deleted one is refused.
 #[test]

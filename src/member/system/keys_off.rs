@@ -112,18 +112,8 @@ impl KeysOff<'_> {
 
     /// True if one of the user's rows causes `doubt` for longer than this time.
     fn lasts(&self, rows: &[Vec<Value>], doubt: Doubt, longer_than: Duration) -> bool {
-        use Value::{Integer, Text};
-
-        let deadline = self.time_in(longer_than);
-        rows.iter().any(|row| {
-            let [Integer(database), Text(user), Integer(only_drops), Integer(expires)] = &row[..]
-            else {
-                return false;
-            };
-            let is_own =
-                database.cast_unsigned() == self.database && user.as_str() == Some(self.user);
-            is_own && (*only_drops != 0) == (doubt == Doubt::Drops) && *expires > deadline
-        })
+        let time = self.time_in(longer_than);
+        rows.iter().any(|row| doubt_of(row, self.database, self.user, time) == Some(doubt))
     }
 
     /// Returns the seconds since 1970 after `wait`.
@@ -152,6 +142,57 @@ impl KeysOff<'_> {
     }
 }
 
+/// Returns the doubt that a row of [`READ`] causes for this user at `time`, in seconds since 1970.
+fn doubt_of(row: &[Value], database: DatabaseId, user: &str, time: i64) -> Option<Doubt> {
+    use Value::{Integer, Text};
+
+    let [Integer(its_database), Text(its_user), Integer(only_drops), Integer(expires)] = row else {
+        return None;
+    };
+    let is_own = its_database.cast_unsigned() == database && its_user.as_str() == Some(user);
+    if !is_own || *expires <= time {
+        return None;
+    }
+    Some(if *only_drops == 0 { Doubt::Writes } else { Doubt::Drops })
+}
+
 fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
     BatchStatement { sql: sql.to_owned(), params, changes: None, may_return: true }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// When the sample's rows were written.
+    const WRITTEN: i64 = 1_798_635_000;
+
+    fn doubts(connection: &rusqlite::Connection, user: &str, time: i64) -> Vec<Doubt> {
+        let mut read = connection.prepare(READ).unwrap();
+        let rows = read.query_map([], |row| {
+            let user: String = row.get(1)?;
+            let number = |column| row.get(column).map(Value::Integer);
+            Ok([number(0)?, user.into(), number(2)?, number(3)?])
+        });
+        rows.unwrap().filter_map(|row| doubt_of(&row.unwrap(), 7, user, time)).collect()
+    }
+
+    /// A leader finds the rows that a leader of 0.16 has stored. They count for ten minutes, and
+    /// only for their user and database.
+    #[test]
+    fn the_stored_sample_counts_until_it_expires() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let sample = include_str!("../../../cluster-tests/data/foreign-keys-off-1.sql");
+        connection.execute_batch(sample).unwrap();
+        connection.execute_batch(CREATE).unwrap();
+        let end = WRITTEN + DOUBT_MAX.as_secs().cast_signed();
+
+        assert_eq!(doubts(&connection, "deploy", end - 1), [Doubt::Writes]);
+        assert_eq!(doubts(&connection, "", end - 1), [Doubt::Drops]);
+        assert_eq!(doubts(&connection, "web", end - 1), []);
+        assert_eq!(doubts(&connection, "deploy", end), []);
+
+        assert_eq!(connection.execute(EXPIRE, [end - 1]), Ok(0));
+        assert_eq!(connection.execute(EXPIRE, [end]), Ok(3));
+    }
 }

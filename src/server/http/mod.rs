@@ -23,7 +23,7 @@
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
 //! statement writes, or it is one page of events.
 
-mod attempt;
+pub(super) mod attempt;
 mod database;
 pub(super) mod forward;
 mod generations;
