@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from sqlalchemy import Connection, Engine, exc
+from sqlalchemy import Connection, Engine, event, exc, inspect
 from sqlalchemy.orm import Session, sessionmaker
 
 from . import retry
@@ -28,6 +28,28 @@ class _OpenTransactions(threading.local):
 
 
 _open = _OpenTransactions()
+
+
+class _GeneratedKeys:
+    """The primary keys that a run's flushes have filled in.
+
+    A rollback leaves them in their objects, although another row may get the same key next.
+    """
+
+    def __init__(self) -> None:
+        self._attributes: list[tuple[object, str]] = []
+
+    def note(self, session: Session, *_: object) -> None:
+        """Listens to `before_flush`."""
+        for new in session.new:
+            mapper = inspect(new).mapper
+            names = (mapper.get_property_by_column(column).key for column in mapper.primary_key)
+            self._attributes.extend((new, name) for name in names if vars(new).get(name) is None)
+
+    def forget(self) -> None:
+        for new, name in self._attributes:
+            vars(new).pop(name, None)
+        self._attributes.clear()
 
 
 def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Callable[P, T]]:
@@ -54,7 +76,8 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
 
             outer = _open.by_source.get(source)
             if outer is None:
-                return retry.repeat(lambda run: _run_once(source, work, run))
+                keys = _GeneratedKeys()
+                return retry.repeat(lambda run: _run_once(source, work, run, keys))
             with outer.begin_nested():
                 return work(outer)
 
@@ -63,8 +86,14 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
     return decorate
 
 
-def _run_once(source: _Source, work: Callable[[Session | Connection], T], run: retry.Run) -> T:
+def _run_once(
+    source: _Source, work: Callable[[Session | Connection], T], run: retry.Run, keys: _GeneratedKeys
+) -> T:
+    keys.forget()
     handle = _open_handle(source)
+    if isinstance(handle, Session):
+        event.listen(handle, "before_flush", keys.note)
+
     with handle, handle.begin():
         connection = handle if isinstance(handle, Connection) else handle.connection()
         run.is_committed = _begin(connection, run)

@@ -177,6 +177,23 @@ class Patterns:
         work()
         self.assert_account(0, runs=2)
 
+    def test_a_new_object_of_the_caller_does_not_keep_the_id_of_a_failed_run(self):
+        """Another client's row gets that id next. Django's second `save` overwrote the row."""
+        entry = self.new_entry(amount=5)
+
+        @self.retrying
+        def work(handle):
+            self.runs += 1
+            if self.runs == 2:
+                self.other.execute("INSERT INTO entry VALUES(1, 70, 0)")
+            self.save(handle, entry)
+            if self.runs == 1:
+                self.assertEqual(entry.id, 1)
+                raise quire.TransactionRolledBack
+
+        work()
+        self.assertEqual(self.query("SELECT amount FROM entry ORDER BY id"), [(70,), (5,)])
+
     def test_a_hook_that_fails_does_not_repeat_the_commit(self):
         @self.retrying
         def work(handle):
@@ -251,14 +268,20 @@ def define_django_models():
             app_label = "shop"
             db_table = "entry"
 
-    return Account.objects, Entry.objects
+    class Remark(models.Model):
+        entry = models.ForeignKey(Entry, models.DO_NOTHING)
+
+        class Meta:
+            app_label = "shop"
+
+    return Account.objects, Entry.objects, Remark
 
 
 @needs("django")
 class Django(Patterns, NodeTest):
     def setUp(self):
         super().setUp()
-        self.accounts, self.entries = define_django_models()
+        self.accounts, self.entries, self.Remark = define_django_models()
         from django import db
         from quire.django import retrying
 
@@ -299,6 +322,43 @@ class Django(Patterns, NodeTest):
         self.accounts.filter(id=1).update(n=self.db.models.F("n") + amount)
         last = self.entries.order_by("id").values_list("balance", flat=True).last()
         self.entries.create(amount=amount, balance=(last or 0) + amount)
+
+    def new_entry(self, amount):
+        return self.entries.model(amount=amount, balance=0)
+
+    def save(self, _, entry):
+        entry.save()
+
+    def test_an_argument_is_set_back_before_a_repeat(self):
+        @self.decorator
+        def withdraw(account):
+            self.runs += 1
+            account.n -= 30
+            account.save()
+            if self.runs == 1:
+                raise quire.TransactionRolledBack
+
+        withdraw(self.accounts.get(id=1))
+        self.assert_account(-30, runs=2)
+
+    def test_a_new_child_follows_its_parent_to_the_next_id(self):
+        self.other.execute("CREATE TABLE shop_remark(id INTEGER PRIMARY KEY, entry_id INTEGER)")
+        entry = self.new_entry(amount=5)
+        remark = self.Remark(entry=entry)
+
+        @self.retrying
+        def work(_):
+            self.runs += 1
+            if self.runs == 2:
+                self.other.execute("INSERT INTO entry VALUES(1, 70, 0)")
+            entry.save()
+            remark.save()
+            if self.runs == 1:
+                raise quire.TransactionRolledBack
+
+        work()
+        amounts = "SELECT amount FROM shop_remark JOIN entry ON entry.id = entry_id"
+        self.assertEqual(self.query(amounts), [(5,)])
 
     def test_update_or_create_creates_each_row_once(self):
         def put(_, round):
@@ -424,6 +484,13 @@ class SQLAlchemy(Patterns, NodeTest):
         newest_first = self.sa.select(self.Entry.balance).order_by(self.Entry.id.desc())
         last = session.scalar(newest_first.limit(1))
         session.add(self.Entry(amount=amount, balance=(last or 0) + amount))
+
+    def new_entry(self, amount):
+        return self.Entry(amount=amount, balance=0)
+
+    def save(self, session, entry):
+        session.add(entry)
+        session.flush()
 
     def test_an_engine_gives_its_connection_in_each_mode_of_the_driver(self):
         levels = [{"isolation_level": level} for level in ("", None, "CONCURRENT")]

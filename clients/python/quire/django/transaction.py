@@ -9,15 +9,25 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, ParamSpec, TypeVar, overload
 
-from django.db import transaction  # type: ignore[import-untyped]
+from django.db import models, transaction  # type: ignore[import-untyped]
 
 from .. import retry
+from .instances import Instances
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 # Django's connections whose open transaction `retrying` has begun. Each thread has its own.
-_repeating: weakref.WeakSet[Any] = weakref.WeakSet()
+_repeating: weakref.WeakKeyDictionary[Any, Instances] = weakref.WeakKeyDictionary()
+
+
+def _note_insert(instance: Any, using: str, **_: Any) -> None:
+    instances = _repeating.get(transaction.get_connection(using))
+    if instances is not None and instance._state.adding:
+        instances.remember(instance)
+
+
+models.signals.pre_save.connect(_note_insert)
 
 
 @overload
@@ -34,6 +44,9 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
     The function runs at most 11 times, and from the third run on other writers wait. It never runs
     again after a commit, or after `OutcomeUnknown`. Only the run that commits calls its `on_commit`
     hooks. Within another `retrying` function it is a savepoint, and the outer function repeats.
+
+    Before a repeat, the instances among the arguments are set back, and those that the failed run
+    has saved are new again.
     """
     if function is None:
         return functools.partial(retrying, using=using)
@@ -49,8 +62,9 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
             with transaction.atomic(using):
                 return work()
 
+        instances = Instances()
         if _is_in_test_case(connection):
-            with transaction.atomic(using), _as_outermost(connection):
+            with transaction.atomic(using), _as_outermost(connection, instances):
                 return work()
 
         if connection.in_atomic_block or not connection.get_autocommit():
@@ -59,7 +73,16 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
                 "outermost atomic(). With ATOMIC_REQUESTS, also mark the view with "
                 "non_atomic_requests"
             )
-        return retry.repeat(lambda run: _run_once(connection, work, run))
+
+        def run_afresh(run: retry.Run) -> Any:
+            instances.set_back()
+            for argument in (*arguments, *keywords.values()):
+                # A lazy object, such as `request.user`, passes for a model in `isinstance`.
+                if issubclass(type(argument), models.Model):
+                    instances.remember(argument)
+            return _run_once(connection, work, run, instances)
+
+        return retry.repeat(run_afresh)
 
     return wrapper
 
@@ -69,7 +92,7 @@ def _is_in_test_case(connection: Any) -> bool:
     return bool(connection.atomic_blocks and connection.atomic_blocks[-1]._from_testcase)
 
 
-def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
+def _run_once(connection: Any, work: Callable[[], T], run: retry.Run, instances: Instances) -> T:
     def note_commit() -> None:
         run.is_committed = lambda: True
 
@@ -89,7 +112,7 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
 
         # The stack undoes these before it commits. So a hook can begin a transaction of its own.
         stack.enter_context(connection.execute_wrapper(note_conflict))
-        stack.enter_context(_as_outermost(connection))
+        stack.enter_context(_as_outermost(connection, instances))
 
         result = work()
         # The function has caught the conflict. `atomic` would roll back, and report no error.
@@ -99,12 +122,12 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
 
 
 @contextlib.contextmanager
-def _as_outermost(connection: Any) -> Iterator[None]:
-    _repeating.add(connection)
+def _as_outermost(connection: Any, instances: Instances) -> Iterator[None]:
+    _repeating[connection] = instances
     try:
         yield
     finally:
-        _repeating.discard(connection)
+        del _repeating[connection]
 
 
 @contextlib.contextmanager
