@@ -33,7 +33,8 @@ pub(in crate::server) async fn pipeline(streams: Arc<Streams>, call: HttpRequest
     let closes = pipeline.requests.iter().any(|request| request.kind == RequestKind::Close);
     let only_closes = closes && pipeline.requests.len() == 1;
     let judge = || repeat::of_pipeline(&pipeline);
-    let wanted = Wanted { baton: baton.as_ref(), only_closes, closes, judge: &judge };
+    let surely_ends = closes && !may_refuse_close(&pipeline);
+    let wanted = Wanted { baton: baton.as_ref(), only_closes, closes: surely_ends, judge: &judge };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let pipeline = pipeline.clone();
         async move { run.pipeline(&pipeline, out).await }
@@ -47,6 +48,12 @@ pub(in crate::server) async fn pipeline(streams: Arc<Streams>, call: HttpRequest
         }
         (answer, _) => answer,
     }
+}
+
+/// True when a failed COMMIT would keep the stream open, so that even a new stream needs a baton.
+fn may_refuse_close(pipeline: &Pipeline) -> bool {
+    pipeline.requests.iter().any(|request| request.kind == RequestKind::GetAutocommit)
+        && pipeline.statements().any(|sql| sql::control(sql) == Some(Control::Commit))
 }
 
 /// True when the request failed because its stream or its leader was lost.
@@ -106,7 +113,7 @@ struct Wanted<'a> {
     /// `None` for a new stream.
     baton: Option<&'a Baton>,
     only_closes: bool,
-    /// True when the stream ends with this request.
+    /// True when the stream ends with this request, whatever its statements do.
     closes: bool,
     /// Says whether the request may be sent again, if it runs on a new stream.
     judge: &'a (dyn Fn() -> Repeat + Sync),
