@@ -17,6 +17,7 @@
 //! | `database` | a session as a database of `quire-events` |
 //! | `once` | the header `Idempotency-Key` |
 //! | `unused` | refuses settings that would end with their request |
+//! | `counters` | refuses writes that rely on an earlier request's `last_insert_rowid()` |
 //! | `keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
@@ -24,6 +25,7 @@
 //! statement writes, or it is one page of events.
 
 pub(super) mod attempt;
+mod counters;
 mod database;
 pub(super) mod forward;
 mod generations;

@@ -16,6 +16,7 @@ use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
 use super::attempt::runner::AttemptRunner;
+use super::counters::Counters;
 use super::keys::ClientKeys;
 use super::listing::without_request_ids;
 use super::output::Output;
@@ -31,6 +32,7 @@ pub(crate) struct JsonSession {
     /// Request id for the next statement.
     pub once: Option<Once>,
     pub(super) keys: ClientKeys,
+    counters: Counters,
     /// Stops the running statement.
     cancel: Option<Cancel>,
     /// Set while the session serves a request with the request id of a follower.
@@ -103,6 +105,7 @@ impl JsonSession {
             session,
             once: None,
             keys: ClientKeys::default(),
+            counters: Counters::default(),
             cancel: None,
             attempt: None,
             wants_extended_codes: false,
@@ -149,6 +152,7 @@ impl JsonSession {
         form: RowForm,
         in_transaction: bool,
     ) -> Slice {
+        self.counters.admit(sql).map_err(Failure::from)?;
         self.keys.follow(sql, in_transaction);
         // If the rows cannot be read, only the writes that fire an action must wait for a repair.
         let doubts = self.keys.doubts(self.session.client(), self.session.database_id(), sql);

@@ -77,3 +77,59 @@ async fn after_a_failed_commit_only_begin_and_rollback_run() -> Result<()> {
     assert_eq!(http.rows("shop", "SELECT n FROM t").await?, json!([[20]]));
     Ok(())
 }
+
+/// Python's `libsql` repeats `commit()`. The failure was on a new stream, which gave no baton. So the
+/// second call found no transaction, and the third one returned.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_that_fails_on_a_new_stream_stays_failed() -> Result<()> {
+    let (mut cluster, mut http) = start().await?;
+    let commit =
+        [execute("COMMIT"), json!({ "type": "get_autocommit" }), json!({ "type": "close" })];
+    let family = "CREATE TABLE parent(id INTEGER PRIMARY KEY); \
+                  CREATE TABLE child(parent REFERENCES parent DEFERRABLE INITIALLY DEFERRED)";
+    http.rows("shop", family).await?;
+
+    // One transaction loses its stream.
+    let begun = [execute("BEGIN"), execute(ADD)];
+    let lost = pipeline(&mut http, "shop", &Value::Null, &begun).await?.json()["baton"].take();
+    cluster.kill(1)?;
+    cluster.restart(1)?;
+    http = Http::plain(cluster.address(cluster.wait_for_leader().await?));
+    // Another one is whole in its request, and breaks a key at its COMMIT.
+    let whole = [execute("BEGIN"), execute("INSERT INTO child VALUES(7)")];
+
+    for (baton, before) in [(lost, &[][..]), (Value::Null, &whole)] {
+        let first = [before, &commit].concat();
+        let mut answer = pipeline(&mut http, "shop", &baton, &first).await?.json();
+        for _ in 0..3 {
+            ensure!(kinds(&answer).ends_with("error ok error"), "{answer}");
+            answer = pipeline(&mut http, "shop", &answer["baton"], &commit).await?.json();
+        }
+        let later = [ADD, "ROLLBACK"].map(execute);
+        let later = pipeline(&mut http, "shop", &answer["baton"], &later).await?.json();
+        assert_eq!(kinds(&later), "error ok", "{later}");
+    }
+    assert_eq!(http.rows("shop", "SELECT n FROM t").await?, json!([[0]]));
+    Ok(())
+}
+
+/// A program stored an order, and then its line with `last_insert_rowid()`. Each call has its own
+/// session, so the line belonged to the order 0.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_cannot_use_the_rowid_of_an_earlier_request() -> Result<()> {
+    const ORDER: &str = "INSERT INTO t VALUES(5)";
+    const LINE: &str = "INSERT INTO line VALUES(last_insert_rowid())";
+    let (_cluster, mut http) = start().await?;
+    http.rows("shop", &format!("CREATE TABLE line(t); {ORDER}")).await?;
+
+    let over_hrana = closed(&mut http, "shop", &[execute(LINE)]).await?.to_string();
+    let over_query = http.send("POST /db/shop/query", LINE).await?.text();
+    for refusal in [over_hrana, over_query] {
+        ensure!(refusal.contains("this session has not written yet"), "{refusal}");
+    }
+
+    http.rows("shop", &format!("{ORDER}; {LINE}")).await?;
+    closed(&mut http, "shop", &[ORDER, LINE].map(execute)).await?;
+    assert_eq!(http.rows("shop", "SELECT t FROM line").await?, json!([[3], [4]]));
+    Ok(())
+}
