@@ -64,7 +64,7 @@ pub use batch::BatchStatement;
 pub use changes::CHANGES_TABLES;
 pub use error::SqlError;
 pub use imported::AllRows;
-pub(crate) use once::ID_TABLES;
+pub(crate) use once::{ATTEMPTS_TABLE, ID_TABLES};
 pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
 pub(crate) use replay::{Company, Replayed};

@@ -1,10 +1,12 @@
 //! The rules for clients of all protocols. A [`Client`] is admitted, counted and audited. Its
 //! [`ClientSession`] runs its SQL within its role and its limits. `memory` charges requests and
 //! results, `records` lists the sessions for operators, and `timing` measures statements.
+//! `listing` leaves the tables of request ids out of lists of tables.
 //!
 //! *Invariant*: a protocol runs SQL only through a [`ClientSession`].
 
 mod admission;
+mod listing;
 pub(super) mod memory;
 pub(super) mod records;
 mod session;

@@ -21,6 +21,7 @@ use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
 use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, sql};
 
 use super::admission::{Client, ClientError};
+use super::listing::without_request_ids;
 use super::records::{Ended, SessionRecord};
 
 /// Reason in the client's errors after an operator has ended its session.
@@ -213,7 +214,8 @@ impl ClientSession {
         sink: S,
     ) -> Result<Answer<S>, ClientError> {
         self.before_statement(sql, once)?;
-        let answer = self.session.query(sql, params, cancel, sink).await;
+        let filtered = without_request_ids(sql, self.client.protocol);
+        let answer = self.session.query(&filtered, params, cancel, sink).await;
         self.after_statement(sql, answer)
     }
 

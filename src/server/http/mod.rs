@@ -10,7 +10,6 @@
 //! | `generations` | which pages a replica of libSQL lacks |
 //! | `forward` | a follower passes a request on to the leader |
 //! | `repeat`, `attempt` | which requests a follower may send again, and how they run only once |
-//! | `listing` | leaves the table of request ids out of lists of tables |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
@@ -30,7 +29,6 @@ mod database;
 pub(super) mod forward;
 mod generations;
 mod keys;
-mod listing;
 mod once;
 mod options;
 mod origins;

@@ -18,7 +18,6 @@ use quire_base::{DatabaseName, Permission};
 use super::attempt::runner::AttemptRunner;
 use super::counters::Counters;
 use super::keys::ClientKeys;
-use super::listing::without_request_ids;
 use super::output::Output;
 use super::problem::Problem;
 use super::request::HttpRequest;
@@ -133,12 +132,11 @@ impl JsonSession {
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.
     pub(crate) async fn start(&mut self, sql: &str, params: Vec<Value>, form: RowForm) -> Slice {
-        let sql = without_request_ids(sql);
         let sink = self.sink(form);
         let Some(mut attempt) = self.attempt.take() else {
-            return self.start_into(&sql, params, sink).await;
+            return self.start_into(sql, params, sink).await;
         };
-        let answer = Box::pin(attempt.start(self, &sql, params, sink)).await;
+        let answer = Box::pin(attempt.start(self, sql, params, sink)).await;
         self.attempt = Some(attempt);
         answer
     }

@@ -192,3 +192,28 @@ async fn a_url_can_ask_for_extended_codes() -> Result<()> {
 async fn writers_at_a_follower_outlast_the_leader() -> Result<()> {
     Faults::start(Options::new(3)).await?.run("writers").await
 }
+
+/// One write through a follower made the table of its ids. An ORM on dqlite's protocol then found
+/// that table, and failed to drop it.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_protocol_lists_the_ids_of_a_follower() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    http.create("shop", "CREATE TABLE t(n)").await?;
+    let mut raw = cluster.raw("shop").await?;
+    let count = |list: &str| format!("SELECT count(*) FROM {list} WHERE name LIKE '%attempts'");
+    wait_for("a write with an id", async || {
+        http.rows("shop", "INSERT INTO t VALUES(1)").await?;
+        Ok((raw.integer(&count("main.sqlite_schema")).await? == 1).then_some(()))
+    })
+    .await?;
+
+    for list in ["sqlite_master", "sqlite_schema", "pragma_table_list"] {
+        assert_eq!(raw.integer(&count(list)).await?, 0, "{list}");
+        assert_eq!(http.rows("shop", &count(list)).await?, json!([[0]]), "{list}");
+    }
+    // SQLite knows the table by both names, and the filter must not break that.
+    let mixed = "SELECT sqlite_master.name FROM sqlite_schema WHERE name = 't'";
+    assert_eq!(http.rows("shop", mixed).await?, json!([["t"]]));
+    Ok(())
+}

@@ -7,7 +7,8 @@
 
 use std::borrow::Cow;
 
-use crate::sqlite::connection::ID_TABLES;
+use super::Protocol;
+use crate::sqlite::connection::{ATTEMPTS_TABLE, ID_TABLES};
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Verb};
 
@@ -22,12 +23,17 @@ const OF_TABLES: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
 const TOKENS_MAX: usize = 10_000;
 
 /// Returns `sql`, with a filter before each list of tables that it reads.
-pub(super) fn without_request_ids(sql: &str) -> Cow<'_, str> {
+pub(super) fn without_request_ids(sql: &str, protocol: Protocol) -> Cow<'_, str> {
+    let hidden: &[&str] = match protocol {
+        Protocol::Http => &ID_TABLES,
+        // These clients have always seen the table of their own ids.
+        Protocol::Dqlite => &[ATTEMPTS_TABLE],
+    };
     match Verb::of(sql) {
         Verb::Select | Verb::With if may_name_list(sql) && sql::is_read_only(sql) => {
-            filtered(sql).map_or(sql.into(), Cow::Owned)
+            filtered(sql, hidden).map_or(sql.into(), Cow::Owned)
         }
-        Verb::Pragma => table_list(sql).map_or(sql.into(), Cow::Owned),
+        Verb::Pragma => table_list(sql, hidden).map_or(sql.into(), Cow::Owned),
         _ => sql.into(),
     }
 }
@@ -41,7 +47,7 @@ fn may_name_list(sql: &str) -> bool {
 }
 
 /// Returns the query that stands for `PRAGMA table_list` or `PRAGMA main.table_list`.
-fn table_list(sql: &str) -> Option<String> {
+fn table_list(sql: &str, hidden: &[&str]) -> Option<String> {
     let rest = tokens(sql::skip_blank(sql)).skip(1).filter(|token| *token != ";");
     let words: Vec<&str> = rest.take(4).collect();
     let of_schema = match words[..] {
@@ -51,12 +57,23 @@ fn table_list(sql: &str) -> Option<String> {
         }
         _ => return None,
     };
-    Some(format!("SELECT * FROM main.pragma_table_list WHERE {}{of_schema}", is_shown("name")))
+    let is_shown = is_shown("name", hidden);
+    Some(format!("SELECT * FROM main.pragma_table_list WHERE {is_shown}{of_schema}"))
 }
 
-/// Returns the condition that `column` names no table of request ids.
-fn is_shown(column: &str) -> String {
-    format!("{column} NOT IN ('{}')", ID_TABLES.join("', '"))
+/// Returns the condition that `column` names no hidden table.
+fn is_shown(column: &str, hidden: &[&str]) -> String {
+    format!("{column} NOT IN ('{}')", hidden.join("', '"))
+}
+
+/// True when a column may belong to `sqlite_schema` under its other name, as in
+/// `SELECT sqlite_master.name FROM sqlite_schema`. Only the table itself has both names.
+fn may_use_other_name(words: &[&str]) -> bool {
+    let names = |word: &str, list: &str| unquote(word).eq_ignore_ascii_case(list);
+    let qualifies = |list| words.windows(2).any(|two| names(two[0], list) && two[1] == ".");
+    let has = |list| words.iter().any(|word| names(word, list));
+    qualifies("sqlite_master") && has("sqlite_schema")
+        || qualifies("sqlite_schema") && has("sqlite_master")
 }
 
 /// True for a query of `sqlite_schema` alone that names its columns. It cannot notice a further
@@ -77,10 +94,10 @@ fn may_get_rowid(words: &[&str]) -> bool {
         && words.windows(3).any(is_only_source)
 }
 
-fn filtered(sql: &str) -> Option<String> {
+fn filtered(sql: &str, hidden: &[&str]) -> Option<String> {
     let sql = sql::skip_blank(sql);
     let words: Vec<&str> = tokens(sql).take(TOKENS_MAX + 1).collect();
-    if words.len() > TOKENS_MAX {
+    if words.len() > TOKENS_MAX || may_use_other_name(&words) {
         return None;
     }
 
@@ -116,7 +133,7 @@ fn filtered(sql: &str) -> Option<String> {
 
     let columns = if needs_rowid { "rowid AS rowid, *" } else { "*" };
     let filter = |(list, column): &(&str, &str)| {
-        let is_shown = is_shown(column);
+        let is_shown = is_shown(column, hidden);
         format!("{list} AS NOT MATERIALIZED (SELECT {columns} FROM main.{list} WHERE {is_shown})")
     };
     let read = LISTS.iter().zip(is_read).filter(|(_, is_read)| *is_read);
