@@ -6,6 +6,7 @@ Invariant: a transaction runs again only if nothing of its last run is kept, or 
 import inspect
 import random
 import sqlite3
+import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -43,6 +44,30 @@ class Run:
         return self.conflict is not None or is_conflict(error)
 
 
+class _Current(threading.local):
+    """The innermost run of this thread."""
+
+    run: Run | None = None
+
+
+_current = _Current()
+
+
+def note_error(error: BaseException) -> None:
+    """Lets the current run know of a conflict, which the application may catch."""
+    if _current.run is not None and is_conflict(error):
+        _current.run.conflict = error
+
+
+def check_outermost() -> None:
+    """Refuses a transaction that would commit again at each repeat of an outer one."""
+    if _current.run is not None and not _current.run.is_committed():
+        raise RuntimeError(
+            "retrying cannot begin a transaction within a repeated one of another database or "
+            "source, because it would commit at each run: call it after the outer one has committed"
+        )
+
+
 def repeat(transaction: Callable[[Run], T]) -> T:
     """Calls `transaction` until it meets no conflict, at most `RUNS_MAX` times.
 
@@ -50,14 +75,17 @@ def repeat(transaction: Callable[[Run], T]) -> T:
     """
     runs = 0
     pause = _PAUSE_SECONDS_MIN
+    outer = _current.run
     while True:
-        run = Run(takes_slot=runs >= _CONCURRENT_RUNS_MAX)
+        run = _current.run = Run(takes_slot=runs >= _CONCURRENT_RUNS_MAX)
         runs += 1
         try:
             return transaction(run)
         except Exception as error:
             if runs == RUNS_MAX or not run.may_repeat_after(error):
                 raise
+        finally:
+            _current.run = outer
 
         time.sleep(_JITTER.uniform(pause / 2, pause))
         pause = min(pause * 2, _PAUSE_SECONDS_MAX)

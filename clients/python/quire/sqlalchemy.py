@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from sqlalchemy import Connection, Engine, event, exc, inspect
+from sqlalchemy import Connection, Engine, ExceptionContext, event, exc, inspect
 from sqlalchemy.orm import Session, sessionmaker
 
 from . import retry
@@ -76,6 +76,7 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
 
             outer = _open.by_source.get(source)
             if outer is None:
+                retry.check_outermost()
                 keys = _GeneratedKeys()
                 return retry.repeat(lambda run: _run_once(source, work, run, keys))
             with outer.begin_nested():
@@ -98,11 +99,23 @@ def _run_once(
         connection = handle if isinstance(handle, Connection) else handle.connection()
         run.is_committed = _begin(connection, run)
 
+        if not event.contains(connection.engine, "handle_error", _note_error):
+            event.listen(connection.engine, "handle_error", _note_error)
+
         _open.by_source[source] = handle
         try:
-            return work(handle)
+            result = work(handle)
         finally:
             del _open.by_source[source]
+
+        # The function has caught the conflict of a flush. The block would end without an error.
+        if run.conflict is not None and isinstance(handle, Session) and not handle.is_active:
+            raise run.conflict
+        return result
+
+
+def _note_error(context: ExceptionContext) -> None:
+    retry.note_error(context.original_exception)
 
 
 def _open_handle(source: _Source) -> Session | Connection:

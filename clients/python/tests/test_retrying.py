@@ -194,6 +194,13 @@ class Patterns:
         work()
         self.assertEqual(self.query("SELECT amount FROM entry ORDER BY id"), [(70,), (5,)])
 
+    def test_a_transaction_within_one_of_another_database_is_refused(self):
+        """It committed at each run of the outer one, so a payment was made twice."""
+        pay = self.retrying(lambda handle: self.add_and_read(handle, 1, 100))
+        outer = self.connect(isolation_level=None)
+        self.assertRaisesRegex(RuntimeError, "at each run", outer.concurrently, lambda _: pay())
+        self.assert_account(0, runs=0)
+
     def test_a_hook_that_fails_does_not_repeat_the_commit(self):
         @self.retrying
         def work(handle):
@@ -491,6 +498,22 @@ class SQLAlchemy(Patterns, NodeTest):
     def save(self, session, entry):
         session.add(entry)
         session.flush()
+
+    def test_a_conflict_of_a_flush_that_the_function_catches_is_repeated(self):
+        """The session's own block rolls such a transaction back, and reports no error."""
+        self.nodes.manage("concurrent", "off", self.database)
+
+        @self.retrying
+        def work(session):
+            self.runs += 1
+            session.get(self.Account, 1).n += 1
+            if self.runs == 1:
+                self.other.execute("UPDATE account SET n = 10 WHERE id = 1")
+            with contextlib.suppress(self.sa.exc.SQLAlchemyError):
+                session.flush()
+
+        work()
+        self.assert_account(11, runs=2)
 
     def test_an_engine_gives_its_connection_in_each_mode_of_the_driver(self):
         levels = [{"isolation_level": level} for level in ("", None, "CONCURRENT")]

@@ -73,6 +73,7 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
                 "outermost atomic(). With ATOMIC_REQUESTS, also mark the view with "
                 "non_atomic_requests"
             )
+        retry.check_outermost()
 
         def run_afresh(run: retry.Run) -> Any:
             instances.set_back()
@@ -100,8 +101,7 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run, instances:
         try:
             return execute(*arguments)
         except Exception as error:
-            if retry.is_conflict(error):
-                run.conflict = error
+            retry.note_error(error)
             raise
 
     with contextlib.ExitStack() as stack:
