@@ -102,3 +102,38 @@ async fn a_push_fails_only_for_a_new_broken_reference() -> Result<()> {
     assert_eq!(rows, json!([[2, 2]]));
     Ok(())
 }
+
+/// A device gave up on a push, changed the row again, and pushed that. Then the first push arrived,
+/// and set the row back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_push_sets_no_row_back() -> Result<()> {
+    const NOTE: &str = "INSERT INTO turso_sync_last_change_id(client_id, pull_gen, change_id) \
+        VALUES (?, ?, ?) ON CONFLICT(client_id) \
+        DO UPDATE SET pull_gen=excluded.pull_gen, change_id=excluded.change_id";
+    let cluster = Cluster::start(1).await?;
+    let mut http = Http::plain(cluster.address(1));
+    http.create("shop", "CREATE TABLE t(v); INSERT INTO t VALUES('none')").await?;
+
+    for (device, pulls, change, is_stored) in [
+        ("phone", 1, 8, true),
+        ("phone", 1, 7, false),
+        ("phone", 0, 9, false),
+        ("tablet", 0, 1, true),
+        ("phone", 1, 8, false),
+        ("phone", 2, 1, true),
+    ] {
+        let value = format!("{device} {pulls} {change}");
+        let mut batch = push(&[&format!("UPDATE t SET v = '{value}'"), NOTE]);
+        batch["batch"]["steps"][3]["stmt"]["args"] = json!([
+            { "type": "text", "value": device },
+            { "type": "integer", "value": pulls.to_string() },
+            { "type": "integer", "value": change.to_string() },
+        ]);
+
+        let error = send(&mut http, batch).await?;
+        assert_eq!(error.is_none(), is_stored, "{value}: {error:?}");
+        let rows = http.rows("shop", "SELECT v FROM t").await?;
+        assert_eq!(rows == json!([[value]]), is_stored, "{rows}");
+    }
+    Ok(())
+}

@@ -29,6 +29,13 @@ const COMMIT: &str = "COMMIT";
 /// Beginning of the step after BEGIN. The SDK notes in this table how far each device has pushed.
 const CREATE_NOTES: &str = "CREATE TABLE IF NOT EXISTS turso_sync_last_change_id ";
 
+/// Beginning of the step that makes this note. Its values are those of [`FIND_LATER_NOTE`].
+const WRITE_NOTE: &str =
+    "INSERT INTO turso_sync_last_change_id(client_id, pull_gen, change_id) VALUES (?, ?, ?)";
+
+const FIND_LATER_NOTE: &str = "SELECT 1 FROM main.turso_sync_last_change_id \
+    WHERE client_id = ? AND (pull_gen, change_id) >= (?, ?)";
+
 const FIND_OBJECT: &str =
     "SELECT 1 FROM main.sqlite_schema WHERE type = lower(?) AND name = ? COLLATE NOCASE";
 
@@ -224,10 +231,26 @@ impl Attempt<'_> {
             }
         }
 
+        if sql.starts_with(WRITE_NOTE) {
+            self.check_not_late(sql, stmt).await?;
+        }
+
         match self.execute(sql, Some(stmt)).await {
             Err(problem) if is_duplicate_column(sql, &problem) => Ok(Ran::default()),
             ran => ran,
         }
+    }
+
+    /// Fails if the device has pushed these changes, or later ones, meanwhile. It may have given up
+    /// on this push, which would now set newer rows back.
+    async fn check_not_late(&mut self, note: &str, stmt: &Stmt) -> Result<(), Problem> {
+        let params = values_of(stmt, note)?;
+        let found = self.run.stream.session.select::<(i64,)>(FIND_LATER_NOTE, params).await;
+        if self.explain(found)?.is_empty() {
+            return Ok(());
+        }
+        let why = "another push of this device has stored these changes already: push again";
+        Err(Problem::bad("SQL_INPUT_ERROR", why))
     }
 
     async fn execute(&mut self, sql: &str, stmt: Option<&Stmt>) -> Result<Ran, Problem> {
