@@ -267,6 +267,17 @@ impl Session {
         }
     }
 
+    /// Takes the failure of a COMMIT. If its code says that SQLite may have rolled back, returns it
+    /// as the end of the transaction, like the same failure of any other statement.
+    pub(crate) fn as_ended_transaction(&self, failure: Failure) -> Failure {
+        match &self.client_transaction {
+            ClientTransaction::CommitFailed(failed) if may_end_transaction(&failure) => {
+                Failure::TransactionEnded(failed.message())
+            }
+            _ => failure,
+        }
+    }
+
     /// Refuses all statements until the client ends a transaction that this session does not have.
     pub(crate) fn inherit_lost_transaction(&mut self, why: &str) {
         self.client_transaction = ClientTransaction::Ended { savepoint: None, why: why.to_owned() };

@@ -8,9 +8,9 @@
 use std::ffi::OsStr;
 use std::process::{Command, Stdio};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::tools::{go_clients, libsql, python};
-use cluster_tests::{PATIENCE, program};
+use cluster_tests::{Cluster, PATIENCE, program};
 use quire_client::{Client, Database, DriverError, Options, Session, Transaction};
 use quire_events::db::{self, Database as _, DbError, Statement, WriteId};
 
@@ -179,5 +179,33 @@ async fn pay_with(
         }
         _ => bail!("{driver} is no driver"),
     }
+    Ok(())
+}
+
+/// A transaction passes its limit only at COMMIT. After the code 13, dqlite's Python client forgot
+/// the transaction, and its second `commit()` returned. Our own client must still get 13, or it
+/// would run the transaction again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_that_is_too_large_ends_the_transaction() -> Result<()> {
+    const INSERT: &str = "INSERT INTO t VALUES(randomblob(900000))";
+    let options = cluster_tests::Options::new(1).set("limits.transaction_bytes", "2MiB");
+    let cluster = Cluster::start_with(options).await?;
+    let mut raw = cluster.raw("shop").await?;
+    raw.run("CREATE TABLE t(x)").await?;
+
+    raw.run(&["BEGIN", INSERT, INSERT, INSERT].join("; ")).await?;
+    for _ in 0..2 {
+        let (code, text) = raw.exec("COMMIT").await?.failure().context("a failure")?;
+        assert_eq!(code, 10753, "{text}");
+        ensure!(text.contains("disk is full"), "{text}");
+    }
+
+    let shop = cluster.client()?.database("shop");
+    let mut transaction = shop.begin().await?;
+    for _ in 0..3 {
+        transaction.execute(INSERT, ()).await?;
+    }
+    let error = transaction.commit().await.err().context("a failure")?;
+    ensure!(matches!(error, DriverError::Sqlite { code: 13, .. }), "{error:?}");
     Ok(())
 }

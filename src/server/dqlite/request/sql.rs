@@ -10,8 +10,9 @@ use crate::member::session::Answer;
 use crate::server::client::ClientError::{self, Failed};
 use crate::server::client::{Once, memory};
 use crate::sqlite::{BatchStatement, Cancel, Ran, pragma};
+use quire_base::limits;
 use quire_base::memory::Held;
-use quire_base::{limits, sql};
+use quire_base::sql::{self, Control};
 use quire_client::wire::{self, BatchItem, DatabaseVersion, Params, Response, Text, Value, code};
 
 use super::deletion::NOTHING;
@@ -80,7 +81,18 @@ impl DqliteConnection {
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
-        let ran = self.opened()?.session.execute(sql, || values(params), once, cancel).await;
+        let has_sent_hello = self.version > 0;
+        let session = &mut self.opened()?.session;
+        let ran = match session.execute(sql, || values(params), once, cancel).await {
+            // After such codes as "disk full", dqlite's Python client forgets its transaction, and
+            // its next `commit()` succeeds. Our own clients need the code, to repeat nothing.
+            Err(Failed(failure))
+                if !has_sent_hello && sql::control(sql) == Some(Control::Commit) =>
+            {
+                Err(Failed(session.as_ended_transaction(failure)))
+            }
+            ran => ran,
+        };
         if matches!(ran, Err(Failed(Failure::NotLeader))) && sql::control(sql).is_some() {
             // A statement such as BEGIN failed. The client may have sent more statements already.
             // Closing the database keeps them from running without a transaction.
