@@ -8,9 +8,9 @@ import random
 import sqlite3
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import NoReturn, TypeVar
 
 from .errors import OutcomeUnknown, TransactionRolledBack
 
@@ -33,12 +33,30 @@ class Run:
 
     # If set, the run must begin with BEGIN IMMEDIATE. Then it cannot conflict.
     takes_slot: bool
+    # Set if an earlier run has failed.
+    is_repeat: bool
     # The run sets this. An error after the commit, such as a hook's, must not repeat the work.
     is_committed: Callable[[], bool] = lambda: False
     # The run sets this if a statement met a conflict. The application may hide that error.
     conflict: BaseException | None = None
+    # Set once the run must not commit. The application may hide that error too.
+    refusal: BaseException | None = None
+
+    def refuse_object(self, instance: object) -> NoReturn:
+        """Ends a repeat that would store an object from outside of it.
+
+        A rollback leaves the object as the failed run has changed it. It may hold an amount twice,
+        or an id that another client's row has by now.
+        """
+        self.refusal = RuntimeError(
+            "the transaction met a conflict, and cannot run again, because it stores an object of "
+            f"type {type(instance).__name__} from outside: make or load that within the function"
+        )
+        raise self.refusal
 
     def may_repeat_after(self, error: BaseException) -> bool:
+        if self.refusal is not None:
+            return False
         if self.is_committed() or any(isinstance(it, OutcomeUnknown) for it in _causes(error)):
             return False
         return self.conflict is not None or is_conflict(error)
@@ -77,7 +95,7 @@ def repeat(transaction: Callable[[Run], T]) -> T:
     pause = _PAUSE_SECONDS_MIN
     outer = _current.run
     while True:
-        run = _current.run = Run(takes_slot=runs >= _CONCURRENT_RUNS_MAX)
+        run = _current.run = Run(takes_slot=runs >= _CONCURRENT_RUNS_MAX, is_repeat=runs > 0)
         runs += 1
         try:
             return transaction(run)
@@ -115,6 +133,17 @@ def check_function(function: Callable[..., object]) -> None:
             "retrying takes no coroutine and no generator, because its body would run outside of "
             "the transaction: put the transaction into a plain function"
         )
+
+
+def check_arguments(arguments: Iterable[object]) -> None:
+    """Refuses an argument that the first run would use up."""
+    for argument in arguments:
+        # `isinstance` would load a lazy object, such as Django's `request.user`.
+        if issubclass(type(argument), Iterator):
+            raise TypeError(
+                f"retrying takes no {type(argument).__name__} as an argument, because a second run "
+                "would find it empty: pass a list, or the bytes of a file"
+            )
 
 
 def _causes(error: BaseException) -> Iterator[BaseException]:

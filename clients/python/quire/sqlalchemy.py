@@ -5,6 +5,7 @@ Invariant: only the outermost transaction is repeated. A savepoint cannot get a 
 
 import functools
 import threading
+import weakref
 from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
@@ -29,27 +30,8 @@ class _OpenTransactions(threading.local):
 
 _open = _OpenTransactions()
 
-
-class _GeneratedKeys:
-    """The primary keys that a run's flushes have filled in.
-
-    A rollback leaves them in their objects, although another row may get the same key next.
-    """
-
-    def __init__(self) -> None:
-        self._attributes: list[tuple[object, str]] = []
-
-    def note(self, session: Session, *_: object) -> None:
-        """Listens to `before_flush`."""
-        for new in session.new:
-            mapper = inspect(new).mapper
-            names = (mapper.get_property_by_column(column).key for column in mapper.primary_key)
-            self._attributes.extend((new, name) for name in names if vars(new).get(name) is None)
-
-    def forget(self) -> None:
-        for new, name in self._attributes:
-            vars(new).pop(name, None)
-        self._attributes.clear()
+# The objects that the runs of one call have added to their sessions, by their `id`.
+_Added = weakref.WeakValueDictionary[int, Any]
 
 
 def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Callable[P, T]]:
@@ -59,6 +41,8 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
     first argument. It runs at most 11 times, and from the third run on other writers wait. It never
     runs again after a commit, or after `OutcomeUnknown`. Within another `retrying` function of the
     same source it is a savepoint, and the outer function repeats.
+
+    A repeat raises `RuntimeError` if it adds a detached object, or one that an earlier run has added.
     """
     if not isinstance(source, (Engine, sessionmaker)):
         raise TypeError(
@@ -74,11 +58,12 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
             def work(handle: Session | Connection) -> T:
                 return function(handle, *arguments, **keywords)
 
+            retry.check_arguments((*arguments, *keywords.values()))
             outer = _open.by_source.get(source)
             if outer is None:
                 retry.check_outermost()
-                keys = _GeneratedKeys()
-                return retry.repeat(lambda run: _run_once(source, work, run, keys))
+                added = _Added()
+                return retry.repeat(lambda run: _run_once(source, work, run, added))
             with outer.begin_nested():
                 return work(outer)
 
@@ -88,12 +73,11 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
 
 
 def _run_once(
-    source: _Source, work: Callable[[Session | Connection], T], run: retry.Run, keys: _GeneratedKeys
+    source: _Source, work: Callable[[Session | Connection], T], run: retry.Run, added: _Added
 ) -> T:
-    keys.forget()
     handle = _open_handle(source)
     if isinstance(handle, Session):
-        event.listen(handle, "before_flush", keys.note)
+        _watch_objects(handle, run, added)
 
     with handle, handle.begin():
         connection = handle if isinstance(handle, Connection) else handle.connection()
@@ -108,10 +92,24 @@ def _run_once(
         finally:
             del _open.by_source[source]
 
+        if run.refusal is not None:
+            raise run.refusal
         # The function has caught the conflict of a flush. The block would end without an error.
         if run.conflict is not None and isinstance(handle, Session) and not handle.is_active:
             raise run.conflict
         return result
+
+
+def _watch_objects(session: Session, run: retry.Run, added: _Added) -> None:
+    """Refuses an object from outside in a repeat. A rollback has dropped its pending changes."""
+    earlier = dict(added)
+
+    def check(_: Session, instance: Any) -> None:
+        if run.is_repeat and (id(instance) in earlier or inspect(instance).has_identity):
+            run.refuse_object(instance)
+        added[id(instance)] = instance
+
+    event.listen(session, "before_attach", check)
 
 
 def _note_error(context: ExceptionContext) -> None:

@@ -177,8 +177,8 @@ class Patterns:
         work()
         self.assert_account(0, runs=2)
 
-    def test_a_new_object_of_the_caller_does_not_keep_the_id_of_a_failed_run(self):
-        """Another client's row gets that id next. Django's second `save` overwrote the row."""
+    def test_a_new_object_of_the_caller_is_not_stored_by_a_repeat(self):
+        """It keeps the id of the failed run. Django's second `save` overwrote that id's next row."""
         entry = self.new_entry(amount=5)
 
         @self.retrying
@@ -186,13 +186,39 @@ class Patterns:
             self.runs += 1
             if self.runs == 2:
                 self.other.execute("INSERT INTO entry VALUES(1, 70, 0)")
-            self.save(handle, entry)
+            self.add_and_read(handle, 1, 1)
+            with contextlib.suppress(RuntimeError):
+                self.save(handle, entry)
             if self.runs == 1:
-                self.assertEqual(entry.id, 1)
                 raise quire.TransactionRolledBack
 
-        work()
-        self.assertEqual(self.query("SELECT amount FROM entry ORDER BY id"), [(70,), (5,)])
+        self.assertRaisesRegex(RuntimeError, "type Entry from outside", work)
+        self.assertEqual(self.query("SELECT amount FROM entry"), [(70,)])
+        self.assert_account(0, runs=2)
+
+    def test_a_loaded_object_of_the_caller_is_stored_only_by_a_first_run(self):
+        """The failed run has changed it already, even if it did not get as far as to save it."""
+        account = self.load_account(1)
+
+        @self.retrying
+        def withdraw(handle):
+            self.runs += 1
+            account.n -= 30
+            if self.runs == 1:
+                raise quire.TransactionRolledBack
+            self.save(handle, account)
+
+        self.assertRaisesRegex(RuntimeError, "type Account from outside", withdraw)
+        self.assert_account(0, runs=2)
+
+        account = self.load_account(1)
+        withdraw()
+        self.assert_account(-30, runs=3)
+
+    def test_an_argument_that_a_run_uses_up_is_refused(self):
+        work = self.retrying(lambda handle, amounts: sum(amounts))
+        self.assertRaisesRegex(TypeError, "no generator", work, (n for n in [1, 2]))
+        self.assertEqual(work([1, 2]), 3)
 
     def test_a_transaction_within_one_of_another_database_is_refused(self):
         """It committed at each run of the outer one, so a payment was made twice."""
@@ -275,20 +301,14 @@ def define_django_models():
             app_label = "shop"
             db_table = "entry"
 
-    class Remark(models.Model):
-        entry = models.ForeignKey(Entry, models.DO_NOTHING)
-
-        class Meta:
-            app_label = "shop"
-
-    return Account.objects, Entry.objects, Remark
+    return Account.objects, Entry.objects
 
 
 @needs("django")
 class Django(Patterns, NodeTest):
     def setUp(self):
         super().setUp()
-        self.accounts, self.entries, self.Remark = define_django_models()
+        self.accounts, self.entries = define_django_models()
         from django import db
         from quire.django import retrying
 
@@ -336,36 +356,8 @@ class Django(Patterns, NodeTest):
     def save(self, _, entry):
         entry.save()
 
-    def test_an_argument_is_set_back_before_a_repeat(self):
-        @self.decorator
-        def withdraw(account):
-            self.runs += 1
-            account.n -= 30
-            account.save()
-            if self.runs == 1:
-                raise quire.TransactionRolledBack
-
-        withdraw(self.accounts.get(id=1))
-        self.assert_account(-30, runs=2)
-
-    def test_a_new_child_follows_its_parent_to_the_next_id(self):
-        self.other.execute("CREATE TABLE shop_remark(id INTEGER PRIMARY KEY, entry_id INTEGER)")
-        entry = self.new_entry(amount=5)
-        remark = self.Remark(entry=entry)
-
-        @self.retrying
-        def work(_):
-            self.runs += 1
-            if self.runs == 2:
-                self.other.execute("INSERT INTO entry VALUES(1, 70, 0)")
-            entry.save()
-            remark.save()
-            if self.runs == 1:
-                raise quire.TransactionRolledBack
-
-        work()
-        amounts = "SELECT amount FROM shop_remark JOIN entry ON entry.id = entry_id"
-        self.assertEqual(self.query(amounts), [(5,)])
+    def load_account(self, id):
+        return self.accounts.get(id=id)
 
     def test_update_or_create_creates_each_row_once(self):
         def put(_, round):
@@ -498,6 +490,10 @@ class SQLAlchemy(Patterns, NodeTest):
     def save(self, session, entry):
         session.add(entry)
         session.flush()
+
+    def load_account(self, id):
+        with self.sa.orm.Session(self.engine) as session:
+            return session.get(self.Account, id)
 
     def test_a_conflict_of_a_flush_that_the_function_catches_is_repeated(self):
         """The session's own block rolls such a transaction back, and reports no error."""

@@ -5,6 +5,8 @@ Invariant: only the outermost transaction is repeated. A savepoint cannot get a 
 
 import contextlib
 import functools
+import threading
+import uuid
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, ParamSpec, TypeVar, overload
@@ -12,22 +14,12 @@ from typing import Any, ParamSpec, TypeVar, overload
 from django.db import models, transaction  # type: ignore[import-untyped]
 
 from .. import retry
-from .instances import Instances
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 # Django's connections whose open transaction `retrying` has begun. Each thread has its own.
-_repeating: weakref.WeakKeyDictionary[Any, Instances] = weakref.WeakKeyDictionary()
-
-
-def _note_insert(instance: Any, using: str, **_: Any) -> None:
-    instances = _repeating.get(transaction.get_connection(using))
-    if instances is not None and instance._state.adding:
-        instances.remember(instance)
-
-
-models.signals.pre_save.connect(_note_insert)
+_repeating: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 @overload
@@ -45,8 +37,7 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
     again after a commit, or after `OutcomeUnknown`. Only the run that commits calls its `on_commit`
     hooks. Within another `retrying` function it is a savepoint, and the outer function repeats.
 
-    Before a repeat, the instances among the arguments are set back, and those that the failed run
-    has saved are new again.
+    A repeat raises `RuntimeError` if it saves an instance that it has not made or loaded itself.
     """
     if function is None:
         return functools.partial(retrying, using=using)
@@ -56,15 +47,15 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
 
     @functools.wraps(function)
     def wrapper(*arguments: Any, **keywords: Any) -> Any:
+        retry.check_arguments((*arguments, *keywords.values()))
         connection = transaction.get_connection(using)
         work = functools.partial(function, *arguments, **keywords)
         if connection in _repeating:
             with transaction.atomic(using):
                 return work()
 
-        instances = Instances()
         if _is_in_test_case(connection):
-            with transaction.atomic(using), _as_outermost(connection, instances):
+            with transaction.atomic(using), _as_outermost(connection):
                 return work()
 
         if connection.in_atomic_block or not connection.get_autocommit():
@@ -74,16 +65,7 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
                 "non_atomic_requests"
             )
         retry.check_outermost()
-
-        def run_afresh(run: retry.Run) -> Any:
-            instances.set_back()
-            for argument in (*arguments, *keywords.values()):
-                # A lazy object, such as `request.user`, passes for a model in `isinstance`.
-                if issubclass(type(argument), models.Model):
-                    instances.remember(argument)
-            return _run_once(connection, work, run, instances)
-
-        return retry.repeat(run_afresh)
+        return retry.repeat(lambda run: _run_once(connection, work, run))
 
     return wrapper
 
@@ -93,7 +75,7 @@ def _is_in_test_case(connection: Any) -> bool:
     return bool(connection.atomic_blocks and connection.atomic_blocks[-1]._from_testcase)
 
 
-def _run_once(connection: Any, work: Callable[[], T], run: retry.Run, instances: Instances) -> T:
+def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
     def note_commit() -> None:
         run.is_committed = lambda: True
 
@@ -112,9 +94,13 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run, instances:
 
         # The stack undoes these before it commits. So a hook can begin a transaction of its own.
         stack.enter_context(connection.execute_wrapper(note_conflict))
-        stack.enter_context(_as_outermost(connection, instances))
+        stack.enter_context(_as_outermost(connection))
+        if run.is_repeat:
+            stack.enter_context(_saving_only_own_instances(run))
 
         result = work()
+        if run.refusal is not None:
+            raise run.refusal
         # The function has caught the conflict. `atomic` would roll back, and report no error.
         if run.conflict is not None and connection.needs_rollback:
             raise run.conflict
@@ -122,12 +108,36 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run, instances:
 
 
 @contextlib.contextmanager
-def _as_outermost(connection: Any, instances: Instances) -> Iterator[None]:
-    _repeating[connection] = instances
+def _saving_only_own_instances(run: retry.Run) -> Iterator[None]:
+    """Marks each instance that this thread makes or loads, and refuses to save any other."""
+    thread = threading.get_ident()
+    mark = uuid.uuid4()
+
+    def note(instance: Any, **_: Any) -> None:
+        if threading.get_ident() == thread:
+            # A copy of the instance gets its `_state` too.
+            instance._state.quire_run = mark
+
+    def check(instance: Any, **_: Any) -> None:
+        if threading.get_ident() == thread and getattr(instance._state, "quire_run", None) != mark:
+            run.refuse_object(instance)
+
+    models.signals.post_init.connect(note)
+    models.signals.pre_save.connect(check)
     try:
         yield
     finally:
-        del _repeating[connection]
+        models.signals.pre_save.disconnect(check)
+        models.signals.post_init.disconnect(note)
+
+
+@contextlib.contextmanager
+def _as_outermost(connection: Any) -> Iterator[None]:
+    _repeating.add(connection)
+    try:
+        yield
+    finally:
+        _repeating.discard(connection)
 
 
 @contextlib.contextmanager
