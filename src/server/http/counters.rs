@@ -6,45 +6,57 @@
 use rusqlite::ffi;
 
 use crate::sqlite::SqlError;
-use crate::sqlite::tokens::tokens;
+use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Verb};
 
-/// Knows whether a session's counters mean anything.
+const ROWID: &str = "last_insert_rowid";
+const CHANGES: &str = "changes";
+
+/// Knows which of a session's counters mean anything.
 #[derive(Default)]
 pub(super) struct Counters {
     has_written: bool,
+    has_inserted: bool,
 }
 
 impl Counters {
-    /// Takes each statement of the client. Fails for a first write that needs an earlier one.
+    /// Takes each statement of the client. Fails for a write that needs a missing earlier one.
     pub(super) fn admit(&mut self, statement: &str) -> Result<(), SqlError> {
-        let writes_rows = Verb::of(statement).counts_changes() && !sql::is_read_only(statement);
-        if self.has_written || !writes_rows {
+        let verb = Verb::of(statement);
+        if self.has_inserted || !verb.counts_changes() || sql::is_read_only(statement) {
             return Ok(());
         }
-        if reads_counter_before_first_row(statement) {
-            let why = "last_insert_rowid() and changes() would be 0, because this session has not \
-                       written yet: send both writes in one request or one transaction, or pass \
-                       the first one's result as a parameter";
-            return Err(SqlError::new(ffi::SQLITE_ERROR, why));
+        if calls_before_first_row(statement, ROWID) {
+            return Err(refusal(ROWID, "inserted"));
         }
+        if !self.has_written && calls_before_first_row(statement, CHANGES) {
+            return Err(refusal(CHANGES, "written"));
+        }
+
         self.has_written = true;
+        self.has_inserted = verb == Verb::Insert
+            || verb == Verb::With && sql::words(statement).any(|word| is_any(word, &["INTO"]));
         Ok(())
     }
 }
 
+fn refusal(function: &str, done: &str) -> SqlError {
+    let why = format!(
+        "{function}() would be 0, because this session has not {done} yet: send both writes in one \
+         request or one transaction, or pass the first one's result as a parameter"
+    );
+    SqlError::new(ffi::SQLITE_ERROR, &why)
+}
+
 /// A call in RETURNING, or in a later row of VALUES, sees the statement's own rows.
-fn reads_counter_before_first_row(statement: &str) -> bool {
-    let is_counter = |name: &str| {
-        name.eq_ignore_ascii_case("last_insert_rowid") || name.eq_ignore_ascii_case("changes")
-    };
+fn calls_before_first_row(statement: &str, function: &str) -> bool {
     let mut depth = 0;
     let mut previous = ["", ""];
     for token in tokens(statement) {
         match (previous, token) {
-            ([name, "("], ")") if is_counter(name) => return true,
+            ([name, "("], ")") if unquote(name).eq_ignore_ascii_case(function) => return true,
             ([")", ","], "(") if depth == 0 => return false,
-            _ if token.eq_ignore_ascii_case("RETURNING") => return false,
+            _ if is_any(token, &["RETURNING"]) => return false,
             (_, "(") => depth += 1,
             (_, ")") => depth -= 1,
             _ => {}
@@ -59,13 +71,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_first_write_that_would_get_0_is_refused() {
+    fn only_a_write_that_would_get_0_is_refused() {
         for (script, is_admitted) in [
             ("INSERT INTO line VALUES(last_insert_rowid(), 1)", false),
             ("INSERT INTO line VALUES((SELECT 1), (LAST_INSERT_ROWID( )))", false),
             ("SELECT 1; BEGIN; UPDATE t SET n = 1 WHERE changes() > 0", false),
             ("WITH o AS (SELECT last_insert_rowid() AS id) DELETE FROM t WHERE id IN o", false),
             ("WITH o AS (SELECT last_insert_rowid()) SELECT * FROM o", true),
+            ("UPDATE t SET n = 1; INSERT INTO line VALUES(\"last_insert_rowid\"())", false),
+            ("UPDATE t SET n = 1; INSERT INTO log SELECT 1 WHERE changes() > 0", true),
+            (
+                "WITH a AS (SELECT 1) REPLACE INTO o VALUES(1); UPDATE t SET n = last_insert_rowid()",
+                true,
+            ),
             ("SELECT last_insert_rowid(), changes()", true),
             ("INSERT INTO o VALUES(1); INSERT INTO line VALUES(last_insert_rowid())", true),
             ("INSERT INTO o VALUES(1) RETURNING last_insert_rowid()", true),

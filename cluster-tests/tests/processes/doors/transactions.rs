@@ -125,7 +125,7 @@ async fn a_write_cannot_use_the_rowid_of_an_earlier_request() -> Result<()> {
     let over_hrana = closed(&mut http, "shop", &[execute(LINE)]).await?.to_string();
     let over_query = http.send("POST /db/shop/query", LINE).await?.text();
     for refusal in [over_hrana, over_query] {
-        ensure!(refusal.contains("this session has not written yet"), "{refusal}");
+        ensure!(refusal.contains("this session has not inserted yet"), "{refusal}");
     }
 
     http.rows("shop", &format!("{ORDER}; {LINE}")).await?;
