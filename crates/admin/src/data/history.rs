@@ -3,6 +3,7 @@
 
 pub mod past;
 pub(super) mod settings;
+pub(super) mod time;
 
 use std::time::Duration;
 
