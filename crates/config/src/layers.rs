@@ -10,7 +10,7 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::{Table, Value};
 
-use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG};
+use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG, duration};
 use quire_base::planted;
 
 const PREFIX: &str = "QUIRE_";
@@ -101,6 +101,21 @@ impl Config {
             .map_err(|ConfigError(e)| ConfigError(format!("{}: {e}", path.display())))?;
         Ok(config)
     }
+
+    /// Returns a line for each value that is valid, but probably not meant.
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<String> {
+        let mut leaves = Vec::new();
+        flatten("", &Table::try_from(self).unwrap_or_default(), &mut leaves);
+
+        let in_months = |(key, value): &(String, Value)| {
+            let months = duration::whole_months(duration::parse(value.as_str()?)?)?;
+            let doubt = duration::doubt_about_months(&format!("{months}M"))?;
+            Some(format!("{key}: {doubt}"))
+        };
+        // Only sections have durations. A path beside them could look like one.
+        leaves.iter().filter(|(key, _)| key.contains('.')).filter_map(in_months).collect()
+    }
 }
 
 fn defaults() -> Table {
@@ -145,6 +160,9 @@ fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
         let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
         let line = before.matches('\n').count() + 1;
         let why = error.message().trim_end().replace('\n', ", ");
+        if text.lines().nth(line - 1).is_some_and(|line| line.starts_with("```")) {
+            return ConfigError(format!("{name}, line {line}: remove the ``` of Markdown"));
+        }
         // Such as a no-break space or a curved quote, from a web page.
         let odd = text
             .lines()
@@ -446,6 +464,36 @@ mod tests {
         let line = file_error("id = 1\naddress = \n");
         assert!(line.starts_with("node.toml, line 2: "), "{line}");
         assert!(!line.contains('\n'), "{line}");
+        let pasted = file_error("```toml\nid = 1\n```\n");
+        assert_eq!(pasted, "node.toml, line 1: remove the ``` of Markdown");
+    }
+
+    /// A user writes "5M" for five minutes, and gets five months.
+    #[test]
+    fn a_duration_in_months_gets_a_warning() {
+        let warnings = |text: &str| Config::from_file(&file(text).1).unwrap().warnings();
+        assert_eq!(
+            warnings("[timeouts]\nstatement = \"5M\"\n"),
+            ["timeouts.statement: 5M is 152 days, because M means months: for minutes, write min"]
+        );
+        assert!(warnings("[timeouts]\nstatement = \"5 Min\"\nimport = \"90d\"\n").is_empty());
+    }
+
+    /// A user writes a path as in a shell. The node kept its data in a folder named `$HOME`.
+    #[test]
+    fn a_variable_in_a_path_is_refused_unless_a_folder_has_that_name() {
+        for (path, part) in
+            [("$HOME/q", "$HOME"), ("/srv/q-${ID}/data", "q-${ID}"), ("%APPDATA%/q", "%APPDATA%")]
+        {
+            assert_eq!(
+                file_error(&format!("data_dir = \"{path}\"\n")),
+                format!("node.toml: data_dir: only a shell expands {part}: write the whole path")
+            );
+        }
+
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("$HOME")).unwrap();
+        Config { data_dir: dir.path().join("$HOME/q"), ..Config::default() }.validate().unwrap();
     }
 
     #[test]

@@ -8,6 +8,8 @@
 //! *Invariant*: an unknown key is an error. Each error is one line that says where the value came
 //! from, why it is wrong, and how to fix it. This crate writes nothing.
 
+#[doc(hidden)]
+pub mod duration;
 mod hosted;
 mod layers;
 pub mod local;
@@ -545,7 +547,8 @@ impl Config {
         }) {
             return wrong(format!("cluster: {twice} is named twice: name each node once"));
         }
-        if self.join.contains(&self.address) {
+        // All nodes may have the same list, so the node's own address alone is the only mistake.
+        if !self.join.is_empty() && self.join.iter().all(|address| *address == self.address) {
             return wrong(format!(
                 "join: {} is this node's own address: name other members",
                 self.address
@@ -554,7 +557,7 @@ impl Config {
         Ok(())
     }
 
-    /// Refuses a path that begins with `~`, unless a folder has that name: it may hold data.
+    /// Refuses a path with `~` or a variable, unless a folder has that name: it may hold data.
     fn check_paths(&self) -> Check {
         for (key, path) in [
             ("data_dir", Some(&self.data_dir)),
@@ -568,9 +571,8 @@ impl Config {
             ("peer_key_file", self.peer_key_file.as_ref()),
             ("peer_trusted_ca_file", self.peer_trusted_ca_file.as_ref()),
         ] {
-            let first = path.and_then(|path| path.iter().next()?.to_str()).unwrap_or_default();
-            if first.starts_with('~') && !Path::new(first).exists() {
-                return wrong(format!("{key}: only a shell expands {first}: write the whole path"));
+            if let Some(part) = path.and_then(|path| unexpanded_part(path)) {
+                return wrong(format!("{key}: only a shell expands {part}: write the whole path"));
             }
         }
         Ok(())
@@ -724,6 +726,25 @@ impl Config {
         }
         Ok(())
     }
+}
+
+/// Returns the first part of `path` that is meant for a shell, and names nothing as it stands.
+fn unexpanded_part(path: &Path) -> Option<&str> {
+    let mut walked = PathBuf::new();
+    for part in path {
+        let is_first = walked.as_os_str().is_empty();
+        walked.push(part);
+
+        let part = part.to_str().unwrap_or_default();
+        let is_home = is_first && part.starts_with('~');
+        let is_of_windows = part.len() > 2 && part.starts_with('%') && part.ends_with('%');
+        let begins_name = |c: char| c.is_ascii_alphabetic() || "_{(".contains(c);
+        let has_variable = part.split('$').skip(1).any(|rest| rest.starts_with(begins_name));
+        if (is_home || is_of_windows || has_variable) && !walked.exists() {
+            return Some(part);
+        }
+    }
+    None
 }
 
 /// True when `text` is a log level (`info`) or a list of `tracing` directives (`info,quire=debug`).

@@ -9,8 +9,8 @@ use std::time::Duration;
 const NONE: &str = "none";
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    humantime::parse_duration(text)
-        .map_err(|_| format!("\"{text}\" is not a duration: write one such as 500ms or 5s"))
+    crate::duration::parse(text)
+        .ok_or_else(|| format!("\"{text}\" is not a duration: write one such as 500ms or 5s"))
 }
 
 fn write_duration(value: Duration) -> String {
