@@ -79,7 +79,10 @@ pub(crate) fn run(command: &CertCommand) -> Result<()> {
                 ["pem", "key"].map(|suffix| out.join(format!("{user}.{suffix}")));
             ensure!(!certificate.exists(), "{} exists already", certificate.display());
             write_new(&key, &issued.key)?;
-            write_new(&certificate, &issued.certificate)
+            write_new(&certificate, &issued.certificate)?;
+            let time = quire_config::duration::in_words(*valid_for);
+            note(format_args!("the certificate expires in {time}"));
+            Ok(())
         }
     }
 }

@@ -38,6 +38,9 @@ pub(crate) struct ServeArgs {
 pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     let config = Config { accept_loss: args.accept_loss, ..args.node.load(log)? };
     logging::start(&config.log)?;
+    for warning in config.warnings() {
+        tracing::warn!("{warning}");
+    }
     // This runtime mostly waits for signals, so one thread is enough. The node has its own threads.
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| anyhow!("cannot wait for signals: {error}"))?;

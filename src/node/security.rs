@@ -99,7 +99,8 @@ async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError>
             "it has no whole invitation: make one with `quire cluster invite`".to_owned(),
         ));
     }
-    let (mut known, mut leader, mut said) = (config.join.iter().cycle(), None, String::new());
+    let others = config.join.iter().filter(|address| **address != config.address);
+    let (mut known, mut leader, mut said) = (others.cycle(), None, String::new());
     while let Some(address) = leader.take().or_else(|| known.next().cloned()) {
         let asked =
             tokio::time::timeout(limits::JOIN_TIMEOUT, join::ask(&NodeDial, &address, &request));

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use toml::Value;
 
 use quire_client::{Client, DriverError, Options};
-use quire_config::{Config, local};
+use quire_config::{Config, duration, local};
 use quire_config::{LogFormat, Override};
 
 use super::credentials;
@@ -290,10 +290,27 @@ fn this_machines_node() -> String {
     address.unwrap_or_else(|| DEFAULT_SERVER.to_owned())
 }
 
+/// Warns if a duration has the unit `M`.
+pub(crate) fn warn_of_months(text: &str) {
+    if let Some(doubt) = duration::doubt_about_months(text) {
+        note(format_args!("warning: {doubt}"));
+    }
+}
+
+/// Reads a duration that must have a unit, such as `12h`.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    warn_of_months(text);
+    duration::parse(text).ok_or_else(|| "write a time with its unit, such as 12h or 90d".to_owned())
+}
+
+/// Like [`parse_duration`], but a bare number means seconds.
+fn parse_seconds_or_duration(text: &str) -> Option<Duration> {
+    text.parse().map(Duration::from_secs).or_else(|_| parse_duration(text)).ok()
+}
+
 /// Reads a time limit such as `30s` or `2m`. A bare number means seconds.
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse().map(Duration::from_secs);
-    let limit = seconds.or_else(|_| humantime::parse_duration(text)).ok();
+    let limit = parse_seconds_or_duration(text);
     let limit = limit.filter(|limit| !limit.is_zero() && *limit <= TIMEOUT_MAX);
     limit.ok_or_else(|| "write a time above 0 and up to a year, such as 30s or 2m".to_owned())
 }
@@ -301,10 +318,10 @@ pub fn parse_timeout(text: &str) -> Result<Duration, String> {
 /// Reads the value of `--timeout`. Unlike [`parse_timeout`], it takes any length: 0 means one
 /// second, and more than a year means a year.
 pub fn parse_wait(text: &str) -> Result<Duration, String> {
-    match text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)) {
-        Ok(Duration::ZERO) => Ok(Duration::from_secs(1)),
-        Ok(limit) => Ok(limit.min(TIMEOUT_MAX)),
-        Err(_) => Err("write a time such as 30s or 2m".to_owned()),
+    match parse_seconds_or_duration(text) {
+        Some(Duration::ZERO) => Ok(Duration::from_secs(1)),
+        Some(limit) => Ok(limit.min(TIMEOUT_MAX)),
+        None => Err("write a time such as 30s or 2m".to_owned()),
     }
 }
 
