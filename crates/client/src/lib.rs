@@ -69,6 +69,8 @@ mod replica;
 mod retry;
 mod session;
 mod settings;
+#[doc(hidden)]
+pub mod side_files;
 mod statements;
 pub mod store;
 #[cfg(test)]

@@ -53,7 +53,8 @@ impl Replica {
     ///
     /// # Errors
     ///
-    /// [`DriverError::Invalid`]: the file is in use, is no replica, or cannot be read.
+    /// [`DriverError::Invalid`]: the file is in use, is no replica, or cannot be read. Or a log or
+    /// journal of SQLite lies beside it.
     pub async fn open(database: Database, path: impl AsRef<Path>) -> Result<Replica, DriverError> {
         let path = path.as_ref().to_owned();
         let file = blocking(move || LocalFile::open(path)).await?;

@@ -99,6 +99,7 @@ impl LocalFile {
         if !named.exists() && fs::metadata(&path).is_ok_and(|file| file.len() > 0) {
             return Err(refuse("exists, and is no replica: name another file"));
         }
+        crate::side_files::check_none_beside(&path)?;
         let mut revision_file = open_or_create(&named)?;
         revision_file.try_lock().map_err(|_| refuse("is in use by another replica"))?;
         revision_file.read_to_end(&mut text)?;
@@ -223,6 +224,16 @@ impl Staging {
 #[cfg(test)]
 mod tests {
     use super::LocalFile;
+
+    /// A program had its own database at the path, and crashed. SQLite would read that log as a
+    /// part of the replica.
+    #[test]
+    fn the_log_of_an_earlier_database_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("shop.db-wal"), "frames").unwrap();
+        let error = LocalFile::open(dir.path().join("shop.db")).err().unwrap();
+        assert!(error.to_string().ends_with("shop.db-wal"), "{error}");
+    }
 
     #[test]
     fn a_copy_of_its_descriptor_does_not_keep_a_closed_replica_locked() {

@@ -13,6 +13,7 @@ use quire_backup::encryption::Identities;
 use quire_backup::history::{self, AsOf, Line, Rebuilt};
 use quire_base::DatabaseName;
 use quire_client::Client;
+use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
 use super::RestoreArgs;
@@ -34,6 +35,7 @@ pub(super) async fn restore_one(
 ) -> Result<()> {
     let (name, keys) = (DatabaseName::new(name)?, args.past.identity.read()?);
     let (temporary, target) = (std::env::temp_dir(), args.into.as_ref().unwrap_or(&name));
+    args.file.as_deref().map(check_none_beside).transpose()?;
     match &args.file {
         Some(path) => ensure!(
             path.symlink_metadata().is_err(),
@@ -56,6 +58,7 @@ pub(super) async fn restore_one(
 
 fn save(rebuilt: Rebuilt, path: &Path) -> Result<()> {
     let what = describe(&rebuilt);
+    check_none_beside(path)?;
     persist(rebuilt.file, path).with_context(|| format!("cannot write {}", path.display()))?;
     say(format_args!("{}: restored {what}", path.display()));
     Ok(())
