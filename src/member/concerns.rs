@@ -21,16 +21,19 @@ pub(crate) enum Concern {
     Certificates,
     /// The SQLite of a member lacks an option.
     Build,
+    /// A member does not answer the leader.
+    Members,
 }
 
 impl Concern {
-    pub(crate) const ALL: [Concern; 6] = [
+    pub(crate) const ALL: [Concern; 7] = [
         Concern::LostWrites,
         Concern::Checkpoints,
         Concern::Backups,
         Concern::Archive,
         Concern::Certificates,
         Concern::Build,
+        Concern::Members,
     ];
 
     /// Label in the metrics.
@@ -42,6 +45,7 @@ impl Concern {
             Concern::Archive => "archive",
             Concern::Certificates => "certificates",
             Concern::Build => "build",
+            Concern::Members => "members",
         }
     }
 

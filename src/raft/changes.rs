@@ -344,7 +344,7 @@ impl Core {
 
     /// Checks that a majority of the voters other than `id` answers. Without such a majority, the
     /// removal of the vote of `id` could be neither committed nor undone.
-    async fn check_rest_answers(&self, id: NodeId) -> Changed {
+    pub(crate) async fn check_rest_answers(&self, id: NodeId) -> Changed {
         if planted(Bug::MajorityUnchecked) {
             return Ok(());
         }

@@ -82,6 +82,7 @@ fn describe_cluster(context: &ConnectionContext) -> serde_json::Value {
             "answered_seconds": silence.map(|silence| silence.as_secs_f64()),
         })
     };
+    let roles = &context.member.options().roles;
     let secret = context.tls.as_ref().and_then(|tls| tls.secret());
     json!({
         "node": context.member.id(),
@@ -91,6 +92,12 @@ fn describe_cluster(context: &ConnectionContext) -> serde_json::Value {
         "members": status.members.iter().map(member).collect::<Vec<_>>(),
         "trouble": why_not_ready(context),
         "warnings": context.member.concerns().warnings(),
+        "unreachable": context.member.concerns().text(Concern::Members),
+        "roles": {
+            "automatic": roles.automatic,
+            "voters": roles.targets.voters,
+            "standbys": roles.targets.standbys,
+        },
         "access": if context.access.rules().is_open() { "open" } else { "users" },
         "authorities": secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
     })
