@@ -1,5 +1,6 @@
 //! Handover of leadership: which member may take it, the pause of writes, and the transfer.
 
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -27,6 +28,11 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 /// Pause before the leader asks the voters again if they can take over leadership.
 const FITNESS_PAUSE: Duration = Duration::from_millis(100);
+
+/// Pause between the checks that the next leader is alive, and the number of checks in a row that
+/// it must fail.
+const WATCH_PAUSE: Duration = Duration::from_millis(100);
+const MISSES_MAX: usize = 2;
 
 impl Leader {
     /// Returns true if this member would accept a handover of leadership. The member refuses while
@@ -61,14 +67,44 @@ impl Leader {
         }
         let chosen =
             self.find_successor(&candidates, TRANSFER_MAX).await.map_err(ChangeFailure::Refused)?;
-        let handed = self.hand_over(chosen, TRANSFER_MAX).await;
+
+        // If any voter will do, an election can still fulfil the request.
+        let target_lost = async {
+            match to {
+                0 => std::future::pending().await,
+                to => self.wait_until_lost(to).await,
+            }
+        };
+        let mut target_lost = pin!(target_lost);
+
+        let handed = tokio::select! {
+            biased;
+            handed = self.hand_over(chosen, TRANSFER_MAX) => handed,
+            () = &mut target_lost => false,
+        };
         self.resume_writes();
         if !handed {
             return Err(ChangeFailure::TransferFailed);
         }
-        match self.successor_ready().await {
+
+        let successor = tokio::select! {
+            biased;
+            successor = self.successor_ready() => successor,
+            () = target_lost => None,
+        };
+        match successor {
             Some(leader) if to == 0 || to == leader => Ok(()),
             _ => Err(ChangeFailure::TransferFailed),
+        }
+    }
+
+    /// Waits until the member `id` is dead or frozen.
+    async fn wait_until_lost(&self, id: NodeId) {
+        let mut misses = 0;
+        while misses < MISSES_MAX {
+            tokio::time::sleep(WATCH_PAUSE).await;
+            let (_, answer) = self.shared.describe(id).await;
+            misses = if answer.is_some() { 0 } else { misses + 1 };
         }
     }
 
@@ -130,12 +166,18 @@ impl Leader {
     pub(crate) async fn hand_over(&self, to: NodeId, limit: Duration) -> bool {
         let handed = async {
             self.pause_writes().await;
-            self.shared.core.wait_level(to).await;
+            // Writes are paused, so they must not wait for a member that has died.
+            tokio::select! {
+                biased;
+                () = self.shared.core.wait_level(to) => {}
+                () = self.wait_until_lost(to) => return false,
+            }
             self.shared.core.transfer(to).await;
             let mut core = self.shared.core.clone();
             while core.leads_in().is_some() && core.changed().await {}
+            true
         };
-        tokio::time::timeout(limit, handed).await.is_ok()
+        tokio::time::timeout(limit, handed).await.unwrap_or(false)
     }
 
     /// Waits until another node says that it leads and accepts writes.

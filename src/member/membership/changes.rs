@@ -29,6 +29,9 @@ const STOPPING: u8 = 3;
 /// Time limit of a change that a member asks of the leader.
 const CHANGE_MAX: Duration = Duration::from_secs(20);
 
+/// Time in which a member must answer before it gets a vote.
+const ALIVE_MAX: Duration = Duration::from_secs(2);
+
 /// Pause before a retry when the leader does not accept membership changes yet.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 
@@ -47,7 +50,29 @@ impl Membership {
         if id == self.shared.id && role != Role::Voter {
             return self.have_successor_change(ASSIGN, role).await;
         }
+        if role == Role::Voter {
+            self.check_alive(id).await?;
+        }
         self.shared.core.assign(id, role, ChangeTurn::Now).await
+    }
+
+    /// Fails if a member that is to get a vote has died. In an idle cluster it lacks no entry, so
+    /// it would count as caught up, and its vote could cost the cluster its quorum.
+    async fn check_alive(&self, id: NodeId) -> Result<(), ChangeFailure> {
+        // Any other member must answer in order to catch up, and may still be starting.
+        let is_level = self.shared.core.lags().get(&id) == Some(&0);
+        if !is_level || self.shared.voters().contains(&id) {
+            return Ok(());
+        }
+
+        let deadline = Instant::now() + ALIVE_MAX;
+        while self.shared.describe(id).await.1.is_none() {
+            if Instant::now() >= deadline {
+                return Err(ChangeFailure::NotCaughtUp(id, "it does not answer"));
+            }
+            tokio::time::sleep(ASK_PAUSE).await;
+        }
+        Ok(())
     }
 
     pub(crate) async fn remove_member(&self, id: NodeId) -> Result<(), ChangeFailure> {
@@ -102,6 +127,7 @@ impl Membership {
                 return refuse("is a voter, and no other member can replace it: start a new one");
             }
             let successor = successor.ok_or(ChangeFailure::SuccessorNotReady(old))?;
+            self.check_alive(successor).await?;
             self.shared.core.swap(old, successor, ChangeTurn::Wait).await?;
         }
         self.shared.core.remove(old, ChangeTurn::Wait).await
@@ -113,6 +139,9 @@ impl Membership {
         if voters.filter(|voter| voter.id != self.shared.id).count() == 0 {
             return Err(ChangeFailure::LastVoter(self.shared.id));
         }
+        // The successor would refuse for this reason, but leadership would have moved by then.
+        self.shared.core.check_rest_answers(self.shared.id).await?;
+
         let _leaving = self.leaving.write().await;
         self.leader.transfer_to(0).await?;
         self.ask_leader(word, role, CHANGE_MAX).await

@@ -19,10 +19,10 @@ use tokio::sync::Notify;
 use super::Membership;
 use super::roles::{MemberState, Next, next_change, successor_of};
 use crate::member::description::{Description, decode_description};
-use crate::member::{RoleOptions, Shared};
+use crate::member::{Concern, RoleOptions, Shared};
 use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, ChangeTurn};
-use quire_base::{MemberInfo, NodeId, Role};
+use quire_base::{MemberInfo, NodeId, Role, address};
 
 /// Interval between two checks of the members.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -87,6 +87,7 @@ impl RoleManager {
         let Membership { shared, leader, candidates, .. } = membership;
         let Ok(term) = leader.leading_term() else {
             *self = RoleManager::default();
+            shared.concerns.report(Concern::Members, None);
             candidates.joined.lock().clear();
             return;
         };
@@ -94,7 +95,9 @@ impl RoleManager {
         if self.leads.is_none_or(|(of, _)| of != term) {
             *self = RoleManager { leads: Some((term, now)), ..RoleManager::default() };
         }
-        self.note_away(&shared.core.view().members, &shared.core.silences(), self.led_for(now));
+        let concern =
+            self.note_away(&shared.core.view().members, &shared.core.silences(), self.led_for(now));
+        shared.concerns.report(Concern::Members, concern);
         if let Err(failure) = shared.core.finish_change().await {
             return self.log_failure(&failure);
         }
@@ -134,13 +137,14 @@ impl RoleManager {
         self.leads.map_or(Duration::ZERO, |(_, since)| now.saturating_sub(since))
     }
 
-    /// Logs one line when a member stops answering, and one when it answers again.
+    /// Logs one line when a member stops answering, and one when it answers again. Returns the
+    /// warning for `quire health`, if any member does not answer.
     fn note_away(
         &mut self,
         members: &[MemberInfo],
         silences: &BTreeMap<NodeId, Option<Duration>>,
         led_for: Duration,
-    ) {
+    ) -> Option<String> {
         let is_away = |of: &&MemberInfo| {
             silences.get(&of.id).is_some_and(|silence| silence.unwrap_or(led_for) > AWAY_AFTER)
         };
@@ -159,6 +163,14 @@ impl RoleManager {
             }
         }
         self.away.retain(|id| members.iter().any(|member| member.id == *id));
+
+        let name = |member: &&MemberInfo| {
+            let address = address::for_clients(&member.address);
+            format!("member {} ({address}) does not answer", member.id)
+        };
+        let names: Vec<String> = away.iter().map(name).collect();
+        let advice = "Start, replace or remove what is missing: see `quire cluster list`";
+        (!names.is_empty()).then(|| format!("{}; {writes}. {advice}", names.join(", ")))
     }
 
     fn note(&mut self, wanted: Option<Next>, now: Duration) {
