@@ -1,6 +1,13 @@
-//! Calls the HTTP routes of a node, for the commands that manage users and for `quire top`.
+//! Calls the HTTP routes of a cluster, for the commands that do not use the driver.
 //!
-//! *Invariant*: a request goes to the next address only if no connection could be made.
+//! A frozen member accepts connections, and never answers. So a call first probes the members with
+//! a harmless request, and sends its own request to the first that answers.
+//!
+//! *Invariant*: a request other than a GET goes to a second member only if the first cannot have
+//! executed it.
+
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
@@ -8,17 +15,47 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::header::{AUTHORIZATION, HOST};
-use hyper::{Method, Request};
+use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use quire_client::Options;
 
-use super::credentials;
+use super::{ask, credentials};
+
+/// Probe before a GET, which a member may answer without a leader.
+const PROBE_OF_MEMBER: &str = "/livez";
+
+/// Probe before a change. A follower passes it on, and so waits for the successor of a frozen
+/// leader. The outcome of a change that went to that leader would be unknown.
+const PROBE_OF_LEADER: &str = "/cluster?leader";
+
+/// Pause between the probes of a member that is working on a GET.
+const WATCH_EVERY: Duration = Duration::from_secs(1);
+
+const OUTCOME_UNKNOWN: &str = "It is unknown if the change was made: look before you repeat it";
 
 pub struct Api {
     pub addresses: Vec<String>,
     pub timeout: Duration,
+}
+
+type Outgoing = Request<Full<Bytes>>;
+
+struct Answer {
+    status: StatusCode,
+    body: Bytes,
+}
+
+/// Why a member gave no final answer to a request.
+enum Miss {
+    /// The request has not reached the member.
+    NotSent(String),
+    /// The member says that it has executed nothing, for example because it has no leader.
+    Unavailable(String),
+    /// The member may have executed the request.
+    Lost(String),
 }
 
 impl Api {
@@ -34,48 +71,137 @@ impl Api {
 
     /// Returns the body of a successful answer. The error of any other is the node's message.
     pub async fn send(&self, method: Method, path: &str, body: String) -> Result<Bytes> {
-        let (options, mut failures) = (credentials::apply(Options::default()), Vec::new());
-        let mut request = Request::builder().method(method).uri(path).header(HOST, "localhost");
-        if let Some(token) = &options.token {
-            request = request.header(AUTHORIZATION, format!("Bearer {}", token.trim()));
-        }
-        let request = request
-            .body(Full::new(Bytes::from(body)))
-            .context("a name or the token has wrong characters")?;
-        for address in &self.addresses {
-            let dialled =
-                tokio::time::timeout(options.dial_timeout, options.dial.dial(address)).await;
-            let stream = match dialled.unwrap_or_else(|late| Err(late.into())) {
-                Ok(stream) => stream,
-                Err(error) => {
-                    failures.push(format!("{address}: {error}"));
-                    continue;
+        let is_read = method == Method::GET;
+        let request = build(method, path, body)?;
+        let probe_path = if is_read { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
+        let probe = build(Method::GET, probe_path, String::new())?;
+
+        let deadline = Instant::now() + self.timeout;
+        let mut untried: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
+        let mut misses = Vec::new();
+        while Instant::now() < deadline {
+            let chosen = match untried[..] {
+                // The GET itself shows whether the last member answers.
+                [only] if is_read => Some(only),
+                _ => choose(&mut untried, &probe, deadline, &mut misses).await,
+            };
+            let Some(address) = chosen else { break };
+            untried.retain(|other| *other != address);
+
+            let answer = tokio::select! {
+                answer = exchange(address, &request, deadline) => answer,
+                () = frozen(address, &probe), if is_read && !untried.is_empty() => {
+                    Err(Miss::Lost(format!("{address} has stopped answering")))
                 }
             };
-            let exchange = async {
-                let (mut sender, connection) =
-                    hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-                quire_base::spawn(connection);
-                let (head, body) = sender.send_request(request).await?.into_parts();
-                Ok::<_, hyper::Error>((head.status, body.collect().await?.to_bytes()))
-            };
-            let answer = tokio::time::timeout(self.timeout, exchange).await;
-            let lost = || format!("{address} did not answer (does it run an earlier version?)");
-            let (status, body) = answer
-                .map_err(|_| anyhow!("{address} did not answer in time"))?
-                .with_context(lost)?;
-            if status.is_success() {
-                return Ok(body);
+            match answer {
+                Ok(answer) => return answer.into_body(),
+                // Another member would make the change a second time.
+                Err(Miss::Lost(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
+                Err(miss) => misses.push(miss),
             }
-            let problem: Value = serde_json::from_slice(&body).unwrap_or_default();
-            let advice = if status == 401 {
-                ": use --token-file, or --control on a member's machine"
-            } else {
-                ""
-            };
-            bail!("{}{advice}", problem["message"].as_str().unwrap_or(status.as_str()));
         }
-        bail!("no member can be reached: {}", failures.join("; "))
+        Err(describe(&misses))
+    }
+}
+
+fn build(method: Method, path: &str, body: String) -> Result<Outgoing> {
+    let mut request = Request::builder().method(method).uri(path).header(HOST, "localhost");
+    if let Some(token) = credentials::apply(Options::default()).token {
+        request = request.header(AUTHORIZATION, format!("Bearer {}", token.trim()));
+    }
+    request.body(Full::new(Bytes::from(body))).context("a name or the token has wrong characters")
+}
+
+/// Returns the first of `untried` that answers `probe`. Those that fail it move to `misses`.
+async fn choose<'a>(
+    untried: &mut Vec<&'a str>,
+    probe: &Outgoing,
+    deadline: Instant,
+    misses: &mut Vec<Miss>,
+) -> Option<&'a str> {
+    let race = ask::race(untried, |address| exchange(address, probe, deadline)).await;
+    for (address, miss) in race.failures {
+        untried.retain(|other| *other != address);
+        misses.push(miss);
+    }
+    race.winner.map(|(address, _)| address)
+}
+
+/// Waits until a member does not answer `probe` in time.
+async fn frozen(address: &str, probe: &Outgoing) {
+    loop {
+        sleep(WATCH_EVERY).await;
+        let deadline = Instant::now() + ask::ANSWER_MAX;
+        let is_missed = exchange(address, probe, deadline).await.is_err();
+        // A member that refuses at once may be full or stopping, and still finish its request.
+        if is_missed && Instant::now() >= deadline {
+            return;
+        }
+    }
+}
+
+/// Sends one request to one member, on a connection of its own.
+async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Result<Answer, Miss> {
+    let options = credentials::apply(Options::default());
+    let dial_limit = options.dial_timeout.min(deadline.saturating_duration_since(Instant::now()));
+    let stream = match timeout(dial_limit, options.dial.dial(address)).await {
+        Ok(Ok(stream)) => stream,
+        Ok(Err(error)) => return Err(Miss::NotSent(format!("{address}: {error}"))),
+        Err(_) => return Err(Miss::NotSent(format!("{address} did not answer in time"))),
+    };
+
+    let talk = async {
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+        quire_base::spawn(connection);
+        let (head, body) = sender.send_request(request.clone()).await?.into_parts();
+        Ok::<_, hyper::Error>(Answer {
+            status: head.status,
+            body: body.collect().await?.to_bytes(),
+        })
+    };
+    match timeout_at(deadline, talk).await {
+        Ok(Ok(answer)) if answer.status == StatusCode::SERVICE_UNAVAILABLE => {
+            Err(Miss::Unavailable(format!("{address}: {}", answer.message())))
+        }
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(error)) => Err(Miss::Lost(format!(
+            "{address} did not answer (does it run an earlier version?): {error}"
+        ))),
+        Err(_) => Err(Miss::Lost(format!("{address} did not answer in time"))),
+    }
+}
+
+/// Makes the error of a request that has changed nothing.
+fn describe(misses: &[Miss]) -> anyhow::Error {
+    let has_answer = misses.iter().any(|miss| matches!(miss, Miss::Unavailable(_)));
+    let reasons = misses.iter().map(|miss| match miss {
+        Miss::NotSent(why) | Miss::Unavailable(why) | Miss::Lost(why) => why.as_str(),
+    });
+    let reasons = reasons.collect::<Vec<_>>().join("; ");
+    if has_answer {
+        anyhow!("no member can serve the request: {reasons}")
+    } else {
+        anyhow!("no member can be reached: {reasons}")
+    }
+}
+
+impl Answer {
+    fn message(&self) -> String {
+        let problem: Value = serde_json::from_slice(&self.body).unwrap_or_default();
+        problem["message"].as_str().unwrap_or(self.status.as_str()).to_owned()
+    }
+
+    fn into_body(self) -> Result<Bytes> {
+        if self.status.is_success() {
+            return Ok(self.body);
+        }
+        let message = self.message();
+        if self.status == StatusCode::UNAUTHORIZED {
+            bail!("{message}: use --token-file, or --control on a member's machine");
+        }
+        bail!("{message}")
     }
 }
 

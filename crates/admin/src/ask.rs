@@ -7,8 +7,17 @@
 
 use std::time::Duration;
 
+use anyhow::anyhow;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+
 use quire_client::wire::response::Status;
 use quire_client::{Client, DriverError, Options};
+
+/// A member that does not answer a light request within this time counts as frozen.
+pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// Time for which [`race`] waits for one address, before it also asks the next.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedMember {
@@ -51,6 +60,48 @@ pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember
         address: node.address.to_string(),
     };
     Ok(nodes.iter().map(member).collect())
+}
+
+/// Fails unless the member at `address` answers soon. A request to a frozen member would wait for
+/// its whole time limit, and might take effect long after the command has failed.
+pub(crate) async fn check_answers(address: &str) -> anyhow::Result<()> {
+    match leader(address, ANSWER_MAX).await {
+        Ok(_) => Ok(()),
+        Err(error) => Err(anyhow!("the member at {address} does not answer ({error})")),
+    }
+}
+
+/// Outcome of [`race`].
+pub(crate) struct Race<'a, T, E> {
+    /// The first address that has answered, with its answer.
+    pub winner: Option<(&'a str, T)>,
+    /// The addresses that had failed until then.
+    pub failures: Vec<(&'a str, E)>,
+}
+
+/// Asks the addresses in their order until one answers, but does not wait for a slow one. So
+/// `question` must be harmless, and have a time limit.
+pub(crate) async fn race<'a, T, E, F: Future<Output = Result<T, E>>>(
+    addresses: &[&'a str],
+    question: impl Fn(&'a str) -> F,
+) -> Race<'a, T, E> {
+    let mut waiting = addresses.iter().copied();
+    let mut asked = FuturesUnordered::new();
+    let mut failures = Vec::new();
+    loop {
+        if let Some(address) = waiting.next() {
+            let answer = question(address);
+            asked.push(async move { (address, answer.await) });
+        }
+        match tokio::time::timeout(HEAD_START, asked.next()).await {
+            Ok(Some((address, Ok(answer)))) => {
+                return Race { winner: Some((address, answer)), failures };
+            }
+            Ok(Some((address, Err(error)))) => failures.push((address, error)),
+            Ok(None) => return Race { winner: None, failures },
+            Err(_) => {}
+        }
+    }
 }
 
 /// Makes a client of one node, with time limits for connecting and for each call.

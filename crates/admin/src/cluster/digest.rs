@@ -9,15 +9,17 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
+use futures::future::join_all;
 use serde::Serialize;
 
 use quire_client::wire::response::DIGEST_HEALTHY;
-use quire_client::{Client, Digest, Options};
+use quire_client::{Client, Digest, NodeInfo, Options};
 use quire_output::table::with_header;
 
 use crate::args::{ServerArgs, parse_wait};
+use crate::ask::check_answers;
 use crate::process::{say, say_json};
 
 /// Time limit for reading every page of a database.
@@ -44,12 +46,37 @@ pub struct DigestArgs {
 }
 
 pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
-    let (answers, verdict) = compare(args).await?;
+    let options = Options { call_timeout: args.timeout, ..Options::default() };
+    let client = args.server.client(options)?;
+    let leader = client.leader().await.context("no leader")?.id;
+
+    // One dead member must not hide whether the others agree.
+    let listed = client.cluster().await?;
+    let check = async |member: &NodeInfo| {
+        let address = member.address.to_string();
+        let answered = check_answers(&address).await;
+        (member.id, address, answered)
+    };
+    let mut members = Vec::new();
+    let mut faults = Vec::new();
+    for (id, address, answered) in join_all(listed.iter().map(check)).await {
+        match answered {
+            Ok(()) => members.push((id, address)),
+            // Each copy is compared with the leader's.
+            Err(error) if id == leader => return Err(error.context("the leader has failed")),
+            Err(error) => faults.push(format!("member {id} was not compared: {error}")),
+        }
+    }
+
+    let (answers, verdict) = compare(args, &client, &members, leader).await?;
     match args.json {
         true => say_json(answers.iter().map(MemberDigest::line))?,
         false => say(table(&answers)),
     }
-    verdict.map_err(anyhow::Error::msg)
+
+    let faults: Vec<String> = verdict.err().into_iter().chain(faults).collect();
+    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    Ok(())
 }
 
 #[derive(Clone, Debug)]
@@ -124,40 +151,40 @@ fn table(answers: &[MemberDigest]) -> String {
 /// An error says why the contents differ, or could not be compared.
 type Comparison = Result<(), String>;
 
-async fn compare(args: &DigestArgs) -> Result<(Vec<MemberDigest>, Comparison)> {
+async fn compare(
+    args: &DigestArgs,
+    client: &Client,
+    members: &[(u64, String)],
+    leader: u64,
+) -> Result<(Vec<MemberDigest>, Comparison)> {
     let mut deadline = Instant::now() + args.timeout;
-    let options = Options { call_timeout: args.timeout, ..Options::default() };
-    let client = args.server.client(options.clone())?;
-    let leader = client.leader().await.context("no leader")?;
-    let members: Vec<(u64, String)> =
-        client.cluster().await?.iter().map(|n| (n.id, n.address.to_string())).collect();
 
     // Polls until every member has reached the leader's version. Even with --deep, these requests
     // ask only for the stored digests, which is cheap.
-    let mut answers = ask(&client, &members, leader.id, &args.database, false).await?;
+    let mut answers = ask(client, members, leader, &args.database, false).await?;
     let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
     while answers.iter().any(|a| a.digest.version < target) {
         if Instant::now() > deadline {
             return Ok((answers.clone(), behind(&answers, target, args.timeout.as_secs())));
         }
         tokio::time::sleep(PAUSE).await;
-        answers = ask(&client, &members, leader.id, &args.database, false).await?;
+        answers = ask(client, members, leader, &args.database, false).await?;
     }
     let mut history = History::default();
     if args.deep {
         // With --deep each member reads all its pages and reports damage, which works at any
         // version. These answers are slow, so under writes their versions rarely match. In that
         // case the loop below compares the members by their stored digests.
-        let options = Options { call_timeout: DEEP_MAX, ..options };
+        let options = Options { call_timeout: DEEP_MAX, ..Options::default() };
         let deep = args.server.client(options)?;
-        answers = ask(&deep, &members, leader.id, &args.database, true).await?;
+        answers = ask(&deep, members, leader, &args.database, true).await?;
         if let Some(verdict) = history.judge(&answers) {
             return Ok((answers, verdict));
         }
         deadline = Instant::now() + args.timeout;
     }
     loop {
-        answers = ask(&client, &members, leader.id, &args.database, false).await?;
+        answers = ask(client, members, leader, &args.database, false).await?;
         match history.judge(&answers) {
             Some(verdict) => return Ok((answers, verdict)),
             None if Instant::now() > deadline => {

@@ -10,9 +10,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use clap::Args;
 use futures::future::{join, join_all};
+use serde_json::Value;
 
 use quire_output::escape::one_line;
 
@@ -40,7 +41,7 @@ pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
     let (addresses, within) = (args.server.addresses(), args.timeout);
     let answers = addresses.iter().map(|address| {
         let warnings =
-            async move { if args.live { Ok(Vec::new()) } else { warnings(address, within).await } };
+            async move { if args.live { Ok(Vec::new()) } else { warnings(address, args).await } };
         join(check_one(address, args.live, within), warnings)
     });
     let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
@@ -89,10 +90,17 @@ async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Resul
 }
 
 /// Returns the warnings of one node. Fails for a node of a version without HTTP.
-async fn warnings(address: &str, within: Duration) -> anyhow::Result<Vec<String>> {
-    let api = Api { addresses: vec![address.to_owned()], timeout: within };
-    let cluster = tokio::time::timeout(within, api.get("/cluster")).await;
-    let cluster = cluster.context("it did not answer in time")??;
+async fn warnings(address: &str, args: &HealthArgs) -> anyhow::Result<Vec<String>> {
+    let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
+    let cluster = api.get("/cluster").await?;
     let warnings = cluster["warnings"].as_array().into_iter().flatten();
-    Ok(warnings.filter_map(|warning| warning.as_str().map(one_line)).collect())
+    let mut warnings: Vec<String> = warnings.filter_map(Value::as_str).map(one_line).collect();
+
+    // Only the leader knows who does not answer. A probe must not depend on a second node.
+    let follows = !cluster["leader"].is_null() && cluster["leader"] != cluster["node"];
+    if args.strict && follows {
+        let of_leader = api.get("/cluster?leader").await?;
+        warnings.extend(of_leader["unreachable"].as_str().map(one_line));
+    }
+    Ok(warnings)
 }

@@ -9,7 +9,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand, ValueEnum};
 use hyper::Method;
@@ -17,13 +17,14 @@ use serde::Serialize;
 
 use quire_client::wire::code;
 use quire_client::wire::response::UNKNOWN;
-use quire_client::{self, Client, DriverError, Options};
+use quire_client::{self, Client, DriverError, Options, Role};
 use quire_output::table::with_header;
 
 use crate::api::Api;
 use crate::args::{ServerArgs, parse_wait};
+use crate::ask::{ANSWER_MAX, check_answers};
 use crate::data::schema;
-use crate::process::{say, say_json};
+use crate::process::{note, say, say_json};
 
 /// Time that `list` waits for a member to send its failure domain, weight and status.
 const DESCRIBE_MAX: Duration = Duration::from_secs(2);
@@ -31,10 +32,19 @@ const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 /// Pause between two attempts of a membership change, or two polls of the member list.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// The leader's answer if a handover was begun, and did not succeed.
+const TRANSFER_FAILED: &str = "leadership transfer failed";
+
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
     /// List the members with their roles, failure domains and weights
-    List(RequestArgs),
+    List {
+        #[command(flatten)]
+        asked: RequestArgs,
+        /// Exit with 1 if a member does not answer or is not healthy
+        #[arg(long)]
+        strict: bool,
+    },
     /// Show the leader
     Leader(RequestArgs),
     /// Add a member as a spare: a node started with --wait (a node with --join adds itself)
@@ -140,12 +150,12 @@ pub enum RoleName {
     Spare,
 }
 
-impl From<RoleName> for quire_client::Role {
-    fn from(name: RoleName) -> quire_client::Role {
+impl From<RoleName> for Role {
+    fn from(name: RoleName) -> Role {
         match name {
-            RoleName::Voter => quire_client::Role::Voter,
-            RoleName::StandBy => quire_client::Role::Standby,
-            RoleName::Spare => quire_client::Role::Spare,
+            RoleName::Voter => Role::Voter,
+            RoleName::StandBy => Role::Standby,
+            RoleName::Spare => Role::Spare,
         }
     }
 }
@@ -154,7 +164,11 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
     match command {
         // The caller runs a recovery itself, outside of a runtime.
         ClusterCommand::Recover(_) => Ok(()),
-        ClusterCommand::List(asked) => asked.show(&asked.list().await?, table),
+        ClusterCommand::List { asked, strict } => {
+            let lines = asked.list().await?;
+            asked.show(&lines, table)?;
+            report_faults(&lines, *strict)
+        }
         ClusterCommand::Invite(asked) => {
             let answer =
                 asked.api().call(Method::POST, "/invitations", serde_json::Value::Null).await?;
@@ -188,8 +202,20 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         ClusterCommand::Replace { named, new } => {
             let old = named.find().await?.id;
             let client = named.asked.client()?;
+            ensure!(
+                client.leader().await?.id != old,
+                "member {old} is the leader: hand leadership over first (quire cluster transfer)"
+            );
             let new = match new {
-                Some(new) => Some(find(&client, new).await?.id),
+                Some(new) => {
+                    let new = find(&client, new).await?;
+                    ensure!(
+                        role_of(&new) != Some(Role::Voter),
+                        "member {} is a voter already: name a member without a vote",
+                        new.id
+                    );
+                    Some(new.id)
+                }
                 None => {
                     named.asked.wait_for_spare(&client, old).await?;
                     None
@@ -197,22 +223,17 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             };
             named.asked.change(async |client| client.replace(old, new).await).await
         }
-        ClusterCommand::Assign { named, role } => {
-            let id = named.find().await?.id;
-            named.asked.change(async |client| client.assign(id, (*role).into()).await).await
-        }
+        ClusterCommand::Assign { named, role } => assign(named, (*role).into()).await,
         ClusterCommand::Transfer { asked, member } => {
             let client = asked.client()?;
-            let Some(member) = member else { return Ok(client.transfer(None).await?) };
-            let id = find(&client, member).await?.id;
-            // The leader would answer as dqlite does, that the id is not valid.
-            if client.leader().await?.id == id {
-                bail!("member {id} is already the leader");
+            match member {
+                Some(member) => transfer(&client, member).await,
+                None => transfer_to_any(&client).await,
             }
-            Ok(client.transfer(Some(id)).await?)
         }
         ClusterCommand::Describe(named) => {
             let member = named.find().await?;
+            check_answers(&member.address.to_string()).await?;
             let client = named.asked.client()?;
             let described = client.at(&member.address.to_string())?.describe().await?;
             let mut line = MemberLine::new(&member);
@@ -221,10 +242,77 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Weight { named, weight } => {
             let member = named.find().await?;
+            check_answers(&member.address.to_string()).await?;
             let client = named.asked.client()?;
             Ok(client.at(&member.address.to_string())?.set_weight(*weight).await?)
         }
     }
+}
+
+fn role_of(member: &quire_client::NodeInfo) -> Option<Role> {
+    member.role.and_then(Role::from_code)
+}
+
+// The leader refuses with the words of dqlite, such as "server ID is not valid". So the next three
+// functions check first, and name the cause.
+
+async fn assign(named: &MemberArgs, role: Role) -> Result<()> {
+    let member = named.find().await?;
+    ensure!(role_of(&member) != Some(role), "member {} is a {role} already", member.id);
+    named.asked.change(async |client| client.assign(member.id, role).await).await?;
+
+    // The change is made, so a failed look at its future is no failure.
+    let api = Api { timeout: ANSWER_MAX, ..named.asked.api() };
+    if let Ok(cluster) = api.get("/cluster?leader").await
+        && let Some(why) = super::roles::why_not_lasting(&cluster, role)
+    {
+        note(format_args!("warning: {why}"));
+    }
+    Ok(())
+}
+
+async fn transfer(client: &Client, name: &str) -> Result<()> {
+    let member = find(client, name).await?;
+    let id = member.id;
+    ensure!(client.leader().await?.id != id, "member {id} is already the leader");
+    ensure!(
+        role_of(&member) == Some(Role::Voter),
+        "member {id} has no vote, so it cannot lead: see `quire cluster assign`"
+    );
+
+    match client.transfer(Some(id)).await {
+        Err(error) if error.to_string().contains(TRANSFER_FAILED) => {
+            let cause = check_answers(&member.address.to_string()).await.err();
+            let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+            bail!("{error}{cause}. `quire cluster leader` shows who leads now")
+        }
+        done => Ok(done?),
+    }
+}
+
+async fn transfer_to_any(client: &Client) -> Result<()> {
+    let members = client.cluster().await?;
+    let voters = members.iter().filter(|member| role_of(member) == Some(Role::Voter)).count();
+    ensure!(voters > 1, "the leader is the only voter: see `quire cluster assign`");
+    Ok(client.transfer(None).await?)
+}
+
+/// Warns of the members that do not answer. With `strict`, fails for them and for unhealthy ones.
+fn report_faults(lines: &[MemberLine], strict: bool) -> Result<()> {
+    let mut faults = Vec::new();
+    for MemberLine { id, address, answers, trouble, .. } in lines {
+        if !answers {
+            faults.push(format!("member {id} ({address}) does not answer"));
+        } else if strict && trouble.is_some() {
+            faults.push(format!("member {id} ({address}) is not healthy"));
+        }
+    }
+    ensure!(!strict || faults.is_empty(), "{}", faults.join("; "));
+
+    for fault in faults {
+        note(format_args!("warning: {fault}"));
+    }
+    Ok(())
 }
 
 impl RequestArgs {
@@ -256,7 +344,7 @@ impl RequestArgs {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
             let members = client.cluster().await?;
-            let voter = quire_client::Role::Voter.code();
+            let voter = Role::Voter.code();
             if members.iter().any(|member| member.id != old && member.role != Some(voter)) {
                 return Ok(());
             }
@@ -282,7 +370,7 @@ impl RequestArgs {
         let one = async |member: &quire_client::NodeInfo| {
             let mut line = MemberLine::new(member);
             line.leader = member.id == leader;
-            // An error is ignored. `table` shows "does not answer" for a follower without a weight.
+            // An error is ignored. `table` shows "does not answer" for such a member.
             let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
             line
         };
@@ -353,6 +441,7 @@ struct MemberLine {
     address: String,
     role: String,
     leader: bool,
+    answers: bool,
     failure_domain: Option<u64>,
     weight: Option<u64>,
     /// Number of log entries that the member lacks.
@@ -368,7 +457,7 @@ struct MemberLine {
 
 impl MemberLine {
     fn new(member: &quire_client::NodeInfo) -> MemberLine {
-        let role = member.role.and_then(quire_client::Role::from_code);
+        let role = role_of(member);
         MemberLine {
             id: member.id,
             address: member.address.to_string(),
@@ -385,6 +474,7 @@ impl MemberLine {
     }
 
     fn describe(&mut self, described: quire_client::Description) {
+        self.answers = true;
         self.failure_domain = Some(described.failure_domain);
         self.weight = Some(described.weight);
     }
@@ -400,10 +490,11 @@ fn table(lines: &[MemberLine]) -> String {
     let mut table = with_header(header);
     let number = |number: Option<u64>| number.map_or_else(String::new, |n| n.to_string());
     for line in lines {
-        let note = match (line.leader, line.weight) {
-            (true, _) => "leader",
-            (false, None) => "does not answer",
-            (false, Some(_)) => "",
+        let note = match (line.leader, line.answers) {
+            (true, true) => "leader",
+            (true, false) => "leader, does not answer",
+            (false, true) => "",
+            (false, false) => "does not answer",
         };
         let mut row = vec![
             line.id.to_string(),
@@ -424,7 +515,7 @@ fn table(lines: &[MemberLine]) -> String {
     for line in lines {
         text.extend(line.trouble.as_ref().map(|why| format!("\nMember {}: {why}.", line.id)));
     }
-    match lines.iter().filter(|line| line.role == quire_client::Role::Voter.to_string()).count() {
+    match lines.iter().filter(|line| line.role == Role::Voter.to_string()).count() {
         0 => text,
         voters => format!("{text}\n{}", on_disks(voters / 2 + 1)),
     }
@@ -449,6 +540,7 @@ mod tests {
             address: "a:1".to_owned(),
             role: "stand-by".to_owned(),
             leader: false,
+            answers: false,
             failure_domain: None,
             weight: None,
             behind: None,

@@ -8,7 +8,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -23,11 +23,9 @@ use quire_output::escape::one_line;
 use quire_output::table::with_header;
 
 use crate::args::ServerArgs;
-use crate::ask::{self, ListedMember};
-use crate::process::{say, say_json};
+use crate::ask::{self, ANSWER_MAX, ListedMember};
+use crate::process::{note, say, say_json};
 
-/// Time limit for connecting to a member, and for its list of members or sessions.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// Time limit for ending a session. The member may first wait for the session's statement to stop.
 const END_MAX: Duration = Duration::from_secs(10);
 
@@ -92,17 +90,22 @@ pub(crate) async fn run(args: &SessionsArgs) -> Result<()> {
     }
 }
 
-/// Asks the servers in order for the cluster's members. Returns the first list that is not empty.
+/// Asks the servers for the cluster's members. Returns the first list that is not empty.
 async fn members(servers: &[String]) -> Result<Vec<ListedMember>> {
-    let mut failure = anyhow!("no server is given");
-    for server in servers {
-        match ask::members(server, ANSWER_MAX).await {
-            Ok(members) if !members.is_empty() => return Ok(members),
-            Ok(_) => failure = anyhow!("{server} belongs to no cluster yet"),
-            Err(error) => failure = error.into(),
-        }
+    ensure!(!servers.is_empty(), "no server is given");
+    let servers: Vec<&str> = servers.iter().map(String::as_str).collect();
+
+    let question = |server| async move {
+        let members = ask::members(server, ANSWER_MAX).await?;
+        ensure!(!members.is_empty(), "{server} belongs to no cluster yet");
+        Ok(members)
+    };
+    let race = ask::race(&servers, question).await;
+    if let Some((_, members)) = race.winner {
+        return Ok(members);
     }
-    Err(failure)
+    let reasons: Vec<String> = race.failures.iter().map(|(_, error)| error.to_string()).collect();
+    bail!("{}", reasons.join("; "))
 }
 
 async fn list(args: &SessionsArgs) -> Result<()> {
@@ -128,7 +131,9 @@ async fn list(args: &SessionsArgs) -> Result<()> {
             }
             Err(error) => {
                 let (id, address) = (member.id, &member.address);
-                tracing::warn!(member = id, %address, %error, "a member did not list its sessions");
+                note(format_args!(
+                    "warning: member {id} ({address}) did not list its sessions: {error}"
+                ));
             }
         }
     }
@@ -140,6 +145,8 @@ async fn list(args: &SessionsArgs) -> Result<()> {
         found.iter().map(|(member, reply)| SessionLine::new(*member, reply)).collect();
     if args.json {
         say_json(&lines)?;
+    } else if lines.is_empty() && answers < members.len() {
+        say("no client is connected to the members that answer");
     } else if lines.is_empty() {
         say("no client is connected");
     } else {
@@ -155,6 +162,8 @@ async fn end(servers: &[String], session: Name) -> Result<()> {
     let members = members(servers).await?;
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
+    ask::check_answers(&member.address).await?;
+
     let client = ask::client(&member.address, ANSWER_MAX, END_MAX)?;
     let what = match client.end_session(session.number).await {
         Ok(ENDED_TRANSACTION) => "its transaction was rolled back; the client gets an error",

@@ -15,6 +15,7 @@ use serde_json::{Map, Value as Json, json};
 
 use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
+use quire_config::duration::in_words;
 use quire_output::table::{Mode, Output};
 
 use crate::api::{Api, text};
@@ -168,6 +169,10 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             let scope = json!({ "database": database, "role": role, "valid_for_seconds": seconds });
             let answer = api.call(Method::POST, &format!("/users/{name}/tokens"), scope).await?;
             say(text(&answer["token"]));
+            if let Some(seconds) = seconds {
+                let time = in_words(Duration::from_secs(seconds));
+                note(format_args!("the token expires in {time}"));
+            }
             warn(&answer);
         }
         UserCommand::Revoke { id } => {
@@ -250,7 +255,7 @@ pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
     if let Some((seconds, bytes)) =
         answer["keep_seconds"].as_u64().zip(answer["keep_bytes"].as_u64())
     {
-        let time = humantime::format_duration(Duration::from_secs(seconds));
+        let time = in_words(Duration::from_secs(seconds));
         say(format_args!("they are kept for {time}, up to {}", ByteSize(bytes)));
     }
     Ok(())

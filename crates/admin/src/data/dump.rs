@@ -9,10 +9,12 @@ use clap::Args;
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::AsyncWriteExt;
 
+use quire_client::side_files::check_none_beside;
 use quire_client::{Dump, Options};
 use quire_disk::directory_of;
 
 use crate::args::ServerArgs;
+use crate::ask;
 use crate::process::{CommandError, say, unless_interrupted};
 
 #[derive(Clone, Debug, Args)]
@@ -36,10 +38,15 @@ pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     if args.file.symlink_metadata().is_ok() {
         return Err(exists);
     }
+    let check_beside =
+        || check_none_beside(&args.file).map_err(|error| CommandError::Usage(error.to_string()));
+    check_beside()?;
+
     let usage = |error: quire_client::DriverError| CommandError::Usage(error.to_string());
     let mut client = args.server.client(Options::default()).map_err(usage)?;
     if let Some(address) = &args.at {
         client = client.at(address).map_err(usage)?;
+        ask::check_answers(address).await?;
     }
     let database = &args.database;
     let mut dump = client.dump(database).await.with_context(|| format!("database {database}"))?;
@@ -47,13 +54,15 @@ pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     partial.push(format!(".{}.partial", std::process::id()));
     let partial = PathBuf::from(partial);
     let written = unless_interrupted(write(&mut dump, &partial)).await;
+    // A program may have opened a database of that name during the download.
+    let written = written.map_err(CommandError::from).and_then(|()| check_beside());
     // A hard link fails if the file was created meanwhile. A rename would replace the file.
     let placed = match written {
         Ok(()) => fs::hard_link(&partial, &args.file).await.map_err(|error| match error.kind() {
             std::io::ErrorKind::AlreadyExists => exists,
             _ => CommandError::Operation(anyhow::Error::new(error).context(file.to_string())),
         }),
-        Err(error) => Err(error.into()),
+        Err(error) => Err(error),
     };
     // After a success this removes only the temporary name. After a failure it removes the copy.
     let _ = fs::remove_file(&partial).await;
