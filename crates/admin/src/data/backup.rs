@@ -196,6 +196,7 @@ async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &st
     let mut client = args.cluster.client()?;
     if let Some(address) = &args.at {
         client = client.at(address)?;
+        crate::ask::check_answers(address).await?;
     }
     let names = match database {
         Some(name) => vec![name.to_owned()],
@@ -354,7 +355,9 @@ async fn schedule(
                 keep: keep.get(),
             };
             client.add_schedule(schedule).await.map_err(explain)?;
+            let every = quire_config::duration::in_words(*every);
             say("scheduled: `quire backup schedule list` shows the results");
+            note(format_args!("the time between two backups is {every}"));
         }
         ScheduleCommand::Remove(_) => {
             client.remove_schedule(database, to).await.map_err(explain)?;
