@@ -390,6 +390,8 @@ impl Member {
         pub fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
         pub(crate) fn abstention(&self) -> &'static str;
+        pub(crate) fn time_without_leader(&self) -> Option<Duration>;
+        pub(crate) async fn wait_without_leader(&self, limit: Duration);
     }
 
     delegate! { repair:

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -81,6 +82,8 @@ pub(crate) struct Diagnosis {
     contacts: Mutex<BTreeMap<NodeId, Contact>>,
     copy_age: Mutex<CopyAge>,
     began: Instant,
+    /// Result of the last check for a leader. It spares each request a check of its own.
+    was_leaderless: AtomicBool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,6 +132,7 @@ impl Diagnosis {
             contacts: Mutex::default(),
             copy_age: Mutex::default(),
             began: Instant::now(),
+            was_leaderless: AtomicBool::new(false),
         })
     }
 
@@ -149,7 +153,9 @@ impl Diagnosis {
             if is_founding {
                 continue;
             }
-            if !self.is_leaderless(&view) || !self.speaks() {
+            let is_leaderless = self.is_leaderless(&view);
+            self.was_leaderless.store(is_leaderless, Ordering::Relaxed);
+            if !is_leaderless || !self.speaks() {
                 if logged.take().is_some() {
                     let leader = self.status().leader;
                     tracing::info!(node, term = view.term, leader, "there is a leader");
@@ -170,6 +176,34 @@ impl Diagnosis {
     /// Notes that this node accepted an append from `leader`.
     pub(crate) fn heard_leader(&self, leader: NodeId) {
         *self.heard.lock() = Some((leader, Instant::now()));
+    }
+
+    /// Returns for how long this node has heard no leader or, as the leader, no quorum. Returns
+    /// `None` until that silence is long enough to be a fault.
+    pub(crate) fn time_without_leader(&self) -> Option<Duration> {
+        if !self.was_leaderless.load(Ordering::Relaxed) {
+            return None;
+        }
+        let view = self.shared.core.view();
+        if !self.is_leaderless(&view) {
+            return None;
+        }
+
+        let silence = if view.leads {
+            self.shared.core.quorum_age(view.term)
+        } else {
+            self.heard.lock().map(|(_, at)| at.elapsed())
+        };
+        Some(silence.unwrap_or_else(|| self.began.elapsed()))
+    }
+
+    /// Waits until this node has been without a leader for `limit`, counted from the call at the
+    /// earliest.
+    pub(crate) async fn wait_without_leader(&self, limit: Duration) {
+        tokio::time::sleep(limit).await;
+        while self.time_without_leader().is_none_or(|silence| silence < limit) {
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
     }
 
     pub(crate) fn status(&self) -> ClusterStatus {

@@ -4,7 +4,7 @@
 //! The member sends the caller's proof along, and the receiver judges that proof again.
 //!
 //! A frozen leader closes no connection. So a request stops waiting for its member when another
-//! member leads, unless its member still answers `/livez`.
+//! member leads, or none has led for some seconds, unless its member still answers `/livez`.
 //!
 //! *Invariant*: [`Unanswered::NotExecuted`] only if the request was not sent, or was refused.
 
@@ -20,8 +20,9 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
+use crate::member::Leadership;
 use crate::server::context::ConnectionContext;
-use quire_base::NodeId;
+use quire_base::{NodeId, limits};
 
 /// Header with which a member's `/livez` tells other members that it honours their request ids.
 pub(super) const HONOURS_HEADER: &str = "quire-attempts";
@@ -43,6 +44,11 @@ const REPLACED_WAIT: Duration = Duration::from_millis(100);
 /// Time in which a replaced leader must answer `/livez`, and the pause after its answer.
 const LIVE_MAX: Duration = Duration::from_millis(500);
 const LIVE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time without any leader after which the last one is asked for `/livez`. With that question, a
+/// request ends when its wait for a leader does.
+const NO_LEADER_MAX: Duration =
+    limits::HTTP_LEADER_WAIT_MAX.saturating_sub(REPLACED_WAIT).saturating_sub(LIVE_MAX);
 
 /// An open connection to a member.
 #[derive(Clone)]
@@ -75,14 +81,29 @@ pub(crate) struct Recipient {
     pub is_leader: bool,
 }
 
-/// Waits until another member leads in the place of `to`.
+/// Waits until another member leads in the place of `to`, or none has led for [`NO_LEADER_MAX`].
 async fn replaced(context: &ConnectionContext, to: Recipient) {
-    let mut leadership = context.member.watch_leadership();
-    let other = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|it| it.0 != to.id));
-    let is_replaced = to.is_leader && other.await.is_ok();
-    if !is_replaced {
-        std::future::pending::<()>().await;
+    if !to.is_leader {
+        return std::future::pending().await;
     }
+    let mut leadership = context.member.watch_leadership();
+    let is_other = |now: &Leadership| now.leader.as_ref().is_some_and(|it| it.0 != to.id);
+    let other_leads = async { leadership.wait_for(is_other).await.is_ok() };
+    tokio::select! {
+        biased;
+        true = other_leads => {}
+        // Without a majority, a frozen leader gets no successor.
+        () = context.member.wait_without_leader(NO_LEADER_MAX) => {}
+    }
+}
+
+/// True if `to` is a leader that this member does not hear any more.
+fn is_unheard(context: &ConnectionContext, to: Recipient) -> bool {
+    to.is_leader && context.member.time_without_leader().is_some()
+}
+
+async fn is_frozen(mut link: Link) -> bool {
+    timeout(LIVE_MAX, link.sender.send_request(livez())).await.is_err()
 }
 
 fn livez() -> Request<Full<Bytes>> {
@@ -99,11 +120,17 @@ impl Forwarder {
         to: Recipient,
     ) -> Result<Link, Unanswered> {
         if let Some(link) = self.open_link(to) {
+            // The outcome of a request to a frozen leader would be unknown.
+            if is_unheard(context, to) && Box::pin(is_frozen(link.clone())).await {
+                return Err(Unanswered::NotExecuted);
+            }
             return Ok(link);
         }
         let connect = timeout(PING_EVERY, Box::pin(self.connect(context, to)));
         let too_late = async {
-            replaced(context, to).await;
+            if !is_unheard(context, to) {
+                replaced(context, to).await;
+            }
             sleep(LIVE_MAX).await;
         };
         let connected = tokio::select! {
@@ -133,14 +160,14 @@ impl Forwarder {
         })
     }
 
-    /// Waits until another member leads, and `to` does not answer.
+    /// Waits until `to` does not lead any more, and does not answer.
     pub(crate) async fn wait_until_frozen(&self, context: &ConnectionContext, to: Recipient) {
         loop {
             replaced(context, to).await;
             sleep(REPLACED_WAIT).await;
             // A connection that is closing ends its requests by itself.
-            if let Some(mut link) = self.open_link(to)
-                && timeout(LIVE_MAX, link.sender.send_request(livez())).await.is_err()
+            if let Some(link) = self.open_link(to)
+                && is_frozen(link).await
             {
                 return;
             }

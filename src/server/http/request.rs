@@ -418,12 +418,14 @@ impl RequestParts {
         let (member, deadline) = (self.member(), Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
         loop {
             let (mut leadership, asked) = (member.watch_leadership(), member.leadership().leader);
+            let left = deadline.saturating_duration_since(Instant::now());
             let check = async {
                 tokio::select! {
                     biased;
                     checked = member.check_level(Freshness::default()) => checked,
                     // A leader that hangs would use up the whole time.
                     _ = leadership.wait_for(|now| now.leader != asked) => Err(Failure::NotLeader),
+                    () = member.wait_without_leader(left) => Err(Failure::NotLeader),
                 }
             };
             match self.unless_ended(check).await? {

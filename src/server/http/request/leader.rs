@@ -107,16 +107,24 @@ impl HttpRequest {
         let received = self.received_attempt()?;
         let mut attempts = Attempts::default();
         let mut repeat = None;
+        let began = Instant::now();
         let mut deadline = None;
 
         let answer = loop {
             let mut problem = Problem::not_leader();
-            if member.leading_term().is_ok() {
+            if member.leading_term().is_ok() && member.time_without_leader().is_some() {
+                // This leader hears no quorum, so it could neither confirm a read nor commit.
+            } else if member.leading_term().is_ok() {
                 // The follower that has sent the first attempt may be the next leader itself.
                 let running = received.or(attempts.repeat()).map(RunningAttempt::new);
                 self.attempt.lock().clone_from(&running);
                 self.unlist();
-                match here().await {
+                let answer = tokio::select! {
+                    biased;
+                    answer = here() => answer,
+                    () = self.wait_to_give_up(&judge) => Err(Problem::not_leader()),
+                };
+                match answer {
                     Err(refused) if refused.code == NOT_LEADER => problem = refused,
                     Err(lost) if lost.code == OUTCOME_UNKNOWN => break Err(lost),
                     _ if running.is_some_and(|it| it.is_declined()) => {
@@ -132,8 +140,11 @@ impl HttpRequest {
                 }
             }
 
-            let deadline =
-                *deadline.get_or_insert_with(|| Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
+            // An attempt that has hung without a leader counts as waiting.
+            let deadline = *deadline.get_or_insert_with(|| {
+                let waited = member.time_without_leader().unwrap_or_default().min(began.elapsed());
+                Instant::now() + limits::HTTP_LEADER_WAIT_MAX.saturating_sub(waited)
+            });
             // The member that has forwarded a request looks for the leader itself.
             if self.is_forwarded || Instant::now() >= deadline {
                 break Err(problem);
@@ -148,6 +159,15 @@ impl HttpRequest {
             return Err(unknown());
         }
         answer
+    }
+
+    /// On a leader that loses its quorum: waits for as long as a request waits for a leader. Never
+    /// ends for a request that may commit, because that is not sure to have done nothing.
+    async fn wait_to_give_up(&self, judge: impl Fn() -> Repeat) {
+        self.member().wait_without_leader(limits::HTTP_LEADER_WAIT_MAX).await;
+        if self.repeat_of_route().unwrap_or_else(judge) != Repeat::Freely {
+            std::future::pending().await
+        }
     }
 
     /// Returns `None` if only the request's SQL can tell whether the request may be sent again.
