@@ -49,6 +49,7 @@ pub(crate) use archiving::{ArchiveKey, ArchiveState, Archiving};
 pub(crate) use concerns::{Concern, Concerns};
 pub(crate) use databases::{database, write};
 pub(crate) use health::diagnosis;
+pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{archives, builds, keys_off, losses, replicas};

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use super::description::{Description, decode_description, is_before_0_16};
 use super::{Archiving, Concerns, Failure, MemberOptions};
 use crate::metrics::Metrics;
+use crate::raft::Core;
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::raft::trust::Progress;
-use crate::raft::{Core, command};
-use quire_base::{Env, MemberInfo, Memory, NodeId, millis};
+use quire_base::{Env, MemberInfo, Memory, NodeId};
 use quire_config::Config;
 use quire_store::log::Log;
 use quire_store::pages::Catalog;
@@ -39,12 +39,6 @@ impl Shared {
     /// Reads the monotonic clock.
     pub(crate) fn now(&self) -> Duration {
         self.env.clock.monotonic()
-    }
-
-    /// Puts the time into the log, for the entries that follow.
-    pub(crate) async fn stamp(&self, term: u64) {
-        // If the stamp fails, so does the next entry, which has a caller.
-        let _ = self.core.write(command::stamp(millis(self.env.clock.unix())), term).await;
     }
 
     /// Finds a member in the newest membership, which may not be committed yet.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 
-use crate::member::Member;
+use crate::member::{Member, STAMP_LEAD_MAX_MS};
 use crate::raft::calls::CallError;
 use crate::raft::command::{Decoded, STAMP, decode};
 use crate::raft::messages::{Question, decode_entries, encode_entries_wanted};
@@ -142,10 +142,12 @@ impl Cursor {
         Cursor { id, next, unread, stamp: None, stage: None, renamed: None, has_skipped }
     }
 
-    /// A delta that has no stamp after `moment` was proposed at about that time.
+    /// A delta that has no stamp after `moment` was proposed no later than a stamp of that moment
+    /// can say.
     pub(super) fn at(id: DatabaseId, moment: &Moment) -> Cursor {
         let index = moment.staged_from.unwrap_or(moment.end);
-        let stamp = Some(Stamp { term: moment.term, index, ms: moment.time_ms });
+        let ms = moment.time_ms + STAMP_LEAD_MAX_MS;
+        let stamp = Some(Stamp { term: moment.term, index, ms });
         Cursor { stamp, ..Cursor::new(id, index) }
     }
 

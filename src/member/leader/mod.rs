@@ -1,9 +1,11 @@
 //! Leadership of this member: whether it may write, and in which term. `lead` follows Raft's
-//! elections, `propose` appends deltas to the log, and `handover` makes another member lead.
+//! elections, `propose` appends deltas to the log, `stamps` gives them times, and `handover` makes
+//! another member lead.
 
 pub(super) mod handover;
 mod lead;
 pub(super) mod propose;
+mod stamps;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,8 +15,11 @@ use tokio::sync::{Notify, watch};
 
 use super::{Failure, Shared};
 use crate::raft::lease::LeaseGuard;
-use crate::raft::{ChangeFailure, Command, Outcome, WriteFailure};
+use crate::raft::{ChangeFailure, Command, Outcome, WriteFailure, command};
 use quire_base::{MemberInfo, NodeId, Worker};
+use stamps::{Stamp, next_stamp};
+
+pub(crate) use stamps::STAMP_LEAD_MAX_MS;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
@@ -44,6 +49,8 @@ pub(crate) struct Leader {
     /// Keeps a restarted node out of elections until any lease from before the restart has expired.
     lease: Arc<LeaseGuard>,
     has_damaged_copy: AtomicBool,
+    /// Locked until a new stamp is in the log, so that no entry relies on it earlier.
+    last_stamp: tokio::sync::Mutex<Option<Stamp>>,
 }
 
 impl Leader {
@@ -65,6 +72,7 @@ impl Leader {
             stopping: AtomicBool::new(false),
             lease,
             has_damaged_copy: AtomicBool::new(false),
+            last_stamp: tokio::sync::Mutex::default(),
         })
     }
 
@@ -108,11 +116,22 @@ impl Leader {
         let _ = tokio::time::timeout(limit, known).await;
     }
 
+    /// While there is an archive: makes sure that the log has a time for the next entry.
+    async fn stamp(&self, term: u64) {
+        if !self.shared.archiving.is_on() {
+            return;
+        }
+        let mut last = self.last_stamp.lock().await;
+        let Some(stamp) = next_stamp(*last, term, self.shared.env.clock.unix()) else { return };
+
+        // If the stamp fails, so does the next entry, which has a caller.
+        let written = self.shared.core.write(command::stamp(stamp.ms), term).await;
+        *last = written.is_ok().then_some(stamp);
+    }
+
     /// Appends a command that is not a delta and waits until it is applied.
     pub(crate) async fn propose(&self, command: Command, term: u64) -> Result<Outcome, Failure> {
-        if self.shared.archiving.is_on() {
-            self.shared.stamp(term).await;
-        }
+        self.stamp(term).await;
         let written = self.shared.core.write(command, term).await;
         let applied = async { written?.applied().await };
         match tokio::time::timeout(self.shared.options.commit_timeout, applied).await {

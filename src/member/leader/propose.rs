@@ -24,9 +24,6 @@ use crate::raft::{Command, WriteFailure, command};
 use quire_base::{DeltaId, limits};
 use quire_store::pages::{Outgoing, Part, Store};
 
-/// While there is an archive, no entry is this much later than the stamp before it.
-const STAMP_EVERY: Duration = Duration::from_millis(10);
-
 struct Proposal {
     store: Arc<Store>,
     ids: Vec<DeltaId>,
@@ -45,8 +42,6 @@ struct Proposer {
     /// Index of the database that came first in the last round.
     turn: usize,
     discarded: Option<DeltaId>,
-    /// Term of the last stamp, and its time on the monotonic clock.
-    stamped: (u64, Duration),
 }
 
 /// Starts the task that appends deltas, and the task that handles the outcomes.
@@ -54,9 +49,7 @@ pub(crate) fn spawn_proposer(leader: &Arc<Leader>) -> [JoinHandle<()>; 2] {
     let (sender, receiver) = mpsc::channel(limits::PROPOSALS_OPEN_MAX);
     let outcomes = quire_base::spawn(watch_proposals(leader.clone(), receiver));
     let parts = Arc::new(Semaphore::new(limits::PARTS_IN_FLIGHT_MAX));
-    let stamped = (0, Duration::ZERO);
-    let mut proposer =
-        Proposer { leader: leader.clone(), sender, parts, turn: 0, discarded: None, stamped };
+    let mut proposer = Proposer { leader: leader.clone(), sender, parts, turn: 0, discarded: None };
     let appending = quire_base::spawn(async move {
         loop {
             proposer.leader.published.notified().await;
@@ -99,12 +92,7 @@ impl Proposer {
             let term = first.id.term;
             let (command, ids) = self.entry(&store, first).await;
             let at = self.leader.shared.now();
-            if self.leader.shared.archiving.is_on()
-                && (term, at) >= (self.stamped.0, self.stamped.1 + STAMP_EVERY)
-            {
-                self.stamped = (term, at);
-                self.leader.shared.stamp(term).await;
-            }
+            self.leader.stamp(term).await;
             let written = match command {
                 Ok(command) => self.leader.shared.core.write(command, term).await,
                 Err(error) => {
