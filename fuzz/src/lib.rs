@@ -20,6 +20,7 @@ pub mod schema;
 pub mod shell;
 pub mod snapshot;
 pub mod sql;
+pub mod times;
 pub mod wire;
 
 pub use input::Input;

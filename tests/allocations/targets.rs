@@ -98,6 +98,11 @@ fn config() {
 }
 
 #[test]
+fn times() {
+    run(fuzz::times::one, 3000, 40, 64 << 20);
+}
+
+#[test]
 fn schema() {
     run(fuzz::schema::one, 3000, 150, 64 << 20);
 }

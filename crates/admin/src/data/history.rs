@@ -3,7 +3,7 @@
 
 pub mod past;
 pub(super) mod settings;
-pub(super) mod time;
+pub mod time;
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ pub enum ArchiveCommand {
         /// Directory that all members share, or s3://bucket/prefix
         place: String,
         /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
-        #[arg(long, value_name = "TIME", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
         keep: Option<Duration>,
     },
     /// End the archive of a database; its files stay
@@ -244,6 +244,7 @@ pub(crate) async fn history(args: &HistoryArgs) -> Result<()> {
         &["time", "version", "pages", "changes"],
         &commits.iter().map(commit_row).collect::<Vec<_>>(),
     )?;
+    time::note_utc();
     ensure!(faults.is_empty(), "{}", faults.join("; "));
     Ok(())
 }
