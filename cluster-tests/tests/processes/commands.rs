@@ -1,4 +1,9 @@
-//! Wrong input to the commands: one line on stderr, exit code 2, and no file written.
+//! Wrong input to the commands: one line on stderr, exit code 2, and no file written. The
+//! modules try the commands on clusters.
+
+pub mod absent;
+mod files;
+mod times;
 
 use std::net::TcpListener;
 use std::process::{Command, Output};

@@ -1,5 +1,7 @@
 //! Members join, leave, and change their roles and addresses while the cluster serves.
 
+mod checks;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
