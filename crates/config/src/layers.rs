@@ -134,7 +134,8 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
         if key != "id" && std::mem::discriminant(&known) != std::mem::discriminant(&value) {
             return Err(ConfigError(format!("{place}: it must be {}", kind(&known))));
         }
-        set(&mut table, &key, value);
+        let is_of_members = key == "cluster" || key == "join";
+        set(&mut table, &key, if is_of_members { tidy_addresses(value) } else { value });
         // Deserializes the table after each key, so that an error can name the key that caused it.
         if let Err(error) = Config::deserialize(table.clone()) {
             let why = error.message().trim_end().replace('\n', " ");
@@ -149,6 +150,23 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
     }
     config.timeouts.transaction = in_effect;
     Ok(config)
+}
+
+/// Splits a list of addresses at commas and line ends, as after `$(cat FILE)`. Drops the blanks
+/// around each, and the invisible characters that come with a file or a copied text.
+#[doc(hidden)]
+pub fn split_addresses(text: &str) -> Vec<String> {
+    let text = text.replace(quire_text::is_invisible, "");
+    let addresses = text.split([',', '\r', '\n']).map(str::trim);
+    addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect()
+}
+
+/// Applies [`split_addresses`] to a list of texts. Any other value stays, and gets its error later.
+fn tidy_addresses(list: Value) -> Value {
+    match list.clone().try_into::<Vec<String>>() {
+        Ok(items) => items.iter().flat_map(|item| split_addresses(item)).collect::<Vec<_>>().into(),
+        Err(_) => list,
+    }
 }
 
 fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
@@ -466,6 +484,15 @@ mod tests {
         assert!(!line.contains('\n'), "{line}");
         let pasted = file_error("```toml\nid = 1\n```\n");
         assert_eq!(pasted, "node.toml, line 1: remove the ``` of Markdown");
+    }
+
+    /// A script takes the members from a file that was saved on Windows. The mark at its start
+    /// became a part of the first address, so the cluster waited for a node that cannot exist.
+    #[test]
+    fn a_list_of_members_may_come_from_a_file() {
+        let listed = env(&[("QUIRE_CLUSTER", "\u{feff}127.0.0.1:8\r\n127.0.0.1:9 \r")]);
+        let config = Config::load(None, listed, &[]).unwrap();
+        assert_eq!(config.cluster, ["127.0.0.1:8", "127.0.0.1:9"]);
     }
 
     /// A user writes "5M" for five minutes, and gets five months.

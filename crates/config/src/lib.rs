@@ -25,6 +25,8 @@ use serde::{Deserialize, Serialize};
 use quire_base::{DatabaseName, Fate, NodeId, address, limits};
 
 pub use layers::Override;
+#[doc(hidden)]
+pub use layers::split_addresses;
 
 /// Settings of a node. A field that is missing in a file keeps the value of [`Config::default`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
