@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 use toml::Value;
 
 use quire_client::{Client, DriverError, Options};
-use quire_config::{Config, duration, local};
+use quire_config::{Config, duration, local, split_addresses};
 use quire_config::{LogFormat, Override};
 
 use super::credentials;
@@ -242,8 +242,7 @@ impl ServerArgs {
             }
             return vec![credentials::THIS_NODE.into()];
         }
-        let given = self.server.iter().map(|server| server.trim().to_owned());
-        given.filter(|server| !server.is_empty()).collect()
+        self.server.iter().flat_map(|list| split_addresses(list)).collect()
     }
 
     /// Makes a client. If no leader is found soon, the user is told why the command waits.
@@ -283,8 +282,7 @@ fn name_choice(address: &str, source: impl Display) {
 fn this_machines_node() -> String {
     let listed = || {
         let cluster = std::env::var("QUIRE_CLUSTER").ok()?;
-        let cluster: Vec<String> = cluster.split(',').map(|of| of.trim().to_owned()).collect();
-        local::on_this_machine(&cluster).into_iter().next()
+        local::on_this_machine(&split_addresses(&cluster)).into_iter().next()
     };
     let address = std::env::var("QUIRE_ADDRESS").ok().or_else(listed);
     address.unwrap_or_else(|| DEFAULT_SERVER.to_owned())
