@@ -9,9 +9,10 @@
 #[cfg(test)]
 mod tests;
 
+use std::sync::Mutex;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::header::{AUTHORIZATION, HOST};
@@ -24,17 +25,24 @@ use quire_client::Options;
 
 use super::{ask, credentials};
 
-/// Probe before a GET, which a member may answer without a leader.
+/// Routes that a member answers by itself, also without a leader.
+const OWN_STATE: [&str; 4] = ["/cluster", "/metrics", "/slow", "/version"];
+
+/// Probe that each running member answers at once.
 const PROBE_OF_MEMBER: &str = "/livez";
 
-/// Probe before a change. A follower passes it on, and so waits for the successor of a frozen
-/// leader. The outcome of a change that went to that leader would be unknown.
+/// Probe that a follower passes on. It passes over a member that is cut off or removed, and waits
+/// for the successor of a frozen leader, at which the outcome of a change would be unknown.
 const PROBE_OF_LEADER: &str = "/cluster?leader";
 
 /// Pause between the probes of a member that is working on a GET.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
 
 const OUTCOME_UNKNOWN: &str = "It is unknown if the change was made: look before you repeat it";
+
+/// The member that has answered last. It is asked first, so that a command with many requests
+/// waits for a frozen member only once.
+static LAST_ANSWERED: Mutex<String> = Mutex::new(String::new());
 
 pub struct Api {
     pub addresses: Vec<String>,
@@ -71,13 +79,19 @@ impl Api {
 
     /// Returns the body of a successful answer. The error of any other is the node's message.
     pub async fn send(&self, method: Method, path: &str, body: String) -> Result<Bytes> {
+        ensure!(!self.addresses.is_empty(), "no address given");
         let is_read = method == Method::GET;
         let request = build(method, path, body)?;
-        let probe_path = if is_read { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
+        let probe_path = if OWN_STATE.contains(&path) { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
         let probe = build(Method::GET, probe_path, String::new())?;
+        let ping = build(Method::GET, PROBE_OF_MEMBER, String::new())?;
 
         let deadline = Instant::now() + self.timeout;
         let mut untried: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
+        if let Ok(last) = LAST_ANSWERED.lock() {
+            untried.sort_by_key(|address| *address != *last);
+        }
+
         let mut misses = Vec::new();
         while Instant::now() < deadline {
             let chosen = match untried[..] {
@@ -90,12 +104,17 @@ impl Api {
 
             let answer = tokio::select! {
                 answer = exchange(address, &request, deadline) => answer,
-                () = frozen(address, &probe), if is_read && !untried.is_empty() => {
+                () = frozen(address, &ping), if is_read && !untried.is_empty() => {
                     Err(Miss::Lost(format!("{address} has stopped answering")))
                 }
             };
             match answer {
-                Ok(answer) => return answer.into_body(),
+                Ok(answer) => {
+                    if let Ok(mut last) = LAST_ANSWERED.lock() {
+                        address.clone_into(&mut last);
+                    }
+                    return answer.into_body();
+                }
                 // Another member would make the change a second time.
                 Err(Miss::Lost(why)) if !is_read => bail!("{why}. {OUTCOME_UNKNOWN}"),
                 Err(miss) => misses.push(miss),
