@@ -28,7 +28,11 @@ pub fn parse(text: &str) -> Option<Duration> {
     let lower = |piece: &str| {
         if is_letter_m(piece) { piece.to_owned() } else { piece.to_lowercase() }
     };
-    humantime::parse_duration(&pieces(text).map(lower).collect::<String>()).ok()
+    let text: String = pieces(text).map(lower).collect();
+
+    // The library knows each other unit by its full name.
+    let text = text.replace("milliseconds", "ms").replace("millisecond", "ms");
+    humantime::parse_duration(&text).ok()
 }
 
 /// Returns a warning if `text` has the unit `M`, which is easily meant as minutes.

@@ -26,7 +26,7 @@ impl Config {
         let (mut variables, mut ignored) = (Vec::new(), Vec::new());
         for (name, text) in environment {
             if name == "QUIRE_CONFIG" {
-                // Whoever names a file expects its settings, but the library reads none.
+                // A user who names a file expects its settings, but the library reads none.
                 ignored.push(name);
                 continue;
             }

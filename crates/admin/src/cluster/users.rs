@@ -242,6 +242,9 @@ pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
 pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
     let (database, method, body, said) = match command {
         ChangesCommand::On { database, keep, keep_bytes } => {
+            if let Some(keep) = keep {
+                note(format_args!("--keep is read as {}", in_words(*keep)));
+            }
             let seconds = keep.map(|time| time.as_secs() + u64::from(time.subsec_nanos() > 0));
             let kept =
                 [("keep_seconds", seconds), ("keep_bytes", keep_bytes.map(|it| it.as_u64()))];
@@ -255,7 +258,7 @@ pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
     if let Some((seconds, bytes)) =
         answer["keep_seconds"].as_u64().zip(answer["keep_bytes"].as_u64())
     {
-        let time = in_words(Duration::from_secs(seconds));
+        let time = humantime::format_duration(Duration::from_secs(seconds));
         say(format_args!("they are kept for {time}, up to {}", ByteSize(bytes)));
     }
     Ok(())
