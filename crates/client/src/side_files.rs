@@ -7,23 +7,27 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 
-const SUFFIXES: [&str; 3] = ["-wal", "-journal", "-shm"];
+const SUFFIXES: [&str; 3] = ["-wal", "-journal", SHARED_MEMORY];
+
+/// An index of the log. It holds no pages, and SQLite rebuilds it.
+const SHARED_MEMORY: &str = "-shm";
 
 /// Checks that SQLite would read a database at `path` by itself. Call it before writing one.
 ///
 /// # Errors
 ///
-/// A side file of `path` exists, or `path` would be the side file of another file.
+/// A side file of `path` may hold pages, or `path` would be the side file of another file.
 pub fn check_none_beside(path: &Path) -> io::Result<()> {
-    let exists = |path: &Path| path.symlink_metadata().is_ok();
+    // A connection that only reads can leave an empty log, which does no harm.
+    let has_content = |path: &Path| path.metadata().is_ok_and(|file| file.len() > 0);
     let refuse = |why| Err(io::Error::new(io::ErrorKind::AlreadyExists, why));
     let name = path.display();
 
     let mut found = Vec::new();
-    for suffix in SUFFIXES {
+    for suffix in SUFFIXES.into_iter().filter(|suffix| *suffix != SHARED_MEMORY) {
         let mut side = path.as_os_str().to_owned();
         side.push(suffix);
-        if exists(side.as_ref()) {
+        if has_content(side.as_ref()) {
             found.push(side.display().to_string());
         }
     }

@@ -28,7 +28,7 @@ async fn a_side_file_of_sqlite_is_refused() -> Result<()> {
     let restore = ["restore", "shop", "--as-of", "latest", "--file"];
     for (command, code) in [(&dump[..], 2), (&restore[..], 1)] {
         let write = |file: &str| cluster.quire(&[command, &[file]].concat());
-        for suffix in ["-wal", "-journal", "-shm"] {
+        for suffix in ["-wal", "-journal"] {
             let side = format!("{out}{suffix}");
             fs::write(&side, &log)?;
             says(&write(&out)?, code, &format!("move away {side}"))?;
@@ -37,7 +37,10 @@ async fn a_side_file_of_sqlite_is_refused() -> Result<()> {
         }
         says(&write(&format!("{old}-journal"))?, code, "for a side file of")?;
 
-        // With the side file moved away, as the message says, SQLite reads the right row.
+        // With the log moved away, as the message says, SQLite reads the right row. What a reader
+        // leaves behind is no obstacle.
+        fs::write(format!("{out}-wal"), "")?;
+        fs::write(format!("{out}-shm"), &log)?;
         says(&write(&out)?, 0, "out.db")?;
         let row: String =
             Connection::open(&out)?.query_row("SELECT a FROM t", [], |it| it.get(0))?;
