@@ -86,6 +86,7 @@ mod nodes;
 mod old_tables;
 mod real;
 mod rebuilds;
+mod sections;
 mod support;
 mod tables;
 mod wait;

@@ -1,5 +1,8 @@
 //! `quire migrate`, with folders as people and other tools write them.
 
+mod other_tools;
+mod released;
+
 use std::fs;
 use std::path::Path;
 
@@ -128,6 +131,10 @@ async fn a_down_section_never_runs() -> Result<()> {
         "$\n---- create above / drop below ----\n!",
         "BEGIN IMMEDIATE; COMMIT; -- down\nBEGIN TRANSACTION; $; COMMIT;\n\u{1a}",
         "-- Revert: the last file\nSELECT 1;\n-- Down votes count\n-- Undo the discount\n$",
+        "-- +micrate Up\n$;\n-- +micrate Down\n!",
+        "-- +goose Up\n$;\n-- +gooseDown\n!",
+        "-- +goose Up\nSELECT 1;\n-- Downgrade\n$;\n-- +goose Down\n!",
+        "-- +goose Up\nSELECT 1;\n-- This rounds\n-- down to the cent.\n$;\n-- +goose Down\n!",
         "$ WHERE unicode('\r-- migrate:down\n') = 13",
     ]) {
         let sql = text.replace('$', "UPDATE t SET n = n + 1").replace('!', DOWN);

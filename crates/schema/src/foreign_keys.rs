@@ -68,7 +68,7 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Notes the tables that `text` may take away, for [`ForeignKeys::check_parents`].
+    /// Notes the tables that `text` may take away, for [`ForeignKeys::damage`].
     pub(super) async fn watch_parents(
         &mut self,
         tx: &mut dyn Tx,
@@ -84,8 +84,21 @@ impl ForeignKeys {
         Ok(())
     }
 
+    /// Says what is wrong with the foreign keys now, and was not before the file. The answer changes
+    /// if a later file repairs them.
+    pub(super) async fn damage(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
+        let checked = match self.check(tx).await {
+            Ok(mismatch) => self.check_parents(tx).await.map(|()| mismatch),
+            Err(error) => Err(error),
+        };
+        match checked {
+            Err(error) if error.kind == DatabaseErrorKind::Refused => Ok(Some(error.text)),
+            checked => checked,
+        }
+    }
+
     /// Fails if the file has taken away a parent table. SQLite's check passes an empty child.
-    pub(super) async fn check_parents(&self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+    async fn check_parents(&self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
         if self.touched.is_empty() {
             return Ok(());
         }
@@ -141,8 +154,7 @@ impl ForeignKeys {
                      AND (k.on_delete NOT IN ('NO ACTION', 'RESTRICT') \
                      OR k.on_update NOT IN ('NO ACTION', 'RESTRICT'))";
         for child in rows::<String>(tx, query, params![parent]).await? {
-            let query = format!("SELECT 1 FROM \"{}\" LIMIT 1", child.replace('"', "\"\""));
-            if !tx.query(&query, params![]).await?.rows.is_empty() {
+            if has_rows(tx, &child).await? {
                 return Err(DatabaseError::refused(format!(
                     "this could delete or change rows of {child}, because the server cannot \
                      switch foreign keys off in a migration: first upgrade all nodes to Quire \
@@ -201,6 +213,11 @@ async fn rows<T: DeserializeOwned>(
     params: Vec<Value>,
 ) -> Result<Vec<T>, DatabaseError> {
     Ok(tx.query(sql, params).await?.to()?)
+}
+
+pub(super) async fn has_rows(tx: &mut dyn Tx, table: &str) -> Result<bool, DatabaseError> {
+    let query = format!("SELECT 1 FROM {} LIMIT 1", sql::lexer::quoted(table));
+    Ok(!tx.query(&query, params![]).await?.rows.is_empty())
 }
 
 async fn are_on(tx: &mut dyn Tx) -> Result<bool, DatabaseError> {

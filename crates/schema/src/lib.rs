@@ -37,6 +37,7 @@
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `schema` | the schema engine, which applies the updates |
 //! | `migrate` | `quire migrate`: the engine without a gate |
+//! | `sections` | the up and down sections of a file |
 //! | `database` | the database, replicated or an SQLite file; its transactions and retries |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `foreign_keys` | foreign keys off and on within a migration |
@@ -62,6 +63,7 @@ pub mod migrate;
 pub mod nodes;
 mod old_names;
 mod schema;
+mod sections;
 mod statement;
 mod tables;
 

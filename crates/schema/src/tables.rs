@@ -68,12 +68,18 @@ pub(super) fn redefined_in(text: &str) -> Option<&str> {
 
 /// Returns true when the database has a table of an application.
 pub(super) async fn has_application(tx: &mut dyn Tx) -> Result<bool, Error> {
+    Ok(!of_application(tx).await?.is_empty())
+}
+
+/// Returns the names of the tables that are not Quire's or SQLite's.
+pub(super) async fn of_application(tx: &mut dyn Tx) -> Result<Vec<String>, Error> {
     let sql = "SELECT name FROM sqlite_master WHERE type = 'table' \
                AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_quire_*'";
-    let tables: Vec<String> = rows(tx, sql, params![]).await?;
+    let mut tables: Vec<String> = rows(tx, sql, params![]).await?;
     let has_old_names = tx.gate_sql("quire_nodes") == "nodes";
     let is_old = |name: &str| has_old_names && GATE.iter().chain(&UNUSED).any(|old| *old == name);
-    Ok(tables.iter().any(|name| !is_own(name) && !is_old(name)))
+    tables.retain(|name| !is_own(name) && !is_old(name));
+    Ok(tables)
 }
 
 /// Creates the view `nodes`, if that name is free.

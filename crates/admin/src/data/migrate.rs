@@ -2,19 +2,20 @@
 //!
 //! *Invariant*: `status` and `--dry-run` commit nothing, and create no database.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use serde_json::json;
 
 use quire_output::table::with_header;
-use quire_schema::migrate::{self, Entry, Folder, Migration, Number, Step};
+use quire_schema::migrate::{self, Entry, Folder, Migration, Number, Selection, Step};
 use quire_schema::{Database, Local, Replicated};
 
 use super::Functions;
 use super::database::ClusterArgs;
-use crate::process::{CommandError, say, say_json};
+use crate::process::{CommandError, note, say, say_json};
 
 const STATUS: &str = "status";
 
@@ -35,11 +36,38 @@ pub struct MigrateArgs {
     dry_run: bool,
     /// Last file that an existing database already contains: files up to it are recorded, not run
     #[arg(long, value_name = "NUMBER")]
-    #[arg(value_parser = |text: &str| Number::of(text).ok_or("write the number of a file"))]
-    baseline: Option<Number>,
+    #[arg(value_parser = parse_baseline)]
+    baseline: Option<String>,
+    /// Run files even if the history of another tool, such as goose, lists them as applied
+    #[arg(long, conflicts_with = "third")]
+    ignore_history: bool,
+    /// Leave out this file or directory; one * stands for any text; may be repeated
+    #[arg(long, value_name = "NAME")]
+    skip: Vec<String>,
+    /// Also run the SQL files in directories below the folder, as Flyway does
+    #[arg(long)]
+    recursive: bool,
+    /// Order the files by their plain numbers, also dates of different widths
+    #[arg(long)]
+    numeric_order: bool,
+    /// Begin each file with foreign keys off, as in SQLite, and only warn of broken references
+    #[arg(long)]
+    no_foreign_keys: bool,
+    /// Replace ${NAME} in the files by VALUE; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_placeholder)]
+    placeholder: Vec<(String, String)>,
     /// Print the status as JSON, one object on a line
     #[arg(long, requires = "third", conflicts_with_all = ["dry_run", "baseline"])]
     json: bool,
+}
+
+fn parse_baseline(text: &str) -> Result<String, &'static str> {
+    Number::of(text).map(|_| text.to_owned()).ok_or("write the number of a file")
+}
+
+fn parse_placeholder(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
 }
 
 impl MigrateArgs {
@@ -60,24 +88,45 @@ pub(crate) async fn run(
     functions: Functions,
 ) -> Result<()> {
     quire_base::DatabaseName::new(name)?;
-    let (folder, baseline) = (&Folder::read(Path::new(dir))?, args.baseline.as_ref());
-    ensure!(baseline.is_none_or(|it| folder.has(it)), "no file has the number of --baseline");
+    let selection = Selection {
+        skip: args.skip.clone(),
+        is_recursive: args.recursive,
+        is_numeric: args.numeric_order,
+    };
+    let folder = &Folder::read(Path::new(dir), &selection)?;
+    let find = |version| folder.find(version).context("no file has the number of --baseline");
+    let baseline = args.baseline.as_deref().map(find).transpose()?;
+
     let client = args.cluster.client()?;
     let exists = client.databases().await?.iter().any(|known| known == name);
     if args.third.is_some() {
-        let entries = migrate::status(folder, exists.then(|| client.database(name))).await?;
-        print_status(&entries, args.json)?;
-        entries.iter().try_for_each(Entry::check)?;
+        let status = migrate::status(folder, exists.then(|| client.database(name))).await?;
+        print_status(&status.entries, args.json)?;
+        warn(status.warning.as_slice());
+        status.entries.iter().try_for_each(|entry| entry.check(folder))?;
     } else {
         ensure!(exists || name != STATUS, "write: quire migrate status DATABASE DIR");
-        let database: Box<dyn Database> = match args.dry_run && !exists {
-            true => Box::new(Local::in_memory_with(functions)?),
-            false => Box::new(Replicated::new(client, name)),
+        let database: Box<dyn Database> = if args.dry_run && !exists {
+            Box::new(Local::in_memory_with(functions)?)
+        } else {
+            Box::new(Replicated::new(client, name))
         };
-        let (is_dry, timeout) = (args.dry_run, args.cluster.timeout);
-        let steps = Migration { folder, baseline, is_dry, timeout }.run(&*database).await?;
-        steps.iter().for_each(|step| print_step(step, is_dry));
-        say(match (is_dry && !steps.is_empty(), exists) {
+        let migration = Migration {
+            folder,
+            baseline,
+            ignores_history: args.ignore_history,
+            has_foreign_keys: !args.no_foreign_keys,
+            placeholders: &BTreeMap::from_iter(args.placeholder.iter().cloned()),
+            is_dry: args.dry_run,
+            timeout: args.cluster.timeout,
+        };
+        let report = migration.run(&*database).await?;
+
+        for step in &report.steps {
+            print_step(step, args.dry_run);
+        }
+        warn(&report.warnings);
+        say(match (args.dry_run && !report.steps.is_empty(), exists) {
             (true, _) => format!("{name}: dry run, nothing was changed"),
             (false, true) => format!("{name}: up to date"),
             (false, false) => format!("{name}: created, up to date"),
@@ -86,10 +135,17 @@ pub(crate) async fn run(
     if !exists && (args.dry_run || args.third.is_some()) {
         eprintln!("the database {name} does not exist yet");
     }
+    warn(&folder.warnings);
     if !folder.skipped.is_empty() {
         eprintln!("not run: {}", folder.skipped.join(", ").escape_debug());
     }
     Ok(())
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        note(format_args!("warning: {warning}"));
+    }
 }
 
 fn print_step(step: &Step, is_dry: bool) {

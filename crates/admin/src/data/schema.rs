@@ -14,7 +14,7 @@ use serde::Serialize;
 use quire_client::{Client, Options, SchemaNode, SchemaStatus};
 use quire_output::table::with_header;
 use quire_schema::{
-    self, Database as _, Local, Module, NodeStatus, Replicated, Schema, standard_module,
+    self, Database as _, Local, Module, NodeStatus, Replicated, Schema, Update, standard_module,
     stray_files,
 };
 use quire_schema::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
@@ -128,6 +128,7 @@ async fn check(dir: &Path) -> Result<()> {
     schema.strict();
     let extensions = read_extensions(&dir.join(EXTENSIONS))?;
     schema.ensure(&Local::in_memory()?).await?;
+    note_down_sections(&Module::read(MODULE, dir)?);
     let own = standard_module()?.len();
     say(format_args!(
         "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
@@ -138,6 +139,18 @@ async fn check(dir: &Path) -> Result<()> {
         quire_schema::ApiExtensions::count(&extensions),
     ));
     Ok(())
+}
+
+/// Names the updates that a node of this release runs in another way than one of 0.15.
+fn note_down_sections(module: &Module) {
+    let updates = module.updates().iter().filter(|update| update.has_down_section());
+    let names: Vec<&str> = updates.map(Update::name).collect();
+    if !names.is_empty() {
+        eprintln!(
+            "not run: the down sections of {}; Quire 0.15 runs them, see docs/upgrades.md",
+            names.join(", ")
+        );
+    }
 }
 
 fn new(dir: &Path, name: &str) -> Result<()> {

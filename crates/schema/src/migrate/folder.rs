@@ -1,128 +1,236 @@
-//! Finds the migrations in a folder, under the names that common tools give them.
+//! Reads the migrations of a folder, under the names that common tools give them.
 //!
-//! *Invariant*: each entry is read, refused, or listed as skipped. Only hidden files and editors'
-//! copies are ignored.
+//! *Invariant*: each entry is read, refused, or listed as skipped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::error::Error;
-use crate::schema::files::{failed, has_sql_extension, names};
-use crate::statement::is_listed;
+use super::entries::{self, Kind, Kinds};
+use super::number::{self, Number};
+use super::order::{self, Journal};
+use super::versions::Versions;
+use crate::error::{Error, failed};
+use crate::sections::{DownSection, overrides};
 
-/// Position of a file. A version such as `V1.2` and a date have several parts.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Number(Vec<u64>);
-
-impl Number {
-    /// Reads the number at the start of a name.
-    pub fn of(name: &str) -> Option<Number> {
-        let (first, mut rest) = split_digits(name.strip_prefix(['V', 'v']).unwrap_or(name));
-        let is_date = matches!(first.len(), 4 | 8) && first.starts_with("20");
-        let is_flyway = name.starts_with(['V', 'v']) && name.contains("__");
-        let joins = |c| c == '.' || (is_date || is_flyway) && matches!(c, '_' | '-' | 'T');
-        let mut parts = vec![first.parse().ok()?];
-        while let Some((digits, after)) = rest.strip_prefix(joins).map(split_digits)
-            && let Ok(part) = digits.parse()
-            && !after.starts_with(char::is_lowercase)
-        {
-            parts.push(part);
-            rest = after;
-        }
-        Some(Number(parts))
-    }
-}
-
-fn split_digits(text: &str) -> (&str, &str) {
-    text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
+/// Which entries of a folder count, and in which order.
+#[derive(Default)]
+pub struct Selection {
+    /// Patterns of the entries to leave out.
+    pub skip: Vec<String>,
+    /// Also reads the directories that have no number.
+    pub is_recursive: bool,
+    /// Orders dates of different widths as plain numbers.
+    pub is_numeric: bool,
 }
 
 pub(super) struct File {
     /// Path within the folder.
     pub(super) name: String,
-    pub(super) text: String,
+    /// `None` for a repeatable file.
+    pub(super) number: Option<Number>,
+    /// `None` for a migration in another language, which a baseline can cover but we cannot run.
+    pub(super) text: Option<String>,
+    pub(super) down: DownSection,
 }
 
 #[derive(Default)]
 pub struct Folder {
-    pub(super) files: BTreeMap<Number, File>,
+    /// Numbered files, in the order in which they run.
+    pub(super) files: Vec<File>,
+    /// Files that run after the numbered ones, whenever they have changed.
+    pub(super) repeatables: Vec<File>,
+    pub(super) journal: Journal,
+    /// True when the order by date differs from that by number.
+    pub(super) is_reordered: bool,
     /// Down files, and entries that do not look like a migration.
     pub skipped: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 impl Folder {
-    pub fn read(dir: &Path) -> Result<Folder, Error> {
-        let mut folder = Folder::default();
-        let entries = entries(dir)?;
-        for name in &entries {
-            if has_sql_extension(name) && !is_down(name, &entries) {
-                folder.add(dir, name)?;
-            } else {
-                folder.skipped.push(name.clone());
+    pub fn read(dir: &Path, selection: &Selection) -> Result<Folder, Error> {
+        let mut folder = Folder { journal: Journal::read(dir)?, ..Folder::default() };
+        let paths = folder.select(dir, selection)?;
+        let kinds = Kinds::of(&paths);
+        let downs = overrides::read(dir)?;
+
+        let mut others = Vec::new();
+        for path in paths {
+            let down = downs.get(&path).copied().unwrap_or_default();
+            match kinds.kind(&path) {
+                Kind::Up => {
+                    let number = Number::of(&path);
+                    let number = number.ok_or_else(|| refused(&path, "begins with no number"))?;
+                    folder.files.push(File::read(dir, path, Some(number), down)?);
+                }
+                Kind::Repeatable => folder.repeatables.push(File::read(dir, path, None, down)?),
+                kind => others.push((path, kind)),
             }
         }
-        let is_alone = |name: &&String| Number::of(name).is_some_and(|it| !folder.has(&it));
-        if let Some(name) = folder.skipped.iter().find(is_alone) {
-            return Err(refused(
-                name,
-                "has a number, but its name is not that of an SQL file that migrates up",
-            ));
+        folder.check_numbers(dir)?;
+        folder.add_others(others)?;
+        if folder.all().all(|file| file.text.is_none()) {
+            return Err(folder.has_no_files(dir));
         }
-        if folder.files.is_empty() {
-            let text = format!("{} has no numbered SQL file, such as 1_first.sql", dir.display());
-            return Err(Error::File(text));
-        }
+
+        order::sort(&mut folder, selection);
         Ok(folder)
     }
 
-    pub fn has(&self, number: &Number) -> bool {
-        self.files.contains_key(number)
+    /// Returns the numbered files, and then the repeatable ones.
+    pub(super) fn all(&self) -> impl Iterator<Item = &File> {
+        self.files.iter().chain(&self.repeatables)
     }
 
-    fn add(&mut self, dir: &Path, name: &str) -> Result<(), Error> {
-        let number = Number::of(name).ok_or_else(|| refused(name, "begins with no number"))?;
-        let path = dir.join(name);
+    pub(super) fn versions(&self) -> Versions<'_> {
+        Versions::of(self.files.iter().map(|file| file.name.as_str()).collect())
+    }
+
+    /// Returns the position of the file that a name or a number means.
+    pub fn find(&self, version: &str) -> Option<usize> {
+        self.versions().find(version)
+    }
+
+    /// Returns the end of a message about a file that seems to be out of order.
+    pub(super) fn order_hint(&self) -> &'static str {
+        if self.is_reordered {
+            "; if the dates of different widths were applied as plain numbers, pass --numeric-order"
+        } else {
+            ""
+        }
+    }
+
+    /// Returns the paths that `selection` includes, and notes the others as skipped.
+    fn select(&mut self, dir: &Path, selection: &Selection) -> Result<Vec<String>, Error> {
+        let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
+        let mut paths = Vec::new();
+        for path in entries::list(dir)? {
+            if path == overrides::FILE {
+                continue;
+            }
+            if is_left_out(&path) {
+                self.skipped.push(path);
+                continue;
+            }
+            if !dir.join(&path).is_dir() {
+                paths.push(path);
+                continue;
+            }
+
+            // A directory such as `meta` need not be readable, unless its files are wanted.
+            let below = match entries::sql_files_below(dir, &path) {
+                Err(_) if !selection.is_recursive => Vec::new(),
+                below => below?,
+            };
+            let (left_out, below): (Vec<_>, Vec<_>) =
+                below.into_iter().partition(|path| is_left_out(path));
+            if selection.is_recursive && !below.is_empty() {
+                self.skipped.extend(left_out);
+                paths.extend(below);
+            } else {
+                self.check_unread(&path, &below)?;
+                paths.push(path);
+            }
+        }
+        Ok(paths)
+    }
+
+    /// Names a migration among the SQL files of a directory that is not read.
+    fn check_unread(&mut self, directory: &str, files: &[String]) -> Result<(), Error> {
+        let kinds = Kinds::of(files);
+        let is_flyway = |path: &&String| match kinds.kind(path) {
+            Kind::Up => number::is_flyway(path),
+            kind => kind == Kind::Repeatable,
+        };
+        let is_numbered =
+            |path: &&String| kinds.kind(path) == Kind::Up && Number::of(path).is_some();
+        let advice = |path: &str| {
+            format!(
+                "{} is in a directory: pass --recursive to run such files, or --skip {} to leave \
+                 them out",
+                path.escape_debug(),
+                directory.escape_debug()
+            )
+        };
+
+        // Flyway runs these files, so a database without them is not up to date. Other tools do not.
+        if let Some(path) = files.iter().find(is_flyway) {
+            return Err(Error::File(advice(path)));
+        }
+        self.warnings.extend(files.iter().find(is_numbered).map(|path| advice(path)));
+        Ok(())
+    }
+
+    /// Refuses two files with one number, unless their tool orders them by more than the number.
+    fn check_numbers(&self, dir: &Path) -> Result<(), Error> {
+        let is_prisma = dir.join("migration_lock.toml").exists();
+        let is_ordered = |name: &str| {
+            self.journal.position(name).is_some() || is_prisma && name.ends_with("/migration.sql")
+        };
+        let mut seen = BTreeMap::new();
+        for file in &self.files {
+            if let Some(other) = seen.insert(&file.number, &file.name)
+                && !(is_ordered(other) && is_ordered(&file.name))
+            {
+                let cause = format!("has the same number as {}", other.escape_debug());
+                return Err(refused(&file.name, &cause));
+            }
+        }
+        Ok(())
+    }
+
+    /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
+    fn add_others(&mut self, mut others: Vec<(String, Kind)>) -> Result<(), Error> {
+        let numbers = self.files.iter().filter_map(|file| file.number.as_ref());
+        let mut taken: BTreeSet<Number> = numbers.map(Number::outer).collect();
+
+        // A down file may belong to a migration in another language, so those come first.
+        others.sort_by_key(|(_, kind)| *kind == Kind::Down);
+        for (path, kind) in others {
+            // In `down/1_a.sql`, the directory leaves no doubt about the file.
+            let is_numbered = path.split('/').next().and_then(Number::of).is_some();
+            let number = Number::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
+            if number.is_none() {
+                self.skipped.push(path);
+            } else if kind == Kind::Down {
+                return Err(refused(&path, NOT_UP));
+            } else {
+                let down = DownSection::Absent;
+                self.files.push(File { name: path, number, text: None, down });
+            }
+        }
+        Ok(())
+    }
+
+    fn has_no_files(&self, dir: &Path) -> Error {
+        let mut text = format!("{} has no numbered SQL file, such as 1_first.sql", dir.display());
+        if let Some(warning) = self.warnings.first() {
+            text += &format!("; {warning}");
+        }
+        Error::File(text)
+    }
+}
+
+pub(super) const NOT_UP: &str =
+    "has a number, but its name is not that of an SQL file that migrates up";
+
+impl File {
+    fn read(
+        dir: &Path,
+        name: String,
+        number: Option<Number>,
+        down: DownSection,
+    ) -> Result<File, Error> {
+        let path = dir.join(&name);
         if !name.to_ascii_lowercase().ends_with(".sql") || !path.is_file() {
-            return Err(refused(name, "is no file that ends in .sql"));
+            return Err(refused(&name, "is no file that ends in .sql"));
         }
         let text = quire_text::read(&path).map_err(|error| failed(&path, &error))?;
-        match self.files.insert(number, File { name: name.to_owned(), text }) {
-            Some(other) => Err(refused(name, &format!("has the same number as {}", other.name))),
-            None => Ok(()),
-        }
+        Ok(File { name, number, text: Some(text), down })
     }
 }
 
 fn refused(name: &str, cause: &str) -> Error {
-    Error::File(format!("{name} {cause}: rename it, or move it out of the folder"))
-}
-
-/// Lists a folder. A numbered directory, as Prisma and Diesel write it, stands for its content.
-fn entries(dir: &Path) -> Result<Vec<String>, Error> {
-    let mut entries = Vec::new();
-    for name in names(dir)? {
-        let (path, name) = (dir.join(&name), name.to_string_lossy());
-        let is_numbered = path.is_dir() && Number::of(&name).is_some();
-        match if is_numbered { names(&path)? } else { Vec::new() }.as_slice() {
-            [] => entries.push(name.into_owned()),
-            inner => entries.extend(inner.iter().map(|it| format!("{name}/{}", it.display()))),
-        }
-    }
-    Ok(entries)
-}
-
-/// True for a file that undoes a migration. A last word such as in `2_scale_down.sql` counts only if
-/// it is the only word, or if the folder names files by their direction.
-fn is_down(name: &str, entries: &[String]) -> bool {
-    const DOWN: &str = "down undo rollback revert";
-    let words = |name: &str| -> Vec<String> {
-        let words = name.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
-        words.filter(|word| !is_listed(word, "sql v")).map(str::to_owned).collect()
-    };
-    let ends_with =
-        |name: &str, list: &str| words(name).last().is_some_and(|it| is_listed(it, list));
-    let has_directions = || entries.iter().any(|other| ends_with(other, "up"));
-    name.split(['.', '/']).skip(1).any(|part| is_listed(part, DOWN))
-        || name.strip_prefix('U').and_then(Number::of).is_some() && name.contains("__")
-        || ends_with(name, DOWN) && (words(name).len() == 1 || has_directions())
+    let name = name.escape_debug();
+    Error::File(format!("{name} {cause}: rename it, or leave it out with --skip {name}"))
 }

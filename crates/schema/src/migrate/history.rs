@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use super::folder::{File, Folder, Number};
+use super::entries::is_repeatable;
+use super::folder::{File, Folder, NOT_UP};
+use super::number::Number;
 use crate::database::Tx;
 use crate::database::query::{has_table, rows};
 use crate::error::{Context, Error};
@@ -12,15 +14,21 @@ use crate::old_names;
 use crate::schema::digest;
 use quire_client::params;
 
-const FORMAT: u64 = 1;
+/// Format of the row of a numbered SQL file.
+const FORMAT_SQL: u64 = 1;
+
+/// Format of the row of a repeatable file, or of a migration in another language.
+const FORMAT_OTHER: u64 = 2;
 
 const TABLE: &str = "CREATE TABLE IF NOT EXISTS quire_migrations(\
     file TEXT PRIMARY KEY NOT NULL, digest TEXT NOT NULL, \
     applied_at INTEGER NOT NULL, format INTEGER NOT NULL)";
 
 pub(super) struct Applied {
-    number: Number,
+    /// `None` for a repeatable file.
+    number: Option<Number>,
     file: String,
+    /// Empty for a migration in another language.
     digest: String,
     at: String,
 }
@@ -32,6 +40,8 @@ pub enum State {
     Changed,
     Missing,
     OutOfOrder,
+    /// Pending, and written in another language.
+    NotSql,
 }
 
 impl State {
@@ -42,6 +52,7 @@ impl State {
             State::Changed => "changed",
             State::Missing => "missing",
             State::OutOfOrder => "out of order",
+            State::NotSql => "not SQL",
         }
     }
 }
@@ -56,19 +67,27 @@ pub struct Entry {
 
 impl Entry {
     /// Fails if this file would make a new database differ from this one.
-    pub fn check(&self) -> Result<(), Error> {
+    pub fn check(&self, folder: &Folder) -> Result<(), Error> {
+        let name = self.file.escape_debug();
         let cause = match self.state {
             State::Applied | State::Pending => return Ok(()),
-            State::Changed => {
-                "has changed after it was applied: restore its text, and put the change into a new \
-                 file"
+            State::Changed => "has changed after it was applied: restore its text, and put the \
+                               change into a new file"
+                .to_owned(),
+            State::Missing if folder.skipped.iter().any(|it| self.file.starts_with(it)) => {
+                "was applied, but is left out now: pass --recursive and --skip as before".to_owned()
             }
-            State::Missing => "was applied, but is missing in the folder: put it back",
-            State::OutOfOrder => {
-                "is new, but comes before an applied file: give it a higher number"
-            }
+            State::Missing => "was applied, but is missing in the folder: put it back".to_owned(),
+            State::OutOfOrder => format!(
+                "is new, but comes before an applied file: give it a higher number{}",
+                folder.order_hint()
+            ),
+            State::NotSql => format!(
+                "{NOT_UP}: if the database already contains it, cover it with --baseline; if it is \
+                 not needed, leave it out with --skip {name}"
+            ),
         };
-        Err(Error::other(format!("{} {cause}", self.file.escape_debug())))
+        Err(Error::other(format!("{name} {cause}")))
     }
 }
 
@@ -83,36 +102,110 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<Applied>, Error> {
     }
     let sql = "SELECT file, digest, strftime('%Y-%m-%dT%H:%M:%SZ', applied_at, 'unixepoch'), \
                format FROM quire_migrations";
-    let stored = rows(tx, sql, params![]).await.within("the table quire_migrations")?;
-    let applied = |(file, digest, at, format): (String, _, _, u64)| match Number::of(&file) {
-        Some(number) if format == FORMAT => Ok(Applied { number, file, digest, at }),
-        _ => Err(Error::other(format!("{file:?} was applied by a later quire: use that version"))),
-    };
-    stored.into_iter().map(applied).collect()
+    let stored: Vec<(String, String, String, u64)> =
+        rows(tx, sql, params![]).await.within("the table quire_migrations")?;
+
+    let mut applied = Vec::new();
+    for (file, digest, at, format) in stored {
+        let number = Number::of(&file).filter(|_| !is_repeatable(&file));
+        let is_known = match format {
+            FORMAT_SQL => number.is_some(),
+            FORMAT_OTHER => is_repeatable(&file) || number.is_some() && digest.is_empty(),
+            _ => false,
+        };
+        if !is_known {
+            let text = format!("{file:?} was applied by a later quire: use that version");
+            return Err(Error::other(text));
+        }
+        applied.push(Applied { number, file, digest, at });
+    }
+    Ok(applied)
 }
 
 pub(super) async fn insert(tx: &mut dyn Tx, file: &File) -> Result<(), Error> {
+    let is_numbered_sql = file.number.is_some() && file.text.is_some();
+    let format = if is_numbered_sql { FORMAT_SQL } else { FORMAT_OTHER };
     tx.execute(TABLE, params![]).await?;
-    let sql = "INSERT INTO quire_migrations VALUES (?, ?, strftime('%s'), ?)";
-    tx.execute(sql, params![&file.name, digest::of_tidy(&file.text), FORMAT]).await?;
+    let sql = "REPLACE INTO quire_migrations VALUES (?, ?, strftime('%s'), ?)";
+    tx.execute(sql, params![&file.name, digest_of(file), format]).await?;
     Ok(())
 }
 
-/// Returns the entries in order. The number identifies a file, so the rest of its name may change.
-pub(super) fn compare(folder: &Folder, applied: Vec<Applied>) -> Vec<Entry> {
-    let last = applied.iter().map(|row| &row.number).max();
-    let mut entries = BTreeMap::new();
-    for (number, file) in &folder.files {
-        let state = if Some(number) < last { State::OutOfOrder } else { State::Pending };
-        entries.insert(number.clone(), Entry { file: file.name.clone(), state, applied_at: None });
-    }
-    for row in applied {
-        let (file, state) = match folder.files.get(&row.number) {
-            None => (&row.file, State::Missing),
-            Some(file) if digest::of_tidy(&file.text) == row.digest => (&file.name, State::Applied),
-            Some(file) => (&file.name, State::Changed),
+fn digest_of(file: &File) -> String {
+    file.text.as_deref().map(digest::of_tidy).unwrap_or_default()
+}
+
+/// A folder, compared with a history.
+pub(super) struct Comparison {
+    /// One entry for each of [`Folder::all`].
+    pub(super) files: Vec<Entry>,
+    pub(super) missing: Vec<Entry>,
+}
+
+impl Comparison {
+    /// The number identifies a file, so the rest of its name may change.
+    pub(super) fn of(folder: &Folder, applied: Vec<Applied>) -> Comparison {
+        // Names are matched first, because drizzle and Prisma may give two files one number.
+        let mut by_name: BTreeMap<String, Applied> =
+            applied.into_iter().map(|row| (row.file.clone(), row)).collect();
+        let mut rows: Vec<Option<Applied>> =
+            folder.all().map(|file| by_name.remove(&file.name)).collect();
+
+        let mut unmatched = BTreeMap::new();
+        for (place, file) in folder.files.iter().enumerate().rev() {
+            if rows[place].is_none() {
+                unmatched.insert(&file.number, place);
+            }
+        }
+        let mut missing = Vec::new();
+        for row in by_name.into_values() {
+            match unmatched.remove(&row.number) {
+                Some(place) => rows[place] = Some(row),
+                // Neither a repeatable file nor one in another language makes our databases differ.
+                None if row.number.is_none() || row.digest.is_empty() => {}
+                None => missing.push(row),
+            }
+        }
+
+        let last_applied = rows[..folder.files.len()].iter().rposition(Option::is_some);
+        let entry = |(place, (file, row)): (usize, (&File, Option<Applied>))| Entry {
+            file: file.name.clone(),
+            state: state_of(file, row.as_ref(), Some(place) < last_applied),
+            applied_at: row.map(|row| row.at),
         };
-        entries.insert(row.number, Entry { file: file.clone(), state, applied_at: Some(row.at) });
+        let missing_entry = |row: Applied| Entry {
+            file: row.file,
+            state: State::Missing,
+            applied_at: Some(row.at),
+        };
+        Comparison {
+            files: folder.all().zip(rows).enumerate().map(entry).collect(),
+            missing: missing.into_iter().map(missing_entry).collect(),
+        }
     }
-    entries.into_values().collect()
+
+    /// Returns all entries in order, each missing file before the first higher number.
+    pub(super) fn into_entries(self) -> Vec<Entry> {
+        let mut entries = self.files;
+        for entry in self.missing {
+            let number = Number::of(&entry.file);
+            let place = entries.partition_point(|other| {
+                !is_repeatable(&other.file) && Number::of(&other.file) <= number
+            });
+            entries.insert(place, entry);
+        }
+        entries
+    }
+}
+
+fn state_of(file: &File, row: Option<&Applied>, precedes_applied: bool) -> State {
+    match row {
+        // A recorded migration in another language may since have been translated to SQL.
+        Some(row) if row.digest.is_empty() || row.digest == digest_of(file) => State::Applied,
+        Some(_) if file.number.is_none() => State::Pending,
+        Some(_) => State::Changed,
+        None if file.text.is_none() => State::NotSql,
+        None if precedes_applied => State::OutOfOrder,
+        None => State::Pending,
+    }
 }

@@ -2,17 +2,30 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `folder` | finds the files and their numbers |
-//! | `body` | the part of a file that runs |
+//! | `folder`, `entries` | finds the files, and tells their kinds |
+//! | `number`, `order` | the number or date in a name, and the order of the files |
+//! | `versions` | the file that a version means |
+//! | `body`, `placeholders` | the SQL of a file that runs |
 //! | `history` | the table of applied files, compared with the folder |
+//! | `other_tools`, `takeover` | the histories of other tools, and the baseline that they imply |
+//! | `plan` | the files that a run records or runs |
 //!
 //! *Invariant*: one transaction reads the history, runs all pending files and records them. So a
 //! retry or a second command never applies a file twice.
 
 mod body;
+mod entries;
 mod folder;
 mod history;
+mod number;
+pub(crate) mod order;
+mod other_tools;
+mod placeholders;
+mod plan;
+pub(crate) mod takeover;
+pub(crate) mod versions;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -21,23 +34,41 @@ use tokio::time::Instant;
 use crate::database::retry::{Deadline, RealSleeper, Retries};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, DatabaseError, Error};
+use crate::foreign_keys::ForeignKeys;
 use crate::schema::{BOOKKEEPING_MAX, Schema, Script, allow_long_change};
-use crate::tables;
+use folder::File;
+use history::Comparison;
+use plan::{Others, Pending, Plan};
 use quire_base::Fate;
 
 pub use body::Body;
-pub use folder::{Folder, Number};
+pub use folder::{Folder, Selection};
 pub use history::{Entry, State};
+pub use number::Number;
 
 /// Settings of one run.
 pub struct Migration<'a> {
     pub folder: &'a Folder,
-    /// Last file that the database already contains. An empty database still gets all files.
-    pub baseline: Option<&'a Number>,
+    /// Position of the last file that the database already contains, from [`Folder::find`]. An
+    /// empty database still gets all files.
+    pub baseline: Option<usize>,
+    /// Runs files even if another tool has applied them.
+    pub ignores_history: bool,
+    /// Begins each file with foreign keys on. Otherwise a broken reference is only a warning.
+    pub has_foreign_keys: bool,
+    /// Value of each placeholder `${NAME}`.
+    pub placeholders: &'a BTreeMap<String, String>,
     /// Rolls back instead of committing.
     pub is_dry: bool,
     /// Limit of the wait for a leader and for the write lock.
     pub timeout: Duration,
+}
+
+/// What a run has done.
+#[derive(Default)]
+pub struct Report {
+    pub steps: Vec<Step>,
+    pub warnings: Vec<String>,
 }
 
 /// Pending file that a run has recorded.
@@ -48,31 +79,47 @@ pub struct Step {
     pub has_down_section: bool,
 }
 
+pub struct Status {
+    pub entries: Vec<Entry>,
+    /// What another tool has done to files that are pending for us.
+    pub warning: Option<String>,
+}
+
 /// Returns the state of each file, without blocking writers. `None` is a missing database.
 pub fn status(
     folder: &Folder,
     database: Option<quire_client::Database>,
-) -> BoxFuture<'_, Result<Vec<Entry>, Error>> {
+) -> BoxFuture<'_, Result<Status, Error>> {
     Box::pin(async move {
-        let Some(database) = database else { return Ok(history::compare(folder, Vec::new())) };
+        let Some(database) = database else {
+            let entries = Comparison::of(folder, Vec::new()).into_entries();
+            return Ok(Status { entries, warning: None });
+        };
         let mut tx = database.begin().await.map_err(DatabaseError::from)?;
-        let applied = history::read(&mut tx).await;
-        Ok(history::compare(folder, end(Box::new(tx), applied).await?))
+        let status = read_status(&mut tx, folder).await;
+        end(Box::new(tx), status).await
     })
+}
+
+async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<Status, Error> {
+    let applied = history::read(tx).await?;
+    let is_first_run = applied.is_empty();
+    let comparison = Comparison::of(folder, applied);
+    let others = Others::read(tx, folder, &comparison).await?;
+    let warning = others.would_repeat(None, is_first_run).then(|| others.explain());
+    Ok(Status { entries: comparison.into_entries(), warning })
 }
 
 impl Migration<'_> {
     /// Applies all pending files or none. The box has this crate compile the code.
-    pub fn run<'a>(
-        &'a self,
-        database: &'a dyn Database,
-    ) -> BoxFuture<'a, Result<Vec<Step>, Error>> {
+    pub fn run<'a>(&'a self, database: &'a dyn Database) -> BoxFuture<'a, Result<Report, Error>> {
         Box::pin(async move {
-            let (mut deadline, mut retries) = (Deadline::after(self.timeout), Retries::default());
+            let mut deadline = Deadline::after(self.timeout);
+            let mut retries = Retries::default();
             let mut outcome = "no file was applied";
             loop {
                 let error = match self.attempt(database, &mut deadline).await {
-                    Ok(steps) => return Ok(steps),
+                    Ok(report) => return Ok(report),
                     Err(error) => error,
                 };
                 if error.is_outcome_unknown() {
@@ -89,7 +136,7 @@ impl Migration<'_> {
         &self,
         database: &dyn Database,
         deadline: &mut Deadline,
-    ) -> Result<Vec<Step>, Error> {
+    ) -> Result<Report, Error> {
         let mut tx = Schema::begin(database).await?;
         let begun = Instant::now();
         let mut done = self.apply(&mut *tx).await;
@@ -104,30 +151,79 @@ impl Migration<'_> {
         done
     }
 
-    async fn apply(&self, tx: &mut dyn Tx) -> Result<Vec<Step>, Error> {
-        let applied = history::read(tx).await?;
-        let entries = history::compare(self.folder, applied);
-        entries.iter().try_for_each(Entry::check)?;
-        let count = entries.partition_point(|entry| entry.state == State::Applied);
-        let has_tables = tables::has_application(tx).await?;
-        let mut steps = Vec::new();
-        for (number, file) in self.folder.files.iter().skip(count) {
+    async fn apply(&self, tx: &mut dyn Tx) -> Result<Report, Error> {
+        let Plan { pending, lacks_history, warnings } = Plan::make(tx, self).await?;
+        let mut report = Report { steps: Vec::new(), warnings };
+
+        // Files that have left a foreign key broken. A later file may repair it.
+        let mut unsound = Vec::new();
+        for Pending { file, is_baseline } in pending {
             allow_long_change(tx).await?;
             history::insert(tx, file).await?;
-            let is_baseline = has_tables && Some(number) <= self.baseline;
-            let body = Body::of(if is_baseline { "" } else { &file.text }).within(&file.name)?;
-            match Script::new(tx, &file.name, true).run_migration(&body.sql).await {
-                Err(error) if has_tables && count == 0 && error.fate() == Fate::Reject => {
-                    return Err(Error::other(format!(
-                        "{error}; if the database already contains the first files, name the last \
-                         of them with --baseline NUMBER"
-                    )));
-                }
-                done => done?,
+            if is_baseline {
+                let file = file.name.clone();
+                report.steps.push(Step { file, is_baseline, has_down_section: false });
+                continue;
             }
-            let has_down_section = body.has_down_section;
-            steps.push(Step { file: file.name.clone(), is_baseline, has_down_section });
+            match self.run_file(tx, file, &mut report).await {
+                Ok(keys) => unsound.extend(keys.map(|keys| (file, keys))),
+                Err(error) => return Err(self.advise(error, lacks_history, !unsound.is_empty())),
+            }
         }
-        Ok(steps)
+
+        for (file, keys) in unsound {
+            let Some(damage) = keys.damage(tx).await? else { continue };
+            let text = format!("{}: {damage}", file.name.escape_debug());
+            if self.has_foreign_keys {
+                let advice = "to accept that in released files, pass --no-foreign-keys";
+                return Err(Error::other(format!("{text}; {advice}")));
+            }
+            report.warnings.push(text);
+        }
+        Ok(report)
+    }
+
+    /// Runs one file. If it breaks a foreign key, returns what is needed to check that again.
+    async fn run_file(
+        &self,
+        tx: &mut dyn Tx,
+        file: &File,
+        report: &mut Report,
+    ) -> Result<Option<ForeignKeys>, Error> {
+        let name = &file.name;
+        let text = file.text.as_deref().unwrap_or_default();
+        let Body { sql, has_down_section } = Body::of_file(name, text, file.down).within(name)?;
+        let filled = placeholders::fill(name, &sql, self.placeholders).within(name)?;
+
+        let script = Script::new(tx, name, true);
+        let ran = script.run_migration(&filled.sql, self.has_foreign_keys).await?;
+
+        for warning in filled.warning.into_iter().chain(ran.warnings) {
+            report.warnings.push(format!("{}: {warning}", name.escape_debug()));
+        }
+        report.steps.push(Step { file: name.clone(), is_baseline: false, has_down_section });
+        Ok(ran.keys.damage(tx).await.within(name)?.map(|_| ran.keys))
+    }
+
+    /// Adds the option that may get past a failed statement.
+    fn advise(&self, error: Error, lacks_history: bool, has_broken_keys: bool) -> Error {
+        let Error::Statement { cause, .. } = &error else { return error };
+        if error.fate() != Fate::Reject {
+            return error;
+        }
+        let is_about_keys = cause.text.to_ascii_lowercase().contains("foreign key")
+            || has_broken_keys && cause.text.contains("no such table");
+        let advice = if lacks_history {
+            "if the database already contains the first files, name the last of them with \
+             --baseline NUMBER"
+        } else if is_about_keys && self.has_foreign_keys {
+            "if the files were written for SQLite without foreign keys, pass --no-foreign-keys"
+        } else if cause.text.contains("no such function") {
+            "if the application defines it, let the application migrate an SQLite file, import \
+             that, and pass --baseline"
+        } else {
+            return error;
+        };
+        Error::other(format!("{error}; {advice}"))
     }
 }

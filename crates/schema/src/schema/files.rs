@@ -10,7 +10,8 @@ use std::path::Path;
 
 use super::update::Module;
 use crate::Extensions;
-use crate::error::{Context, Error};
+use crate::error::{Context, Error, failed};
+use crate::sections::overrides;
 use crate::statement::is_listed;
 
 const FILES_MAX: usize = 9999;
@@ -33,10 +34,6 @@ pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
         let text = "is not the name of an update: use NNNN_WORDS.sql, such as 0001_first.sql";
         Error::other(format!("{file} {text}"))
     })
-}
-
-pub(crate) fn failed(path: &Path, error: &std::io::Error) -> Error {
-    Error::File(format!("{}: {error}", path.display()))
 }
 
 /// Returns the sorted names in a directory, without hidden files and editors' leftovers.
@@ -82,6 +79,9 @@ impl Module {
     /// Reads the SQL files of a directory as a module, like [`Module::files`]. Skips hidden files,
     /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`].
     ///
+    /// The file `down-sections` stands for calls of [`Module::with_down_section`], and the file
+    /// `ignore-history` for [`Module::ignoring_history`].
+    ///
     /// # Errors
     ///
     /// The directory or a file cannot be read, or an error of [`Module::files`].
@@ -104,9 +104,18 @@ impl Module {
                 "this file is not applied: an update is named NNNN_WORDS.sql"
             );
         }
-        Module::files(name, files)
+
+        let mut module = Module::files(name, files)?;
+        for (file, down) in overrides::read(dir)? {
+            module.set_down_section(&file, down).within(overrides::FILE)?;
+        }
+        module.ignores_history = dir.join(IGNORE_HISTORY).exists();
+        Ok(module)
     }
 }
+
+/// File in `schema.dir` that lets all updates run on a database with another tool's history.
+pub(super) const IGNORE_HISTORY: &str = "ignore-history";
 
 /// Name of the module (a named list of schema updates) that is read from `schema.dir`.
 pub const MODULE: &str = "app";

@@ -10,6 +10,8 @@
 //! | `script` | runs the statements of one update, its PRAGMAs among them |
 //! | `rebuild` | finds the rebuilds of tables in a file |
 //! | `old_tables` | updates that use the tables of Quire 0.1 |
+//! | `old_nodes` | keeps nodes of Quire 0.15 from running a down section |
+//! | `adoption` | the first start on a database of another tool |
 //! | `book` | the tables that record updates and patches |
 //! | `digest` | hashes by which a file is recognised |
 //! | `patch` | the patch file, which runs once |
@@ -20,12 +22,14 @@
 //! exceptions are [`Error::GracefulAbort`] (see [`Check`]) and a commit with an unknown outcome.
 //! The engine knows nothing about nodes: the gate adds that logic through callbacks.
 
+mod adoption;
 mod book;
 pub(crate) mod digest;
 mod dump;
 #[cfg(feature = "local")]
 mod exercise;
 pub(crate) mod files;
+mod old_nodes;
 mod old_tables;
 mod patch;
 mod rebuild;
@@ -41,6 +45,7 @@ use futures::future::BoxFuture;
 use super::database::{Database, Tx, end};
 use super::error::{Context, Error};
 use super::old_names::{self, with_present_names};
+use super::sections::overrides;
 use super::tables;
 use quire_disk::Disk;
 
@@ -287,9 +292,19 @@ impl Schema {
         let digests = book::check_digests(tx, &self.modules).await?;
         self.check_names(tx).await?;
         if let Some(check) = &self.check {
-            check(initial, tx).await?;
+            let checked = check(initial, tx).await;
+            if matches!(checked, Err(Error::GracefulAbort { .. })) {
+                self.hold_back_old_nodes(tx).await?;
+            }
+            checked?;
+        }
+        if initial < self.len() {
+            old_nodes::allow_migration(tx).await?;
         }
         let has_tables = initial < self.len() && tables::has_application(tx).await?;
+        if initial == 0 && has_tables {
+            self.check_other_tools(tx).await?;
+        }
         let has_baseline = has_tables && self.modules.iter().any(|module| module.baseline > 0);
         let mut current = initial;
         if let Some(fresh) = &self.fresh
@@ -331,7 +346,9 @@ impl Schema {
     async fn check_names(&self, tx: &mut dyn Tx) -> Result<(), Error> {
         for module in self.modules.iter().filter(|module| module.name() != OWN_MODULE) {
             for (version, update) in (1..).zip(module.updates()) {
-                let Some(table) = update.text().and_then(tables::redefined_in) else { continue };
+                let Some(table) = update.up_section().and_then(tables::redefined_in) else {
+                    continue;
+                };
                 let is_applications = old_names::are_translated(tx)
                     && old_names::taken(tx).await?.contains(&table.to_ascii_lowercase());
                 if !is_applications && version > book::applied(tx, module.name()).await? {
@@ -353,6 +370,7 @@ impl Schema {
         has_baseline: bool,
     ) -> Result<(), Error> {
         let mut texts = Vec::new();
+        let mut skipped_down = None;
         for module in &self.modules {
             let applied = versions.of(module.name());
             let baseline = if has_baseline && applied == 0 { module.baseline } else { 0 };
@@ -366,8 +384,12 @@ impl Schema {
                 } else {
                     tracing::info!(module = of, update = name, "an update is applied");
                     let done = update.run(tx, self.is_strict).await;
-                    done.within(format!("failed to apply update {current}"))?;
-                    texts.extend(update.text());
+                    done.map_err(|error| suspect_down_section(error, skipped_down))
+                        .within(format!("failed to apply update {current}"))?;
+                    texts.extend(update.up_section());
+                    if update.has_down_section() {
+                        skipped_down = Some(name);
+                    }
                 }
                 current += 1;
                 book::insert(tx, current).await?;
@@ -381,6 +403,23 @@ impl Schema {
     async fn call_hook(&self, change: Change, tx: &mut dyn Tx) -> Result<(), Error> {
         let Some(hook) = &self.hook else { return Ok(()) };
         hook(change, tx).await.within(format!("failed to execute hook (version {change})"))
+    }
+}
+
+/// Adds a hint to the error of an update that may repeat the up section of an earlier one. Where
+/// Quire 0.15 ran a down section, a project may have made the change again.
+fn suspect_down_section(error: Error, skipped: Option<&str>) -> Error {
+    let Error::Statement { cause, .. } = &error else { return error };
+    let is_repeated = ["already exists", "duplicate column", "UNIQUE constraint", "no such"];
+    match skipped {
+        Some(name) if is_repeated.iter().any(|words| cause.text.contains(words)) => {
+            error.context(format!(
+                "if this update relies on a down section that Quire 0.15 ran, as in {name}, write \
+                 `{name} none` into the file {} beside it",
+                overrides::FILE
+            ))
+        }
+        _ => error,
     }
 }
 

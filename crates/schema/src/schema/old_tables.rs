@@ -20,7 +20,7 @@ impl Schema {
     /// Returns the SQL of the application's updates.
     fn texts(&self) -> impl Iterator<Item = &str> {
         let modules = self.modules.iter().filter(|module| module.name() != OWN_MODULE);
-        modules.flat_map(|module| module.updates()).filter_map(Update::text)
+        modules.flat_map(|module| module.updates()).filter_map(Update::up_section)
     }
 
     /// True when the first statement that names `table` creates it. `None` if there is none.

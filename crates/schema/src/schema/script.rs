@@ -14,6 +14,7 @@ use super::rebuild::Rebuilds;
 use crate::database::{Answer, Tx};
 use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
 use crate::foreign_keys::{self, ForeignKeys, foreign_keys_switch};
+use crate::sections::{DownSection, Sections};
 use crate::statement::{Pragma, is_listed};
 use quire_client::sql::{self, Verb};
 use quire_client::{Rows, Value, params};
@@ -31,7 +32,12 @@ const HARMLESS: &str = "analysis_limit busy_timeout encoding journal_mode journa
 const LASTING: &str = "case_sensitive_like ignore_check_constraints legacy_alter_table query_only \
                        recursive_triggers";
 
-/// Runs the statements of a text in order.
+/// PRAGMAs that take an argument, and may answer with rows.
+const REPORTS: &str = "foreign_key_list index_info index_list index_xinfo optimize table_info \
+                       table_list table_xinfo";
+
+/// Runs the statements of a text in order. Skips its down section, such as the part after
+/// `-- +goose Down`.
 ///
 /// `PRAGMA foreign_keys` takes effect, until the end of the text at most. The DROP TABLE of a
 /// table's rebuild keeps the child rows even without that PRAGMA.
@@ -42,7 +48,7 @@ const LASTING: &str = "case_sensitive_like ignore_check_constraints legacy_alter
 /// the text has broken a foreign key while foreign keys were off. The caller must roll back then.
 pub async fn script(tx: &mut dyn Tx, file: &str, text: &str) -> Result<(), Error> {
     let mut script = Script::new(tx, file, false);
-    let done = script.run_text(text).await;
+    let done = script.run_up(&Sections::of(file, text, DownSection::ByComments)).await;
     // The caller owns the transaction, and may want its other settings to last.
     script.lasting.clear();
     script.finish(done).await
@@ -53,29 +59,70 @@ pub(crate) struct Script<'a> {
     tx: &'a mut dyn Tx,
     file: &'a str,
     is_strict: bool,
-    allows_select: bool,
+    /// True for a file of `quire migrate`, which was written for another tool.
+    is_migration: bool,
+    /// Parts of such a file that were skipped, or that need a look.
+    warnings: Vec<String>,
     keys: ForeignKeys,
     /// PRAGMAs to switch off at the end, such as the [`LASTING`] ones that are on.
     lasting: Vec<String>,
 }
 
+/// What a file of `quire migrate` leaves to its caller.
+pub(crate) struct Ran {
+    /// State before the file, to check the foreign keys against.
+    pub(crate) keys: ForeignKeys,
+    pub(crate) warnings: Vec<String>,
+}
+
 impl<'a> Script<'a> {
     pub(crate) fn new(tx: &'a mut dyn Tx, file: &'a str, is_strict: bool) -> Script<'a> {
-        let (keys, lasting) = Default::default();
-        Script { tx, file, is_strict, allows_select: false, keys, lasting }
+        Script {
+            tx,
+            file,
+            is_strict,
+            is_migration: false,
+            warnings: Vec::new(),
+            keys: ForeignKeys::default(),
+            lasting: Vec::new(),
+        }
     }
 
-    /// Runs a whole file.
-    pub(super) async fn run(mut self, text: &str) -> Result<(), Error> {
-        let done = self.run_text(text).await;
+    /// Runs a file, without the down section that its comments mark.
+    pub(super) async fn run(self, text: &str) -> Result<(), Error> {
+        let sections = Sections::of(self.file, text, DownSection::ByComments);
+        self.run_sections(&sections).await
+    }
+
+    pub(super) async fn run_sections(mut self, sections: &Sections) -> Result<(), Error> {
+        let done = self.run_up(sections).await;
         self.finish(done).await
     }
 
-    /// Runs a file of `quire migrate`, and checks deferred foreign keys at its end. SQLite checks
-    /// them only in the commit, which names no file, and which a dry run lacks.
-    pub(crate) async fn run_migration(mut self, text: &str) -> Result<(), Error> {
-        // Other tools write a SELECT as a placeholder.
-        self.allows_select = true;
+    async fn run_up(&mut self, sections: &Sections) -> Result<(), Error> {
+        if let Some(doubt) = &sections.doubt {
+            // Released updates must still create a database, so wording alone stops no node.
+            if doubt.is_likely || self.is_strict {
+                return Err(DatabaseError::refused(&doubt.text)).within(self.file);
+            }
+            tracing::warn!(file = self.file, cause = doubt.text, "the whole file runs");
+        }
+        if sections.has_down {
+            tracing::info!(file = self.file, "the down section of this file does not run");
+        }
+        self.run_text(&sections.up).await
+    }
+
+    /// Runs the SQL of a file of `quire migrate`. The caller checks the foreign keys.
+    pub(crate) async fn run_migration(
+        mut self,
+        text: &str,
+        has_foreign_keys: bool,
+    ) -> Result<Ran, Error> {
+        self.is_migration = true;
+
+        // SQLite checks deferred foreign keys only in the commit, which names no file, and which a
+        // dry run lacks.
         let defers = sql::words(text).any(|word| is_listed(word, "DEFERRED defer_foreign_keys"));
         let deferred = "SELECT count(*) FROM sqlite_master WHERE sql LIKE '%DEFERRED%'";
         if defers || self.number(deferred, params![]).await? > 0 {
@@ -83,7 +130,15 @@ impl<'a> Script<'a> {
             self.lasting.push("defer_foreign_keys".to_owned());
         }
         self.keys.watch_parents(self.tx, text).await?;
-        self.run(text).await
+        if !has_foreign_keys {
+            self.keys.set(self.tx, false).await?;
+        }
+
+        let done = self.run_text(text).await;
+        let restored = self.restore().await;
+        done?;
+        restored.within(self.file)?;
+        Ok(Ran { keys: self.keys, warnings: self.warnings })
     }
 
     /// Restores the connection's settings, so that the next update does not depend on this one.
@@ -93,7 +148,6 @@ impl<'a> Script<'a> {
         done?;
         restored.within(self.file)?;
         let mismatch = self.keys.check(self.tx).await.within(self.file)?;
-        self.keys.check_parents(self.tx).await.within(self.file)?;
         match mismatch {
             Some(mismatch) => self.doubt(&mismatch).within(self.file),
             None => Ok(()),
@@ -131,11 +185,16 @@ impl<'a> Script<'a> {
             Pragma::parse(piece.text).filter(|it| is_listed(it.name, "foreign_keys"))?.switch()
         };
         // After an ON, a closing OFF only restores SQLite's default.
-        if sql::pieces(text).last().and_then(keys) == Some(false)
+        if !self.keys.wants_off()
+            && sql::pieces(text).last().and_then(keys) == Some(false)
             && sql::pieces(text).all(|piece| keys(piece) != Some(true))
         {
             let unused = "PRAGMA foreign_keys = OFF ends with this file: put it into the file \
                           that needs it";
+            if self.is_migration {
+                let advice = format!("{unused}, or pass --no-foreign-keys");
+                return Err(DatabaseError::refused(advice)).within(self.file);
+            }
             self.doubt(unused).within(self.file)?;
         }
         let rebuilds = Rebuilds::of(text);
@@ -175,11 +234,16 @@ impl<'a> Script<'a> {
         }
         if let Some(table) = rebuilds.drops(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::changed_by_drop(self.tx, table).await?;
-            if let Some(child) = children.iter().find(|it| !rebuilds.discards(number, it)) {
+            for child in children.iter().filter(|it| !rebuilds.discards(number, it)) {
                 let cause = format!(
                     "this DROP TABLE deletes or changes the rows of {child} that refer to {table}: \
                      rebuild a table within one file, or put PRAGMA foreign_keys = OFF first"
                 );
+                // An old file must be able to create a new database, where it has nothing to lose.
+                if self.is_migration && !foreign_keys::has_rows(self.tx, child).await? {
+                    self.warnings.push(format!("{cause} (here {child} was empty)"));
+                    continue;
+                }
                 if self.is_strict {
                     return Err(DatabaseError::refused(cause));
                 }
@@ -189,11 +253,49 @@ impl<'a> Script<'a> {
         // Alembic records its version with INSERT ... RETURNING.
         if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete)
             && sql::words(text).any(|word| is_listed(word, "RETURNING"))
-            || self.allows_select && Verb::of(text) == Verb::Select
         {
             return self.query(text, params![]).await.map(drop);
         }
+        if self.is_migration && self.run_tools_statement(text).await? {
+            return Ok(());
+        }
         self.run_statement(text, params![]).await.map(drop)
+    }
+
+    /// Handles a statement that other tools accept and an update must not have. Returns false for
+    /// any other statement.
+    async fn run_tools_statement(&mut self, text: &str) -> Result<bool, DatabaseError> {
+        // VACUUM changes no row, and cannot run in a transaction.
+        if sql::tokens(text).all(|token| is_listed(token, "VACUUM main ;"))
+            && Verb::of(text) == Verb::Vacuum
+        {
+            let warning = "VACUUM was skipped: to shrink the database, send it with `quire sql`";
+            self.warnings.push(warning.to_owned());
+            return Ok(true);
+        }
+
+        let pragma = Pragma::parse(text);
+        if pragma.as_ref().is_some_and(|it| is_listed(it.name, "integrity_check quick_check")) {
+            let found: Vec<String> = self.query(text, params![]).await?.to()?;
+            return match found.iter().find(|line| *line != "ok") {
+                Some(line) => Err(DatabaseError::refused(format!("the check has found: {line}"))),
+                None => Ok(true),
+            };
+        }
+
+        // The tools ignore rows. They write a SELECT into a new file, for example.
+        let only_reads = match pragma {
+            Some(pragma) => {
+                let is_handled =
+                    is_listed(pragma.name, HARMLESS) || is_listed(pragma.name, "foreign_key_check");
+                !is_handled && (pragma.value.is_none() || is_listed(pragma.name, REPORTS))
+            }
+            None => sql::is_read_only(text),
+        };
+        if only_reads {
+            self.query(text, params![]).await?;
+        }
+        Ok(only_reads)
     }
 
     async fn run_statement(
@@ -222,6 +324,10 @@ impl<'a> Script<'a> {
             if is_on != wants_on {
                 let cause = "PRAGMA auto_vacuum needs a VACUUM, which no migration can run: send \
                              both with `quire sql`";
+                if self.is_migration {
+                    self.warnings.push(cause.to_owned());
+                    return Ok(0);
+                }
                 return self.doubt(cause).map(|()| 0);
             }
         }

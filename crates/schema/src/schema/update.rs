@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 
 use super::files::parse_name;
 use super::script::Script;
+use crate::sections::{DownSection, Sections};
 use crate::{Error, Tx};
 
 type Function =
@@ -22,14 +23,22 @@ pub struct Update {
 
 #[derive(Clone)]
 enum UpdateBody {
-    Sql(Arc<str>),
+    /// The whole text, which the digest covers, and the part of it that runs.
+    Sql(Arc<str>, Arc<Sections>),
     Function(Function),
 }
 
 impl Update {
     /// Creates an update in SQL. Errors show `name`, which is usually a file name.
+    ///
+    /// A down section, such as the part after `-- +goose Down`, does not run.
     pub fn sql(name: &str, text: &str) -> Update {
-        Update { name: name.to_owned(), work: UpdateBody::Sql(text.into()) }
+        Update::with_down_section(name, text, DownSection::ByComments)
+    }
+
+    fn with_down_section(name: &str, text: &str, down: DownSection) -> Update {
+        let sections = Arc::new(Sections::of(name, text, down));
+        Update { name: name.to_owned(), work: UpdateBody::Sql(text.into(), sections) }
     }
 
     /// Creates an update in Rust:
@@ -69,15 +78,35 @@ impl Update {
     /// Returns the SQL without a byte order mark; `None` for a function.
     pub(super) fn text(&self) -> Option<&str> {
         match &self.work {
-            UpdateBody::Sql(text) => Some(text.trim_start_matches('\u{feff}')),
+            UpdateBody::Sql(text, _) => Some(text.trim_start_matches('\u{feff}')),
             UpdateBody::Function(_) => None,
         }
+    }
+
+    fn sections(&self) -> Option<&Sections> {
+        match &self.work {
+            UpdateBody::Sql(_, sections) => Some(sections),
+            UpdateBody::Function(_) => None,
+        }
+    }
+
+    /// Returns the SQL that runs; `None` for a function.
+    pub(super) fn up_section(&self) -> Option<&str> {
+        self.sections().map(|sections| sections.up.as_str())
+    }
+
+    /// True when the update has SQL that we skip or refuse as a down section.
+    #[doc(hidden)]
+    pub fn has_down_section(&self) -> bool {
+        self.sections().is_some_and(|sections| {
+            sections.has_down || sections.doubt.as_ref().is_some_and(|doubt| doubt.is_likely)
+        })
     }
 
     pub(super) async fn run(&self, tx: &mut dyn Tx, is_strict: bool) -> Result<(), Error> {
         let mut script = Script::new(tx, &self.name, is_strict);
         match &self.work {
-            UpdateBody::Sql(text) => script.run(text).await,
+            UpdateBody::Sql(_, sections) => script.run_sections(sections).await,
             UpdateBody::Function(work) => {
                 let done = work(&mut script).await;
                 script.finish(done).await
@@ -98,12 +127,13 @@ pub struct Module {
     name: String,
     updates: Vec<Update>,
     pub(super) baseline: u64,
+    pub(super) ignores_history: bool,
 }
 
 impl Module {
     /// Creates a module without updates.
     pub fn new(name: &str) -> Module {
-        Module { name: name.to_owned(), updates: Vec::new(), baseline: 0 }
+        Module { name: name.to_owned(), updates: Vec::new(), baseline: 0, ignores_history: false }
     }
 
     /// Creates a module of SQL files in any order: `NNNN_WORDS.sql`, numbered from 1 without a gap.
@@ -160,6 +190,31 @@ impl Module {
     #[must_use]
     pub fn with_baseline(self, updates: u64) -> Module {
         Module { baseline: updates, ..self }
+    }
+
+    /// Runs all updates even on a database that has the history of another tool, such as goose.
+    /// By default, the gate's first start on such a database fails unless there is a baseline.
+    #[must_use]
+    pub fn ignoring_history(self) -> Module {
+        Module { ignores_history: true, ..self }
+    }
+
+    /// Says where the down section of the update `name` begins, whatever its comments say. Lines
+    /// count from 1. With `None`, the whole text runs. The update's digest stays the same.
+    ///
+    /// # Errors
+    ///
+    /// The module has no update in SQL with this name.
+    pub fn with_down_section(mut self, name: &str, line: Option<usize>) -> Result<Module, Error> {
+        self.set_down_section(name, line.map_or(DownSection::Absent, DownSection::FromLine))?;
+        Ok(self)
+    }
+
+    pub(super) fn set_down_section(&mut self, name: &str, down: DownSection) -> Result<(), Error> {
+        let missing = || Error::other(format!("there is no update in SQL named {name:?}"));
+        let update = self.updates.iter_mut().find(|it| it.name == name).ok_or_else(missing)?;
+        *update = Update::with_down_section(name, update.text().ok_or_else(missing)?, down);
+        Ok(())
     }
 
     /// Returns the name of the module.

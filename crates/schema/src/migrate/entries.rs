@@ -1,0 +1,121 @@
+//! Lists a folder of migrations, and tells each entry's kind by its name.
+//!
+//! *Invariant*: each entry is listed, itself or by its content. Only hidden files and editors'
+//! copies are ignored.
+
+use std::path::Path;
+
+use super::number::{self, Number};
+use crate::error::Error;
+use crate::schema::files::{has_sql_extension, names};
+use crate::statement::is_listed;
+
+/// Deepest directory that is read. The limit also ends a cycle of links.
+const DEPTH_MAX: usize = 8;
+
+const DOWN: &str = "down undo rollback revert";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// SQL that runs once.
+    Up,
+    /// Flyway's `R__name.sql`, which runs again whenever it has changed.
+    Repeatable,
+    Down,
+    Other,
+}
+
+/// Tells the kinds of the files of one folder.
+pub(super) struct Kinds {
+    /// True when the folder names files by their direction, as in `1_a_up.sql`.
+    has_directions: bool,
+}
+
+impl Kinds {
+    pub(super) fn of(paths: &[String]) -> Kinds {
+        Kinds { has_directions: paths.iter().any(|path| ends_with(path, "up")) }
+    }
+
+    pub(super) fn kind(&self, path: &str) -> Kind {
+        if !has_sql_extension(number::file_name(path)) {
+            Kind::Other
+        } else if is_repeatable(path) {
+            Kind::Repeatable
+        } else if self.is_down(path) {
+            Kind::Down
+        } else {
+            Kind::Up
+        }
+    }
+
+    /// A last word such as in `2_scale_down.sql` counts only if it is the only word, or if the
+    /// folder names files by their direction.
+    fn is_down(&self, path: &str) -> bool {
+        let name = number::file_name(path);
+        let is_flyway_undo = name.strip_prefix('U').and_then(Number::of).is_some();
+        let is_last_word_enough = self.has_directions || words(path).count() == 1;
+        path.split(['.', '/']).any(|part| is_listed(part, DOWN))
+            || is_flyway_undo && name.contains("__")
+            || ends_with(path, DOWN) && is_last_word_enough
+    }
+}
+
+pub(super) fn is_repeatable(path: &str) -> bool {
+    number::file_name(path).starts_with("R__")
+}
+
+fn words(path: &str) -> impl Iterator<Item = &str> {
+    let words = path.split(|c: char| !c.is_alphabetic());
+    words.filter(|word| !word.is_empty() && !is_listed(word, "sql v"))
+}
+
+fn ends_with(path: &str, list: &str) -> bool {
+    words(path).last().is_some_and(|word| is_listed(word, list))
+}
+
+/// Lists a folder. A numbered directory, as Prisma and Diesel write it, stands for its content.
+pub(super) fn list(dir: &Path) -> Result<Vec<String>, Error> {
+    let mut paths = Vec::new();
+    for name in names(dir)? {
+        let path = dir.join(&name);
+        let name = name.to_string_lossy();
+        let is_numbered = path.is_dir() && Number::of(&name).is_some();
+        let inner = if is_numbered { names(&path)? } else { Vec::new() };
+
+        if inner.is_empty() {
+            paths.push(name.into_owned());
+        } else {
+            paths.extend(inner.iter().map(|file| format!("{name}/{}", file.display())));
+        }
+    }
+    Ok(paths)
+}
+
+/// Returns the SQL files in the directory `path` of the folder `dir`, and in those below it.
+pub(super) fn sql_files_below(dir: &Path, path: &str) -> Result<Vec<String>, Error> {
+    if path.matches('/').count() >= DEPTH_MAX {
+        let text = format!("{path} is more than {DEPTH_MAX} directories deep: pass --skip for it");
+        return Err(Error::File(text));
+    }
+    let mut files = Vec::new();
+    for name in names(&dir.join(path))? {
+        let inner = format!("{path}/{}", name.display());
+        if dir.join(&inner).is_dir() {
+            files.extend(sql_files_below(dir, &inner)?);
+        } else if has_sql_extension(number::file_name(&inner)) {
+            files.push(inner);
+        }
+    }
+    Ok(files)
+}
+
+/// True when `pattern` names the path, its file, or a directory above it. One `*` is any text.
+pub(super) fn matches(pattern: &str, path: &str) -> bool {
+    let pattern = pattern.trim_start_matches("./").trim_end_matches('/');
+    let fits = |name: &str| match pattern.split_once('*') {
+        Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
+        None => name == pattern,
+    };
+    let mut directories = path.match_indices('/').map(|(end, _)| &path[..end]);
+    fits(path) || fits(number::file_name(path)) || directories.any(fits)
+}

@@ -1,0 +1,219 @@
+//! Reads the tables in which other tools record their migrations.
+//!
+//! Most tools let a project rename the table, so a table is recognised by its columns.
+//!
+//! *Invariant*: this module only reads.
+
+use std::collections::BTreeMap;
+
+use crate::database::Tx;
+use crate::database::query::rows;
+use crate::error::{Context, Error};
+use quire_client::params;
+use quire_client::sql::lexer;
+
+/// What a row says about the versions that it names.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Applied,
+    /// This version and all before it are applied.
+    AppliedUpTo,
+    /// The migration has failed or was interrupted, so a part of it may be in the database.
+    Failed,
+    /// A repeatable file of Flyway is applied. The version is its name.
+    Repeated,
+}
+
+pub(super) struct Row {
+    /// A number or a file's name. For drizzle, the time at which the file was created.
+    pub(super) version: String,
+    pub(super) outcome: Outcome,
+    /// The tool's checksum of the file, where we need it.
+    pub(super) checksum: String,
+}
+
+/// How a history names a file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Key {
+    Version,
+    /// By a checksum, and by the time in drizzle's journal.
+    Drizzle,
+    /// By a name, in a table that may also be the application's own.
+    Guess,
+}
+
+pub(super) struct History {
+    pub(super) tool: &'static str,
+    pub(super) table: String,
+    pub(super) key: Key,
+    /// Rows that are in force, from the oldest version to the newest.
+    pub(super) rows: Vec<Row>,
+}
+
+struct Shape {
+    tool: &'static str,
+    /// Text in the table's name, where the columns alone are too common.
+    name: &'static str,
+    columns: &'static str,
+    key: Key,
+    /// Returns version, outcome and checksum, from the table `{}`.
+    query: &'static str,
+}
+
+/// The first shape that fits a table counts.
+const SHAPES: [Shape; 13] = [
+    Shape {
+        tool: "quire migrate",
+        name: "quire_migrations",
+        columns: "file digest format",
+        key: Key::Version,
+        query: "SELECT file, 'applied', '' FROM {} WHERE file NOT GLOB '*R__*' ORDER BY rowid",
+    },
+    Shape { tool: "micrate", name: "micrate", ..GOOSE },
+    GOOSE,
+    // The one row is the present version. It is dirty from the start of a file to its end.
+    Shape {
+        tool: "golang-migrate",
+        name: "migrat",
+        columns: "version dirty",
+        key: Key::Version,
+        query: "SELECT version, iif(dirty IN (0, 'false', 'f'), 'up to', 'failed'), '' FROM {} \
+                ORDER BY version",
+    },
+    // A later row of the type DELETE or UNDO takes a version back, and BASELINE stands for all up
+    // to its version. A repeatable file has no version.
+    Shape {
+        tool: "Flyway",
+        name: "",
+        columns: "installed_rank version type script checksum success",
+        key: Key::Version,
+        query: "SELECT coalesce(version, script), \
+                CASE WHEN success IN (0, 'false') THEN 'failed' WHEN version IS NULL THEN 'repeated' \
+                WHEN type LIKE '%BASELINE' THEN 'up to' ELSE 'applied' END, checksum FROM {} \
+                WHERE installed_rank IN \
+                (SELECT max(installed_rank) FROM {} GROUP BY coalesce(version, script)) \
+                AND type NOT IN ('SCHEMA', 'DELETE') \
+                AND (type NOT LIKE 'UNDO%' OR success IN (0, 'false')) ORDER BY installed_rank",
+    },
+    Shape {
+        tool: "sqlx",
+        name: "",
+        columns: "version description installed_on success checksum",
+        key: Key::Version,
+        query: "SELECT version, iif(success IN (0, 'false'), 'failed', 'applied'), '' FROM {} \
+                ORDER BY version",
+    },
+    Shape {
+        tool: "Diesel",
+        name: "migrat",
+        columns: "version run_on",
+        key: Key::Version,
+        query: "SELECT version, 'applied', '' FROM {} ORDER BY version",
+    },
+    // `prisma migrate resolve` marks a failed row as rolled back, and may add a finished one.
+    Shape {
+        tool: "Prisma",
+        name: "",
+        columns: "migration_name finished_at rolled_back_at",
+        key: Key::Version,
+        query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), '' FROM {} \
+                WHERE rolled_back_at IS NULL ORDER BY migration_name",
+    },
+    Shape {
+        tool: "drizzle",
+        name: "migrat",
+        columns: "id hash created_at",
+        key: Key::Drizzle,
+        query: "SELECT created_at, 'applied', hash FROM {} ORDER BY created_at",
+    },
+    Shape {
+        tool: "sql-migrate",
+        name: "gorp_migrations",
+        columns: "id applied_at",
+        key: Key::Version,
+        query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
+    },
+    // Rails and many programs of their own have this table too.
+    Shape {
+        tool: "dbmate",
+        name: "migrations",
+        columns: "version",
+        key: Key::Version,
+        query: "SELECT version, 'applied', '' FROM {} ORDER BY CAST(version AS INTEGER), version",
+    },
+    Shape {
+        tool: "another tool",
+        name: "migrat",
+        columns: "name",
+        key: Key::Guess,
+        query: "SELECT name, 'applied', '' FROM {} ORDER BY CAST(name AS INTEGER), name",
+    },
+    Shape {
+        tool: "another tool",
+        name: "migrat",
+        columns: "id",
+        key: Key::Guess,
+        query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
+    },
+];
+
+/// The newest row of a version counts: older releases record a rollback as one more row. Version 0
+/// only marks the table's creation.
+const GOOSE: Shape = Shape {
+    tool: "goose",
+    name: "",
+    columns: "id version_id is_applied",
+    key: Key::Version,
+    query: "SELECT version_id, 'applied', '' FROM {} \
+            WHERE id IN (SELECT max(id) FROM {} GROUP BY version_id) \
+            AND is_applied NOT IN (0, 'false', 'f') AND version_id <> 0 ORDER BY version_id",
+};
+
+/// A history has at most this many rows, so a large table of the application is not read whole.
+const ROWS_MAX: usize = 100_000;
+
+/// Returns each history in the database, also an empty one.
+pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
+    // The columns of a virtual table cannot be read without its module.
+    let sql = "SELECT t.name, lower(c.name) FROM (SELECT name FROM sqlite_master \
+               WHERE type = 'table' AND rootpage > 0 AND name NOT GLOB '_quire_*' LIMIT -1) t, \
+               pragma_table_info(t.name) c";
+    let mut tables: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (table, column) in rows::<(String, String)>(tx, sql, params![]).await? {
+        tables.entry(table).or_default().push(column);
+    }
+
+    let mut histories = Vec::new();
+    for (table, columns) in tables {
+        let fits = |shape: &&Shape| {
+            table.to_ascii_lowercase().contains(shape.name)
+                && shape.columns.split(' ').all(|wanted| columns.iter().any(|it| it == wanted))
+        };
+        let Some(shape) = SHAPES.iter().find(fits) else { continue };
+        let rows = read_rows(tx, shape, &table).await.within(format!("the table {table:?}"))?;
+        histories.push(History { tool: shape.tool, table, key: shape.key, rows });
+    }
+    Ok(histories)
+}
+
+async fn read_rows(tx: &mut dyn Tx, shape: &Shape, table: &str) -> Result<Vec<Row>, Error> {
+    // The tools store numbers as integers, texts or blobs.
+    let sql = format!(
+        "WITH quire_history(version, outcome, checksum) AS ({} LIMIT {ROWS_MAX}) \
+         SELECT coalesce(CAST(version AS TEXT), ''), outcome, coalesce(CAST(checksum AS TEXT), '') \
+         FROM quire_history",
+        shape.query.replace("{}", &lexer::quoted(table))
+    );
+    let stored: Vec<(String, String, String)> = rows(tx, &sql, params![]).await?;
+
+    let row = |(version, outcome, checksum): (String, String, String)| {
+        let outcome = match outcome.as_str() {
+            "applied" => Outcome::Applied,
+            "up to" => Outcome::AppliedUpTo,
+            "repeated" => Outcome::Repeated,
+            _ => Outcome::Failed,
+        };
+        Row { version, outcome, checksum }
+    };
+    Ok(stored.into_iter().map(row).collect())
+}

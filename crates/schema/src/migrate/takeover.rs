@@ -1,0 +1,213 @@
+//! Compares the histories of other tools with our files, before the files run a second time.
+//!
+//! *Invariant*: a baseline is named only if exactly the files up to it are applied.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sha2::{Digest, Sha256};
+
+use super::order::Journal;
+use super::other_tools::{self, History, Key, Outcome, Row};
+use super::versions::Versions;
+use crate::database::Tx;
+use crate::error::Error;
+
+/// The files that are about to run, in their order.
+pub(crate) struct Files<'a> {
+    pub(crate) versions: Versions<'a>,
+    /// SQL of each file, if it has any.
+    pub(crate) texts: Vec<Option<&'a str>>,
+    pub(crate) journal: &'a Journal,
+}
+
+/// The words with which the caller's user goes on.
+pub(crate) struct Advice<'a> {
+    /// Returns the option that makes the file at this position the baseline.
+    pub(crate) baseline: &'a (dyn Fn(usize) -> String + Sync),
+    pub(crate) run_all: &'a str,
+}
+
+/// What other tools have done to a database.
+#[derive(Default)]
+pub(crate) struct Takeover {
+    /// Tables of all histories, also of empty ones.
+    pub(crate) tables: Vec<String>,
+    /// Tool and table of each history that has rows.
+    sources: Vec<String>,
+    /// Positions of the applied files.
+    applied: BTreeSet<usize>,
+    /// A version that has failed, with the position of its file.
+    failed: Option<(String, Option<usize>)>,
+    /// The newest version of a history, if no file has it.
+    unknown: Option<String>,
+    /// Flyway's checksum of each applied repeatable file.
+    repeated: BTreeMap<String, String>,
+}
+
+impl Takeover {
+    /// Reads the histories, except for the table `own`.
+    pub(crate) async fn read(
+        tx: &mut dyn Tx,
+        files: &Files<'_>,
+        own: &str,
+    ) -> Result<Takeover, Error> {
+        let mut takeover = Takeover::default();
+        for history in other_tools::read(tx).await? {
+            if history.table != own {
+                takeover.add(&history, files);
+            }
+        }
+        Ok(takeover)
+    }
+
+    fn add(&mut self, history: &History, files: &Files<'_>) {
+        let places = files.places(history);
+        // Such a table is a history only if it names one of the files.
+        if history.key == Key::Guess && places.iter().all(Option::is_none) {
+            return;
+        }
+        self.tables.push(history.table.clone());
+        if !history.rows.is_empty() {
+            let table = history.table.escape_debug();
+            self.sources.push(format!("{} (table {table})", history.tool));
+        }
+
+        // An unknown version before a known one is no trouble: projects remove their oldest files.
+        let mut unknown = None;
+        for (row, place) in history.rows.iter().zip(places) {
+            match (row.outcome, place) {
+                (Outcome::Failed, _) => self.failed = Some((row.version.clone(), place)),
+                (Outcome::Repeated, _) => {
+                    self.repeated.insert(row.version.clone(), row.checksum.clone());
+                }
+                // Flyway's own baseline, for one, need not be the version of a file.
+                (Outcome::AppliedUpTo, None) => {
+                    let count = files.versions.count_before(&row.version);
+                    self.applied.extend(0..count.unwrap_or(0));
+                    let has_later_file = count.is_some_and(|count| count < files.texts.len());
+                    unknown = (!has_later_file).then(|| row.version.clone());
+                }
+                (Outcome::Applied, None) => unknown = Some(row.version.clone()),
+                (outcome, Some(place)) => {
+                    let first = if outcome == Outcome::AppliedUpTo { 0 } else { place };
+                    self.applied.extend(first..=place);
+                    unknown = None;
+                }
+            }
+        }
+        self.unknown = self.unknown.take().or(unknown);
+    }
+
+    /// True when another tool has applied or begun any migration.
+    pub(crate) fn has_history(&self) -> bool {
+        !self.sources.is_empty()
+    }
+
+    /// Returns the position of the last file that another tool has applied.
+    pub(super) fn last_applied(&self) -> Option<usize> {
+        self.applied.last().copied()
+    }
+
+    /// Returns the position of the last file that is applied, or that precedes a failed one.
+    pub(super) fn last_certain(&self) -> Option<usize> {
+        let failed = self.failed.as_ref().and_then(|(_, place)| *place);
+        self.last_applied().max(failed.and_then(|place| place.checked_sub(1)))
+    }
+
+    pub(super) fn is_applied(&self, place: usize) -> bool {
+        self.applied.contains(&place)
+    }
+
+    /// True when Flyway has applied the repeatable file `name` with this text.
+    pub(super) fn is_repeated(&self, name: &str, text: &str) -> bool {
+        // Flyway's checksum leaves out the line ends.
+        let checksum = crc32fast::hash(text.replace(['\r', '\n'], "").as_bytes()).cast_signed();
+        self.repeated.get(name) == Some(&checksum.to_string())
+    }
+
+    /// Says which baseline the history implies, or why it implies none. The files before the
+    /// position `first` are in our own history.
+    pub(crate) fn explain(&self, files: &Files<'_>, first: usize, advice: &Advice<'_>) -> String {
+        let name = |place: usize| files.versions.path(place).escape_debug();
+        let baseline = advice.baseline;
+        let last = self.last_applied();
+        let hole = (first..last.unwrap_or(0)).find(|place| !self.is_applied(*place));
+
+        let finding = match (&self.failed, &self.unknown, hole, last) {
+            (Some((_, Some(place))), ..) => {
+                let undone = match place.checked_sub(1) {
+                    Some(before) => format!("pass {}", baseline(before)),
+                    None => "run all files".to_owned(),
+                };
+                format!(
+                    "which implies no baseline, because {} has failed or is dirty: complete it by \
+                     hand and pass {}, or undo it and {undone}",
+                    name(*place),
+                    baseline(*place),
+                )
+            }
+            (Some((version, None)), ..) => format!(
+                "which implies no baseline, because {version:?} has failed or is dirty: repair it \
+                 with that tool"
+            ),
+            (_, Some(version), ..) => format!(
+                "which implies no baseline, because no file has its version {version:?}: use the \
+                 folder that has it, or give the last file that the database contains as the \
+                 baseline"
+            ),
+            (_, _, Some(hole), Some(last)) => format!(
+                "which implies no baseline, because {} is applied, but the earlier {} is not: \
+                 apply the missing files with that tool, and then pass {}",
+                name(last),
+                name(hole),
+                baseline(last),
+            ),
+            (.., Some(last)) => format!(
+                "which has applied the files up to {}: pass {} to run only the later ones",
+                name(last),
+                baseline(last),
+            ),
+            (.., None) => "which has applied none of the numbered files".to_owned(),
+        };
+        let sources = self.sources.join(" and ");
+        format!("the database has the history of {sources}, {finding}; {}", advice.run_all)
+    }
+}
+
+impl Files<'_> {
+    /// Returns the position of the file of each row.
+    fn places(&self, history: &History) -> Vec<Option<usize>> {
+        let rows = history.rows.iter();
+        match history.key {
+            Key::Version => rows.map(|row| self.versions.find(&row.version)).collect(),
+            Key::Guess => rows.map(|row| self.versions.find_name(&row.version)).collect(),
+            Key::Drizzle => {
+                let mut by_hash = self.hashes();
+                rows.map(|row| self.drizzle_place(row, &mut by_hash)).collect()
+            }
+        }
+    }
+
+    /// Returns the positions of the files for each SHA-256 of a text, the last position first.
+    fn hashes(&self) -> BTreeMap<String, Vec<usize>> {
+        let mut by_hash: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (place, text) in self.texts.iter().enumerate().rev() {
+            let Some(text) = text else { continue };
+            let hash = Sha256::digest(text.as_bytes());
+            let hex: Vec<String> = hash.iter().map(|byte| format!("{byte:02x}")).collect();
+            by_hash.entry(hex.concat()).or_default().push(place);
+        }
+        by_hash
+    }
+
+    /// The journal comes first, because drizzle lets a project edit an applied file.
+    fn drizzle_place(
+        &self,
+        row: &Row,
+        by_hash: &mut BTreeMap<String, Vec<usize>>,
+    ) -> Option<usize> {
+        let by_hash = by_hash.get_mut(&row.checksum).and_then(Vec::pop);
+        let listed = row.version.parse().ok().and_then(|time| self.journal.file_created_at(time));
+        listed.and_then(|name| self.versions.find_name(name)).or(by_hash)
+    }
+}

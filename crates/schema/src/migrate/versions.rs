@@ -1,0 +1,82 @@
+//! Finds the file that a version means: one in another tool's history, or the one of `--baseline`.
+//!
+//! *Invariant*: a name counts before a number, and our reading of a number before a tool's.
+
+use std::collections::BTreeMap;
+
+use super::number::{self, Number};
+
+/// The files of a folder or a module, in the order in which they run.
+pub(crate) struct Versions<'a> {
+    paths: Vec<&'a str>,
+    by_name: BTreeMap<&'a str, usize>,
+    by_number: BTreeMap<Number, usize>,
+    /// Numbers as other tools read them. `None` if several files have that number.
+    by_alias: BTreeMap<Number, Option<usize>>,
+}
+
+impl<'a> Versions<'a> {
+    pub(crate) fn of(paths: Vec<&'a str>) -> Versions<'a> {
+        let mut by_name = BTreeMap::new();
+        let mut by_number = BTreeMap::new();
+        let mut by_alias = BTreeMap::new();
+        for (index, path) in paths.iter().copied().enumerate() {
+            // What several files share, such as their directory, means the last of them.
+            by_name.insert(path, index);
+            by_name.insert(path.strip_suffix(".sql").unwrap_or(path), index);
+            let is_flyway = number::is_flyway(path);
+            if let Some((directory, _)) = path.split_once('/').filter(|_| !is_flyway) {
+                by_name.insert(directory, index);
+            }
+            let Some(number) = Number::of(path) else { continue };
+            by_number.insert(number.outer(), index);
+
+            // goose and dbmate read only the first digits. Diesel drops the dashes of a date.
+            let digits = number::split_digits(path).0;
+            let diesel = path.split('_').next().unwrap_or(path).replace('-', "");
+            let aliases = if is_flyway {
+                [Some(number.trimmed()), None]
+            } else {
+                [Number::of(digits), Number::of(&diesel)]
+            };
+            for alias in aliases.into_iter().flatten() {
+                let known = by_alias.entry(alias).or_insert(Some(index));
+                *known = known.filter(|other| *other == index);
+            }
+            by_number.insert(number, index);
+        }
+        Versions { paths, by_name, by_number, by_alias }
+    }
+
+    pub(crate) fn path(&self, index: usize) -> &'a str {
+        self.paths[index]
+    }
+
+    pub(crate) fn find_name(&self, name: &str) -> Option<usize> {
+        self.by_name.get(name).copied()
+    }
+
+    /// Returns the position of the file with this name or number.
+    pub(crate) fn find(&self, version: &str) -> Option<usize> {
+        if let Some(index) = self.find_name(version) {
+            return Some(index);
+        }
+        let number = Number::of(version)?;
+        match self.by_number.get(&number) {
+            Some(index) => Some(*index),
+            None => *self.by_alias.get(&number.trimmed())?,
+        }
+    }
+
+    /// Returns how many files come before a version that no file has. `None` if it is no number.
+    pub(super) fn count_before(&self, version: &str) -> Option<usize> {
+        let later = self.by_number.range(Number::of(version)?..).map(|(_, index)| *index);
+        Some(later.min().unwrap_or(self.paths.len()))
+    }
+
+    /// Returns the value of `--baseline` that means this file.
+    pub(crate) fn baseline(&self, index: usize) -> String {
+        let spelled = number::spelled(self.path(index));
+        if self.find(&spelled) == Some(index) { spelled } else { self.path(index).to_owned() }
+    }
+}

@@ -1,0 +1,249 @@
+//! Judges the comments between statements, in a file that has no marker of a tool.
+//!
+//! The Node packages sqlite and node-pg-migrate, and Play, use the plain pair `-- Up` and
+//! `-- Down`. Any other comment skips nothing, but may leave a doubt.
+//!
+//! *Invariant*: a comment within a statement is no heading.
+
+use std::collections::BTreeSet;
+
+use super::{Suspect, is_comment, words};
+use crate::statement::{self, Use, is_listed};
+use quire_client::sql::{self, lexer};
+
+/// Words that may head a down section.
+const DOWN: &str = "down downs downgrade rollback undo revert reverse";
+
+/// Words that may head a down section, but only the SQL after them can tell.
+const MORE_DOWN: &str = "backward backwards teardown unapply uninstall";
+
+/// Words that make two comments a pair, if the comments differ in nothing else.
+const OPPOSITES: [(&str, &str); 5] = [
+    ("up", "down"),
+    ("ups", "downs"),
+    ("upgrade", "downgrade"),
+    ("forward", "backward"),
+    ("forwards", "backwards"),
+];
+
+/// A longer comment is prose.
+const SHORT_WORDS_MAX: usize = 6;
+
+/// Comment between statements that has SQL after it.
+struct Heading<'a> {
+    text: &'a str,
+    start: usize,
+    /// Words in lower case, without those such as "migration".
+    words: Vec<String>,
+    /// True before the file's first statement.
+    is_leading: bool,
+    /// False when the comment follows a statement on its line, or goes on with a sentence.
+    stands_alone: bool,
+}
+
+impl Heading<'_> {
+    /// True when the comment is only one of the words in `list`.
+    fn is(&self, list: &str) -> bool {
+        let word = match self.words.as_slice() {
+            [word] => word,
+            [tool, word] if is_listed(tool, "goose migrate") => word,
+            _ => return false,
+        };
+        is_listed(word, list) && self.can_head()
+    }
+
+    /// False for a remark, and for a statement that was commented out.
+    fn can_head(&self) -> bool {
+        self.stands_alone && !self.text.trim_end().ends_with(';')
+    }
+
+    /// True for a short comment with a word such as "undo".
+    fn mentions_down(&self) -> bool {
+        let is_down = |word: &String| is_listed(word, DOWN) || is_listed(word, MORE_DOWN);
+        self.words.len() <= SHORT_WORDS_MAX && self.words.iter().any(is_down)
+    }
+
+    /// True for the form of an unknown tool's marker: `+tool Down`, `@down`, `tool:down`.
+    fn looks_like_marker(&self) -> bool {
+        let text = self.text.trim_start_matches(['-', '/', '*', ' ', '\t']).to_ascii_lowercase();
+        let has_sign = text.starts_with(['+', '@', '!']) || text.contains(":down");
+        match self.words.as_slice() {
+            [word] => word == "down" && has_sign,
+            [tool, word] => {
+                word == "down" && (has_sign || is_listed(tool, "goose migrate micrate"))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the words of the comment that would head the up section of this one.
+    fn opposite(&self) -> Option<Vec<String>> {
+        let turn = |word: &String| {
+            let pair = OPPOSITES.iter().find(|(_, down)| down == word);
+            pair.map_or_else(|| word.clone(), |(up, _)| (*up).to_owned())
+        };
+        let opposite: Vec<String> = self.words.iter().map(turn).collect();
+        (opposite != self.words && opposite.len() <= SHORT_WORDS_MAX).then_some(opposite)
+    }
+}
+
+fn headings(text: &str) -> Vec<Heading<'_>> {
+    let mut found = Vec::new();
+    let mut gap_start = 0;
+    for piece in sql::pieces(text) {
+        let gap = &text[gap_start..piece.start];
+        let is_leading = gap_start == 0;
+        let mut open_sentence_end = None;
+
+        for comment in lexer::with_comments(gap).filter(|token| is_comment(token)) {
+            let start = lexer::offset(text, comment);
+            let before = text[..start].trim_end_matches([' ', '\t', '\u{feff}']);
+            let begins_line = is_leading || before.ends_with('\n');
+            let mut words = words(comment);
+            let is_lower_case =
+                comment.trim_start_matches(['-', ' ']).starts_with(char::is_lowercase);
+            let continues_prose = is_lower_case && open_sentence_end == Some(before.len());
+            let is_open = words.len() > 3 && comment.trim_end().ends_with(char::is_alphanumeric);
+            open_sentence_end = is_open.then_some(start + comment.len());
+
+            words.retain(|word| !is_listed(word, "migration section script"));
+            let stands_alone = begins_line && !continues_prose;
+            found.push(Heading { text: comment, start, words, is_leading, stands_alone });
+        }
+        gap_start = piece.start + piece.text.len();
+    }
+    found
+}
+
+fn begins_with_up(headings: &[Heading<'_>]) -> bool {
+    headings.iter().any(|heading| heading.is_leading && heading.is("up ups upgrade"))
+}
+
+/// Returns the position of the heading that certainly begins a down section.
+pub(super) fn down_heading(text: &str) -> Option<usize> {
+    let headings = headings(text);
+    if !begins_with_up(&headings) {
+        return None;
+    }
+    let heading = match headings.iter().find(|heading| heading.is("down downs")) {
+        Some(heading) => heading,
+        // `-- Downgrade` may be about a customer's plan, so the SQL must confirm such a word.
+        None => {
+            let undoing = last_undoing(text)?;
+            let mut others = headings.iter().filter(|heading| heading.is(DOWN));
+            others.next().filter(|first| first.start < undoing && others.next().is_none())?
+        }
+    };
+    let is_up_again = |later: &Heading<'_>| later.start > heading.start && later.is("up ups");
+    (!headings.iter().any(is_up_again)).then_some(heading.start)
+}
+
+/// Returns the first comment that likely begins a down section, or else the first that may.
+pub(super) fn suspect(text: &str) -> Option<Suspect> {
+    let headings = headings(text);
+    let has_up = begins_with_up(&headings);
+    let undoing = last_undoing(text);
+
+    let mut first = None;
+    let mut earlier = BTreeSet::new();
+    for heading in &headings {
+        let is_undone = !heading.is_leading && undoing.is_some_and(|at| at > heading.start);
+        let is_likely = is_undone || heading.looks_like_marker();
+        let has_opposite = heading.opposite().is_some_and(|words| earlier.contains(&words));
+        let first_word = heading.words.first().map_or("", String::as_str);
+
+        // A first comment describes the file, which may undo an earlier one.
+        let is_description = heading.is_leading && !has_up;
+        let reads_as_heading = heading.is(DOWN)
+            || heading.looks_like_marker()
+            || has_opposite && !heading.is_leading
+            || says_only_down(heading.text) && !is_description
+            || first_word == "down" && has_up
+            || is_listed(first_word, DOWN) && is_undone;
+        // Liquibase keeps each down statement in a comment.
+        let is_liquibase = heading.text.starts_with("--rollback ") && heading.words.len() > 1;
+
+        let is_suspect =
+            heading.can_head() && reads_as_heading || is_undone && heading.mentions_down();
+        if is_suspect && !is_liquibase {
+            if is_likely {
+                return Some(Suspect { start: heading.start, is_likely });
+            }
+            first = first.or(Some(Suspect { start: heading.start, is_likely }));
+        }
+        earlier.insert(&heading.words);
+    }
+    first
+}
+
+/// Judges the comment at `start` by the SQL after it. Without any, there is no doubt.
+pub(super) fn suspect_at(text: &str, start: usize) -> Option<Suspect> {
+    let is_likely = last_undoing(text).is_some_and(|at| at > start);
+    let is_between = !sql::is_blank(&text[..start]) && !sql::is_blank(&text[start..]);
+    is_between.then_some(Suspect { start, is_likely })
+}
+
+/// True when the first phrase of a comment says no more than "down", as in `To roll back: ...`.
+fn says_only_down(comment: &str) -> bool {
+    const FILLERS: &str = "above back begin below change changes here how it migrate migration \
+                           migrations part run script section sql start statements step steps the \
+                           this to";
+    let mut text = comment.to_ascii_lowercase();
+    text = text.replace("roll back", "rollback").replace("roll-back", "rollback");
+    for end in [" -", " for ", " of "] {
+        text = text.replace(end, ":");
+    }
+
+    let is_word = |word: &&str| word.contains(char::is_alphabetic) && !is_listed(word, FILLERS);
+    for phrase in text.split(|c: char| ":;,.([/=|–—\n".contains(c)) {
+        let words: Vec<&str> =
+            phrase.split(|c: char| !c.is_alphanumeric()).filter(is_word).collect();
+        if !words.is_empty() {
+            return words.iter().all(|word| is_listed(word, DOWN));
+        }
+    }
+    false
+}
+
+/// Returns the position of the last statement that drops what the file has created for good.
+fn last_undoing(text: &str) -> Option<usize> {
+    let mut created = BTreeSet::new();
+    let mut last = None;
+    for piece in sql::pieces(text) {
+        // A table that the file reads is a helper, which an up section drops too.
+        for (how, table) in statement::tables(piece.text) {
+            if how == Use::Read {
+                created.remove(&table.to_ascii_lowercase());
+            }
+        }
+        match definition(piece.text) {
+            Some((Change::Create, name)) => {
+                created.insert(name);
+            }
+            Some((Change::Drop, name)) if created.contains(&name) => last = Some(piece.start),
+            _ => {}
+        }
+    }
+    last
+}
+
+enum Change {
+    Create,
+    Drop,
+}
+
+/// Returns the object that a statement creates or drops, in lower case. A column is `table.column`.
+fn definition(statement: &str) -> Option<(Change, String)> {
+    const SKIPPED: &str = "UNIQUE VIRTUAL TABLE VIEW INDEX TRIGGER COLUMN IF NOT EXISTS main .";
+    let tokens = lexer::tokens(statement).filter(|token| !is_listed(token, SKIPPED)).take(4);
+    let tokens: Vec<String> = tokens.map(|it| lexer::unquote(it).to_ascii_lowercase()).collect();
+    let tokens: Vec<&str> = tokens.iter().map(String::as_str).collect();
+    match tokens.as_slice() {
+        ["create", "temp" | "temporary", ..] => None,
+        ["create", name, ..] => Some((Change::Create, (*name).to_owned())),
+        ["drop", name, ..] => Some((Change::Drop, (*name).to_owned())),
+        ["alter", table, "add", column] => Some((Change::Create, format!("{table}.{column}"))),
+        ["alter", table, "drop", column] => Some((Change::Drop, format!("{table}.{column}"))),
+        _ => None,
+    }
+}

@@ -1,0 +1,159 @@
+//! Finds the comments with which known tools mark the sections of a file.
+//!
+//! | tool | up | down |
+//! |---|---|---|
+//! | goose, sql-migrate, micrate | `-- +goose Up`, `+migrate`, `+micrate` | `-- +goose Down` |
+//! | dbmate | `-- migrate:up` | `-- migrate:down` |
+//! | tern | | `---- create above / drop below ----` |
+//! | MyBatis, dbdeploy | | `-- //@UNDO` |
+//!
+//! *Invariant*: a marker within a string of the up section is data.
+
+use std::ops::Range;
+
+use super::{Suspect, headings, is_comment};
+use quire_client::sql::lexer;
+
+/// Names that follow `+` in a marker.
+const TOOLS: [&str; 3] = ["goose", "migrate", "micrate"];
+
+/// Other words that these tools accept after their name, without their blanks.
+const ANNOTATIONS: [&str; 4] = ["statementbegin", "notransaction", "envsubon", "envsuboff"];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Marker {
+    Up,
+    Down,
+    StatementEnd,
+    /// A tool's name with a word that the tool does not know, such as `+goose Dwon`.
+    Misspelled,
+}
+
+impl Marker {
+    fn of(comment: &str) -> Option<Marker> {
+        // A comment of several lines may hold a section that was commented out.
+        if comment.trim_end().contains(['\n', '\r']) {
+            return None;
+        }
+        let is_frame = |c: char| "-/*".contains(c) || c.is_whitespace();
+        let text = comment.trim_matches(is_frame).to_ascii_lowercase();
+        let letters: String = text.chars().filter(|c| c.is_alphanumeric()).collect();
+
+        if let Some(annotation) = text.strip_prefix('+') {
+            let annotation = annotation.trim_start();
+            let command = TOOLS.iter().find_map(|tool| annotation.strip_prefix(tool))?;
+            return Marker::of_command(command);
+        }
+        // With a blank after the colon it may be prose: `Migrate: down payments move to cents`.
+        if let Some(command) = text.strip_prefix("migrate:")
+            && command.starts_with(char::is_alphabetic)
+        {
+            let is_prose = |it: &Marker| *it == Marker::Misspelled && command.contains(' ');
+            return Marker::of_command(command).filter(|marker| !is_prose(marker));
+        }
+        match letters.as_str() {
+            "migrateup" | "gooseup" if text.contains(':') => Some(Marker::Up),
+            "migratedown" | "goosedown" if text.contains(':') => Some(Marker::Down),
+            "createabovedropbelow" => Some(Marker::Down),
+            "undo" if text.starts_with('@') => Some(Marker::Down),
+            "statementbreakpoint" => Some(Marker::StatementEnd),
+            _ => None,
+        }
+    }
+
+    /// Reads what follows a tool's name. Options may follow the direction.
+    fn of_command(command: &str) -> Option<Marker> {
+        let words = command.split(|c: char| !c.is_alphanumeric());
+        let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+        let joined = words.concat();
+        match words.first() {
+            Some(&"up") => Some(Marker::Up),
+            Some(&"down") => Some(Marker::Down),
+            _ if joined == "statementend" => Some(Marker::StatementEnd),
+            _ if ANNOTATIONS.contains(&joined.as_str()) => None,
+            _ => Some(Marker::Misspelled),
+        }
+    }
+}
+
+/// What the markers of a file say. Positions are in bytes.
+#[derive(Default)]
+pub(super) struct Marked {
+    /// Down sections, each from the end of its marker.
+    pub(super) down: Vec<Range<usize>>,
+    /// Markers that end a statement which has no semicolon.
+    pub(super) statement_ends: Vec<usize>,
+    ups: Vec<usize>,
+    misspelled: Option<usize>,
+}
+
+impl Marked {
+    pub(super) fn has_sections(&self) -> bool {
+        !self.ups.is_empty() || !self.down.is_empty()
+    }
+
+    /// Returns the place where the author may have meant to write the marker of a down section.
+    pub(super) fn suspect(&self, text: &str) -> Option<Suspect> {
+        if !self.down.is_empty() {
+            return None;
+        }
+        if let Some(start) = self.misspelled {
+            return headings::suspect_at(text, start);
+        }
+        if self.ups.is_empty() {
+            return None;
+        }
+        // The up marker was copied and not changed, or the down marker lacks the tool's name.
+        let repeated = self.ups.get(1).and_then(|start| headings::suspect_at(text, *start));
+        let is_likely = |suspect: &Suspect| suspect.is_likely;
+        repeated.filter(is_likely).or_else(|| headings::suspect(text).filter(is_likely))
+    }
+}
+
+pub(super) fn find(text: &str) -> Marked {
+    let mut marked = Marked::default();
+    let mut rest = text;
+    while let Some(start) = read_up_section(text, rest, &mut marked) {
+        let end = start + down_section_bytes(&text[start..]);
+        marked.down.push(start..end);
+        rest = &text[end..];
+    }
+    marked
+}
+
+/// Notes the markers in `rest`, the end of `text`, until a down section. Returns its position.
+fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize> {
+    let mut is_in_statement = false;
+    for token in lexer::with_comments(rest) {
+        if !is_comment(token) {
+            is_in_statement = token != ";";
+            continue;
+        }
+        let Some(marker) = Marker::of(token) else { continue };
+        let start = lexer::offset(text, token);
+
+        if is_in_statement && matches!(marker, Marker::Down | Marker::StatementEnd) {
+            marked.statement_ends.push(start);
+            is_in_statement = false;
+        }
+        match marker {
+            Marker::Up => marked.ups.push(start),
+            Marker::Down => return Some(start + token.len()),
+            Marker::Misspelled => marked.misspelled = marked.misspelled.or(Some(start)),
+            Marker::StatementEnd => {}
+        }
+    }
+    None
+}
+
+/// Returns the length of the down section at the start of `text`.
+///
+/// The section is read by lines, as the tools do. It may be prose, and the quote in "can't be
+/// undone" must not hide the next up section.
+fn down_section_bytes(text: &str) -> usize {
+    let begins_up = |line: &str| {
+        let line = line.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        is_comment(line) && Marker::of(line) == Some(Marker::Up)
+    };
+    text.split_inclusive('\n').take_while(|line| !begins_up(line)).map(str::len).sum()
+}

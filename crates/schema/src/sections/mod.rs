@@ -1,0 +1,169 @@
+//! The one reader of the sections of an SQL file, for the gate and for `quire migrate`.
+//!
+//! Many tools keep a change (the *up section*) and the SQL that undoes it (the *down section*) in
+//! one file, with a comment between them. SQLite knows nothing of that, and would run both.
+//!
+//! | file | content |
+//! |---|---|
+//! | `markers` | the comments of known tools, such as `-- +goose Down` |
+//! | `headings` | plain comments such as `-- Down`, and those that leave a doubt |
+//! | `overrides` | the file `down-sections`, which settles a file without an edit |
+//!
+//! *Invariant*: a down section becomes blanks, so each statement keeps its line. No string of the
+//! up section changes.
+
+mod headings;
+mod markers;
+pub(crate) mod overrides;
+
+use std::ops::Range;
+
+use quire_client::sql;
+
+/// How to find the down section of a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum DownSection {
+    #[default]
+    ByComments,
+    /// The whole file runs, whatever its comments say.
+    Absent,
+    /// The section runs from this line, counted from 1, to the end of the file.
+    FromLine(usize),
+}
+
+/// Reason to think that SQL which would run is a down section.
+#[derive(Clone, Debug)]
+pub(crate) struct Doubt {
+    /// The cause, and the way to settle it.
+    pub(crate) text: String,
+    /// True when there is more evidence than the wording of a comment.
+    pub(crate) is_likely: bool,
+}
+
+/// Comment that may begin a down section.
+struct Suspect {
+    /// Position in the text, in bytes.
+    start: usize,
+    is_likely: bool,
+}
+
+/// A file without its down section.
+#[derive(Clone, Debug)]
+pub(crate) struct Sections {
+    /// The SQL that runs. It includes the part that is in doubt.
+    pub(crate) up: String,
+    /// True when SQL was left out.
+    pub(crate) has_down: bool,
+    pub(crate) doubt: Option<Doubt>,
+}
+
+impl Sections {
+    /// Reads the text of the file `name`.
+    pub(crate) fn of(name: &str, text: &str, down: DownSection) -> Sections {
+        match down {
+            DownSection::ByComments => Sections::by_comments(name, text),
+            DownSection::Absent => Sections::without(text, &[]),
+            DownSection::FromLine(line) => {
+                let before = text.split_inclusive('\n').take(line.saturating_sub(1));
+                let mut sections = Sections::until(text, before.map(str::len).sum());
+                // With a mistyped line, the real down section would run.
+                if !sections.has_down {
+                    let text =
+                        format!("its down section cannot begin in line {line}: no SQL follows");
+                    sections.doubt = Some(Doubt { text, is_likely: true });
+                }
+                sections
+            }
+        }
+    }
+
+    fn by_comments(name: &str, text: &str) -> Sections {
+        let marked = markers::find(text);
+        let mut sections = Sections::without(text, &marked.down);
+
+        // In a file with a tool's markers, the tool decides. Other comments are only comments.
+        let suspect = if marked.has_sections() {
+            marked.suspect(text)
+        } else if let Some(start) = headings::down_heading(text) {
+            sections = Sections::until(text, start);
+            None
+        } else {
+            marked.suspect(text).or_else(|| headings::suspect(text))
+        };
+
+        // The tools end a statement at these comments, even without a semicolon.
+        for start in marked.statement_ends {
+            if sections.up.get(start..start + 2) == Some("--") {
+                let line = sections.up[start..].lines().next().map_or(0, str::len);
+                let end = ";".to_owned() + &" ".repeat(line - 1);
+                sections.up.replace_range(start..start + line, &end);
+            }
+        }
+
+        sections.doubt = suspect.map(|suspect| suspect.explain(name, text));
+        if name.to_ascii_lowercase().ends_with(".down.sql") {
+            let text = format!(
+                "its name is that of a down file: move it out of the folder, or to run it, write \
+                 `{name} none` into the file {} beside it",
+                overrides::FILE
+            );
+            sections.doubt = Some(Doubt { text, is_likely: true });
+        }
+        sections
+    }
+
+    fn until(text: &str, end: usize) -> Sections {
+        Sections::without(text, std::slice::from_ref(&(end..text.len())))
+    }
+
+    fn without(text: &str, down: &[Range<usize>]) -> Sections {
+        let has_down = down.iter().any(|range| !sql::is_blank(&text[range.clone()]));
+        Sections { up: blank(text, down), has_down, doubt: None }
+    }
+}
+
+impl Suspect {
+    fn explain(&self, name: &str, text: &str) -> Doubt {
+        let line = text[..self.start].matches('\n').count() + 1;
+        let text = format!(
+            "line {line} may begin a down section: write `-- migrate:down` if it does, and \
+             otherwise reword the comment; for a released file, write `{name} {line}` (it does) \
+             or `{name} none` (it does not) into the file {} beside it",
+            overrides::FILE
+        );
+        Doubt { text, is_likely: self.is_likely }
+    }
+}
+
+/// Replaces the `ranges` of `text`, which are in order, by blanks. Line ends stay.
+pub(crate) fn blank(text: &str, ranges: &[Range<usize>]) -> String {
+    let mut kept = String::with_capacity(text.len());
+    for range in ranges {
+        kept += &text[kept.len()..range.start];
+        let bytes = text[range.clone()].bytes();
+        kept.extend(bytes.map(|byte| if byte == b'\n' { '\n' } else { ' ' }));
+    }
+    let rest = &text[kept.len()..];
+    kept + rest
+}
+
+fn is_comment(token: &str) -> bool {
+    token.starts_with("--") || token.starts_with("/*")
+}
+
+/// Returns the words of a comment in lower case. `gooseDown` is two words.
+fn words(comment: &str) -> Vec<String> {
+    let mut spaced = String::with_capacity(comment.len());
+    let mut follows_lower_case = false;
+    for c in comment.chars() {
+        if c.is_uppercase() && follows_lower_case {
+            spaced.push(' ');
+        }
+        follows_lower_case = c.is_lowercase();
+        spaced.push(if c.is_alphanumeric() { c.to_ascii_lowercase() } else { ' ' });
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,65 @@
+//! The file `down-sections` of a folder. A released file cannot be edited, because databases store
+//! its digest. So this file says where its down section begins, or that it has none:
+//!
+//! ```text
+//! 0002_stock.sql none
+//! 0005_price.sql 12
+//! ```
+//!
+//! *Invariant*: each line takes effect, or is an error.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::DownSection;
+use crate::error::{Error, failed};
+
+pub(crate) const FILE: &str = "down-sections";
+
+/// Returns the down section of each listed file. A folder without the file lists none.
+pub(crate) fn read(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
+    let path = dir.join(FILE);
+    let text = match quire_text::read_lines(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return check_name(dir),
+        Err(error) => return Err(failed(&path, &error)),
+    };
+
+    let mut listed = BTreeMap::new();
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let refused =
+            |cause: &str| Error::File(format!("{}: line {number} {cause}", path.display()));
+        let Some((name, down)) = parse(line) else {
+            return Err(refused("must be a file's name, and then `none` or the number of a line"));
+        };
+        if !dir.join(name).is_file() {
+            return Err(refused(&format!("names {name:?}, which is no file of the folder")));
+        }
+        if listed.insert(name.to_owned(), down).is_some() {
+            return Err(refused(&format!("names {name:?} again")));
+        }
+    }
+    Ok(listed)
+}
+
+/// Refuses the name that some editors give the file, because it would be ignored.
+fn check_name(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
+    let wrong = dir.join(format!("{FILE}.txt"));
+    if wrong.exists() {
+        return Err(Error::File(format!("{}: rename it to {FILE}", wrong.display())));
+    }
+    Ok(BTreeMap::new())
+}
+
+fn parse(line: &str) -> Option<(&str, DownSection)> {
+    let (name, value) = line.rsplit_once(char::is_whitespace)?;
+    let down = if value.eq_ignore_ascii_case("none") {
+        DownSection::Absent
+    } else {
+        DownSection::FromLine(value.parse().ok().filter(|line| *line > 0)?)
+    };
+    Some((name.trim_end().trim_start_matches("./"), down))
+}

@@ -1,0 +1,100 @@
+//! In these texts, `$` is a statement of the up section, and `!` one of the down section.
+
+use super::{DownSection, Sections};
+use quire_client::sql;
+
+const UP: &str = "CREATE TABLE t(n)";
+const DOWN: &str = "DROP TABLE t";
+
+fn read(text: &str) -> Sections {
+    let text = text.replace('$', UP).replace("!;", &format!("{DOWN};"));
+    Sections::of("1.sql", &text, DownSection::ByComments)
+}
+
+fn statements(sections: &Sections) -> Vec<&str> {
+    sql::pieces(&sections.up)
+        .map(|piece| piece.text.trim_end_matches([';', '\n', '\r', ' ']))
+        .collect()
+}
+
+/// A down section ran, because its marker was another tool's, or had a slip.
+#[test]
+fn the_marker_of_each_tool_skips_its_section() {
+    for text in [
+        "-- +goose Up\n$;\n-- +goose Down\n!;",
+        "--+GOOSE UP\n$;\n--\t+goose\u{a0}down\n!;",
+        "-- +goose Up\n$;\n-- +gooseDown\n!;",
+        "-- +goose Up\n$; -- + goose Down\n!;",
+        "-- +micrate Up\n$;\n-- +micrate Down\n!;",
+        "-- +migrate Down notransaction\n!;\nIt can't be undone.\n-- +migrate Up\n$;",
+        "-- migrate:up transaction:false\n$\n-- migrate:down transaction:false\n!;",
+        "-- migrate: up\n$;\n-- migrate: down\n!;",
+        "$;\n---- create above / drop below ----\n!;",
+        "-- // create t\n$;\n-- //@UNDO\n!;",
+        "-- Up\n$;\n-- Down\n!;",
+        "-- Up Migration\n$;\n/*\n * Down Migration\n */\n!;",
+        "-- !Ups\n$;\n-- !Downs\n!;",
+        "-- Upgrade\n$;\n-- Downgrade\n!;",
+    ] {
+        for text in [text.to_owned(), format!("\u{feff}{}", text.replace('\n', " \r\n"))] {
+            let sections = read(&text);
+            assert_eq!(statements(&sections), [UP], "{text}");
+            assert!(sections.has_down && sections.doubt.is_none(), "{text}");
+            assert_eq!(sections.up.lines().count(), text.lines().count(), "{text}");
+        }
+    }
+}
+
+/// An ordinary comment was taken for a marker, and the statements after it were skipped.
+#[test]
+fn an_ordinary_comment_skips_nothing() {
+    for text in [
+        "-- +goose Up\n$;\n-- Downgrade\n$;\n-- +goose Down\n!;",
+        "-- +goose Up\n$;\n-- Down\n$;",
+        "-- +goose Up\n$;\n-- Rounds each price\n-- down to the cent.\n$;\n-- +goose Down\n!;",
+        "-- +goose Up\n-- +goose StatementBegin\n$\n-- +goose StatementEnd\n$;",
+        "-- migrate:up\n$\n-- migrate:down\n!;\n-- migrate:up\n$\n-- migrate:down\n!;",
+        "-- Up\n$;\n-- Downgrade\n$;\n-- Down\n!;",
+        "-- Up\n$;\n-- Each price is now rounded\n-- down.\n$;",
+        "$;\n-- Migrate: down payments are in cents\n$;",
+        "$;\n/*\n-- +goose Down\n!;\n*/\n$;",
+        "-- Upload\n$;\n-- Download\n$;",
+        "$;\n-- ROLLBACK;\n--rollback DROP TABLE t\n$;",
+        "$\n--> statement-breakpoint\n$",
+    ] {
+        let sections = read(text);
+        assert_eq!(
+            statements(&sections).iter().filter(|it| it.starts_with(UP)).count(),
+            2,
+            "{text}"
+        );
+        assert_eq!(statements(&sections).len(), 2, "{text}");
+        assert!(sections.doubt.is_none(), "{text}");
+    }
+}
+
+/// Each of these ran a down section without a word, or skipped SQL on a guess.
+#[test]
+fn an_unknown_heading_is_in_doubt() {
+    for (text, is_likely) in [
+        ("-- +dbx Up\n$;\n-- +dbx Down\nDELETE FROM t;", true),
+        ("-- schema up\n$;\n-- schema down\n!;", true),
+        ("-- forward\n$;\n-- backward\n!;", true),
+        ("-- +goose Up\n$;\n-- +goose Dwon\n!;", true),
+        ("-- +goose Up\n$;\n-- +goose Up\n!;", true),
+        ("-- +goose Up\n$;\n-- Down\n!;", true),
+        ("\nALTER TABLE t ADD c;\n-- Revert with care\nALTER TABLE \"t\" DROP COLUMN c;", true),
+        ("-- Up\n$;\n-- Down\n!;\n-- Up\n$;", true),
+        ("-- Apply\n$;\n-- Unapply\n!;", true),
+        ("-- Up\n\n$; -- Down\n!;", true),
+        ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
+        ("-- round up\n$;\n-- round down\nUPDATE t SET n = 1;", false),
+        ("-- Upgrade\n$;\n-- Downgrade\nUPDATE t SET n = 1;", false),
+    ] {
+        let sections = read(text);
+        let doubt = sections.doubt.expect(text);
+        assert!(doubt.text.starts_with("line 3 may begin a down section"), "{text}");
+        assert_eq!(doubt.is_likely, is_likely, "{text}");
+        assert!(!sections.has_down, "{text}");
+    }
+}

@@ -1,0 +1,112 @@
+//! Updates that were written for another tool: their down sections, and that tool's history.
+
+use quire_disk::Disk as _;
+use quire_fake_disk::FakeDisk;
+use quire_schema::{Module, PATCH_FILE, Schema, Status};
+use std::sync::Arc;
+
+use super::adoption::{app, ensure, local, node};
+use super::support::{execute, select};
+
+const STOCK: &str = "-- +goose Up\nCREATE TABLE stock(n);\n-- +goose Down\nDROP TABLE stock;\n";
+const FILL: &str = "INSERT INTO stock VALUES (1)";
+const ROWS: &str = "SELECT n FROM stock";
+
+/// The gate ran the whole file, so the table was gone when it logged that the update is applied.
+#[tokio::test]
+async fn no_way_in_runs_a_down_section() {
+    let embedded = local();
+    ensure(node(&embedded, 1, app(&[STOCK, FILL]))).await.unwrap();
+
+    let scripted = local();
+    execute(&*scripted, STOCK).await;
+
+    let flattened = local();
+    let mut schema = Schema::of([app(&[""])]).unwrap();
+    schema.fresh(STOCK);
+    schema.ensure(&*flattened).await.unwrap();
+
+    let patched = local();
+    let disk = FakeDisk::new();
+    quire_disk::replace(&disk, PATCH_FILE, STOCK.as_bytes()).unwrap();
+    ensure(node(&patched, 1, app(&[])).file_system(Arc::new(disk.clone()))).await.unwrap();
+    assert!(!disk.exists(PATCH_FILE).unwrap());
+
+    assert_eq!(select(&*embedded, ROWS).await, ["1"]);
+    for database in [scripted, flattened, patched] {
+        assert_eq!(select(&*database, "SELECT count(*) FROM stock").await, ["0"]);
+    }
+}
+
+/// A comment's wording must not stop a new cluster of a released build. But if the SQL after it
+/// undoes the file, a node must not report that the update is applied.
+#[tokio::test]
+async fn a_doubt_stops_a_node_only_with_evidence() {
+    let worded = format!("-- round up\nCREATE TABLE stock(n);\n-- round down\n{FILL}");
+    let database = local();
+    ensure(node(&database, 1, app(&[&worded]))).await.unwrap();
+    assert_eq!(select(&*database, ROWS).await, ["1"]);
+
+    let mut strict = Schema::of([app(&[&worded])]).unwrap();
+    strict.strict();
+    let error = strict.ensure(&*local()).await.unwrap_err().to_string();
+    assert!(error.contains("0001_a.sql: line 3 may begin a down section"), "{error}");
+
+    let unknown = app(&[&STOCK.replace("goose", "dbx"), FILL]);
+    let database = local();
+    let error = ensure(node(&database, 1, unknown.clone())).await.unwrap_err();
+    assert!(error.contains("line 3 may begin a down section"), "{error}");
+    let settled = unknown.clone().with_down_section("0001_a.sql", Some(3)).unwrap();
+    ensure(node(&database, 1, settled)).await.unwrap();
+    assert_eq!(select(&*database, ROWS).await, ["1"]);
+    assert_eq!(ensure(node(&database, 1, unknown)).await, Ok(Status::Ready), "it is applied");
+
+    let down_file = Module::files("app", [("0001_a.down.sql", "DROP TABLE IF EXISTS stock")]);
+    let error = ensure(node(&local(), 1, down_file.unwrap())).await.unwrap_err();
+    assert!(error.contains("its name is that of a down file"), "{error}");
+}
+
+/// The digest covers the whole file, so an edit of the down section is noticed too.
+#[tokio::test]
+async fn the_digest_covers_the_down_section() {
+    let database = local();
+    ensure(node(&database, 1, app(&[STOCK]))).await.unwrap();
+    let edited = STOCK.replace("DROP TABLE", "DELETE FROM");
+    let error = ensure(node(&database, 1, app(&[&edited]))).await.unwrap_err();
+    assert!(error.contains("was edited"), "{error}");
+}
+
+/// While a node waits with a down section, a migration that does not know the trigger fails.
+#[tokio::test]
+async fn a_waiting_node_holds_back_earlier_releases() {
+    let database = local();
+    let triggers = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND tbl_name <> 'nodes'";
+    for id in [1, 2] {
+        ensure(node(&database, id, app(&[]))).await.unwrap();
+    }
+    assert_eq!(ensure(node(&database, 1, app(&[STOCK]))).await, Ok(Status::Waiting(1)));
+    assert_eq!(ensure(node(&database, 2, app(&[]))).await, Ok(Status::Ready), "a restart");
+    assert_eq!(select(&*database, triggers).await, ["quire_down_section"]);
+    assert_eq!(ensure(node(&database, 2, app(&[STOCK]))).await, Ok(Status::Ready));
+
+    assert_eq!(ensure(node(&database, 1, app(&[STOCK, FILL]))).await, Ok(Status::Waiting(1)));
+    assert!(select(&*database, triggers).await.is_empty(), "any release may apply this update");
+}
+
+/// A database of golang-migrate got a gate without a baseline, and its updates ran again.
+#[tokio::test]
+async fn the_first_start_names_the_baseline_of_another_tool() {
+    let module = app(&["CREATE TABLE IF NOT EXISTS stock(n)", "UPDATE stock SET n = n * 100"]);
+    let existing = "CREATE TABLE stock(n); INSERT INTO stock VALUES (250);
+        CREATE TABLE schema_migrations(version, dirty); INSERT INTO schema_migrations VALUES (2, 0)";
+    for (chosen, price) in
+        [(module.clone().with_baseline(2), "250"), (module.clone().ignoring_history(), "25000")]
+    {
+        let database = local();
+        execute(&*database, existing).await;
+        let error = ensure(node(&database, 1, module.clone())).await.unwrap_err();
+        assert!(error.contains("pass --schema-baseline 2 to run only"), "{error}");
+        ensure(node(&database, 1, chosen)).await.unwrap();
+        assert_eq!(select(&*database, ROWS).await, [price]);
+    }
+}
