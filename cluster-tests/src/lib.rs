@@ -451,6 +451,11 @@ impl Cluster {
         self.options.program = None;
     }
 
+    /// Makes all nodes run `program`, from their next start.
+    pub fn run_program(&mut self, program: PathBuf) {
+        self.options.program = Some(program);
+    }
+
     /// Returns a field of node `id`'s `/proc/PID/status` (VmHWM, RssAnon), in bytes.
     pub fn memory_bytes(&self, id: usize, field: &str) -> Result<u64> {
         let pid = self.pid(id).with_context(|| format!("node {id} does not run"))?;
