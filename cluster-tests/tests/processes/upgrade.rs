@@ -5,6 +5,7 @@
 
 mod fleet;
 mod killed;
+mod sections;
 mod tools;
 mod waiting;
 

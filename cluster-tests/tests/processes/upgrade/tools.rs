@@ -10,20 +10,20 @@ use quire_client::params;
 use super::fleet::{Builds, DATABASE, Fleet, OPEN, WORDS, waits_for};
 use crate::migrate::twins;
 
-fn schema(arguments: &[&str], dir: &Path) -> Result<Output> {
+pub fn schema(arguments: &[&str], dir: &Path) -> Result<Output> {
     let mut command = Command::new(program()?);
     command.arg("schema").args(arguments).arg("--dir").arg(dir);
     Ok(command.stdin(Stdio::null()).output()?)
 }
 
-fn good(output: Output) -> Result<String> {
+pub fn good(output: Output) -> Result<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{:?}: {said}", output.status);
     Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Returns the error line of a command that must fail with exit code 1.
-fn bad(output: Output) -> Result<String> {
+pub fn bad(output: Output) -> Result<String> {
     ensure!(output.status.code() == Some(1), "{output:?}");
     ensure!(output.stdout.is_empty(), "{output:?}");
     let said = String::from_utf8(output.stderr)?;
