@@ -51,12 +51,15 @@ fn check_text(text: &str) {
     check_migration(text);
 }
 
-/// `quire migrate` only blanks parts of a file, and ends lines. Zeros before a number do not count.
+/// `quire migrate` only blanks parts of a file, and ends lines and statements. Zeros before a number
+/// do not count.
 fn check_migration(text: &str) {
     if let Ok(body) = Body::of(text) {
         assert!(body.sql.len() <= text.len());
         for (old, new) in text.bytes().zip(body.sql.bytes()) {
-            assert!(new == old || (old, new) == (b'\r', b'\n') || new == b' ' && old != b'\n');
+            assert!(
+                new == old || (old, new) == (b'\r', b'\n') || b" ;".contains(&new) && old != b'\n'
+            );
         }
     }
     let _ = Number::of(text);
@@ -82,6 +85,10 @@ fn text(input: &mut Input<'_>) -> String {
             "-- +goose Up\r",
             "-- migrate:down\r\n",
             "\n-- Down\n",
+            "-- Up\n",
+            "-- +goose StatementEnd\n",
+            "-- +goose Dwon\n",
+            "DROP TABLE n;",
             "\u{feff}",
             ";",
             "SELECT 1;",
