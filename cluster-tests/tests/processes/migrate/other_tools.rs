@@ -155,6 +155,19 @@ async fn no_applied_file_runs_again_without_the_flag() -> Result<()> {
     Ok(())
 }
 
+/// A project has merged its 50 files into one, and its new files have the old numbers.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merged_folder_goes_on_after_its_baseline() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_merged");
+    run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {DBMATE} (1), (2), (50)")])?;
+    let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
+    run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
+    folder(cluster, name, &[("1_all.sql", FIRST), ("2_new.sql", THIRD)])?;
+    run(cluster, &["migrate", name, dir])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}
+
 /// goose has only made its table, so nothing is applied, whatever the command line says.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_history_is_an_empty_database() -> Result<()> {
@@ -171,6 +184,7 @@ async fn an_empty_history_is_an_empty_database() -> Result<()> {
 async fn tables_without_a_history_get_a_warning() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_birds");
     let birds = "CREATE TABLE migration(id, name); INSERT INTO migration VALUES (1, '1 stork');
+        CREATE TABLE immigration(id); INSERT INTO immigration VALUES (1), (x'ff00');
         CREATE VIRTUAL TABLE notes USING fts5(text)";
     run(cluster, &["sql", "--create", name, birds])?;
     let dir = &folder(cluster, name, &[("1.sql", FIRST)])?;

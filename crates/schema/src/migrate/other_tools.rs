@@ -141,19 +141,22 @@ const SHAPES: [Shape; 13] = [
         key: Key::Version,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY CAST(version AS INTEGER), version",
     },
+    // These may be large tables of the application, with any values. So only their start is read.
     Shape {
         tool: "another tool",
         name: "migrat",
         columns: "name",
         key: Key::Guess,
-        query: "SELECT name, 'applied', '' FROM {} ORDER BY CAST(name AS INTEGER), name",
+        query: "SELECT name, 'applied', '' FROM (SELECT name FROM {} LIMIT 10000) \
+                WHERE typeof(name) = 'text' ORDER BY CAST(name AS INTEGER), name",
     },
     Shape {
         tool: "another tool",
         name: "migrat",
         columns: "id",
         key: Key::Guess,
-        query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
+        query: "SELECT id, 'applied', '' FROM (SELECT id FROM {} LIMIT 10000) \
+                WHERE typeof(id) = 'text' ORDER BY CAST(id AS INTEGER), id",
     },
 ];
 

@@ -104,13 +104,16 @@ impl<'a> Others<'a> {
     pub(super) fn would_repeat(&self, baseline: Option<usize>, is_first_run: bool) -> bool {
         let first_to_run = self.first_pending.max(baseline.map_or(0, |last| last + 1));
         let lacks_baseline = is_first_run && baseline.is_none() && self.takeover.has_history();
-        lacks_baseline || self.takeover.last_certain() >= Some(first_to_run)
+
+        // A project that has merged its old files uses their numbers again, for new ones.
+        let is_comparable = is_first_run || self.takeover.fits_files();
+        lacks_baseline || is_comparable && self.takeover.last_certain() >= Some(first_to_run)
     }
 
     pub(super) fn explain(&self) -> String {
         let baseline = |place| format!("--baseline {}", self.files.versions.baseline(place));
         let run_all = format!(
-            "with --ignore-history, all files run, also those that are applied{}",
+            "--ignore-history runs all pending files, even if that tool has applied them{}",
             self.folder.order_hint()
         );
         let advice = Advice { baseline: &baseline, run_all: &run_all };

@@ -81,12 +81,10 @@ impl Takeover {
                     self.repeated.insert(row.version.clone(), row.checksum.clone());
                 }
                 // Flyway's own baseline, for one, need not be the version of a file.
-                (Outcome::AppliedUpTo, None) => {
-                    let count = files.versions.count_before(&row.version);
-                    self.applied.extend(0..count.unwrap_or(0));
-                    let has_later_file = count.is_some_and(|count| count < files.texts.len());
-                    unknown = (!has_later_file).then(|| row.version.clone());
-                }
+                (Outcome::AppliedUpTo, None) => match files.versions.count_before(&row.version) {
+                    Some(count) => self.applied.extend(0..count),
+                    None => unknown = Some(row.version.clone()),
+                },
                 (Outcome::Applied, None) => unknown = Some(row.version.clone()),
                 (outcome, Some(place)) => {
                     let first = if outcome == Outcome::AppliedUpTo { 0 } else { place };
@@ -112,6 +110,11 @@ impl Takeover {
     pub(super) fn last_certain(&self) -> Option<usize> {
         let failed = self.failed.as_ref().and_then(|(_, place)| *place);
         self.last_applied().max(failed.and_then(|place| place.checked_sub(1)))
+    }
+
+    /// False when the history ends with a version that no file has.
+    pub(super) fn fits_files(&self) -> bool {
+        self.unknown.is_none()
     }
 
     pub(super) fn is_applied(&self, place: usize) -> bool {

@@ -68,10 +68,9 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// Returns how many files come before a version that no file has. `None` if it is no number.
+    /// Returns how many files come before a version that no file has. `None` if no file follows.
     pub(super) fn count_before(&self, version: &str) -> Option<usize> {
-        let later = self.by_number.range(Number::of(version)?..).map(|(_, index)| *index);
-        Some(later.min().unwrap_or(self.paths.len()))
+        self.by_number.range(Number::of(version)?..).map(|(_, index)| *index).min()
     }
 
     /// Returns the value of `--baseline` that means this file.
