@@ -84,8 +84,8 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Says what is wrong with the foreign keys now, and was not before the file. The answer changes
-    /// if a later file repairs them.
+    /// Says what is wrong with the foreign keys now, and was not before the file. The answer
+    /// changes if a later file repairs them.
     pub(super) async fn damage(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
         let checked = match self.check(tx).await {
             Ok(mismatch) => self.check_parents(tx).await.map(|()| mismatch),

@@ -125,7 +125,7 @@ async fn the_journal_of_drizzle_orders_files_with_one_number() -> Result<()> {
     Ok(())
 }
 
-/// Flyway also runs the files in directories. They were left out, and the database was "up to date".
+/// Flyway also runs the files in directories. They were left out, with "up to date".
 #[tokio::test(flavor = "multi_thread")]
 async fn files_in_a_directory_run_or_are_named() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_nested");
@@ -150,7 +150,7 @@ async fn files_in_a_directory_run_or_are_named() -> Result<()> {
     Ok(())
 }
 
-/// goose has run a migration in Go. The folder was refused, although the baseline covered that file.
+/// goose has run a migration in Go. The folder was refused, even with a baseline after it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_covers_a_migration_in_another_language() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_go");

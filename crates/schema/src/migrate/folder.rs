@@ -153,7 +153,7 @@ impl Folder {
             )
         };
 
-        // Flyway runs these files, so a database without them is not up to date. Other tools do not.
+        // Only Flyway runs such files, so its database would not be up to date without them.
         if let Some(path) = files.iter().find(is_flyway) {
             return Err(Error::File(advice(path)));
         }

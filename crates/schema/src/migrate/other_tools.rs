@@ -88,7 +88,8 @@ const SHAPES: [Shape; 13] = [
         columns: "installed_rank version type script checksum success",
         key: Key::Version,
         query: "SELECT coalesce(version, script), \
-                CASE WHEN success IN (0, 'false') THEN 'failed' WHEN version IS NULL THEN 'repeated' \
+                CASE WHEN success IN (0, 'false') THEN 'failed' \
+                WHEN version IS NULL THEN 'repeated' \
                 WHEN type LIKE '%BASELINE' THEN 'up to' ELSE 'applied' END, checksum FROM {} \
                 WHERE installed_rank IN \
                 (SELECT max(installed_rank) FROM {} GROUP BY coalesce(version, script)) \
