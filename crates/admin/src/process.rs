@@ -43,7 +43,7 @@ pub fn note(line: impl std::fmt::Display) {
 }
 
 /// Returns `text` as one word of a command that the user can paste.
-pub(crate) fn shell_word(text: &str) -> String {
+pub fn shell_word(text: &str) -> String {
     shlex::try_quote(text).unwrap_or(text.into()).into_owned()
 }
 

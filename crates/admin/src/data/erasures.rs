@@ -180,6 +180,29 @@ impl Erasures {
         }
     }
 
+    /// Removes the file, because no upload follows.
+    pub fn discard(&self) {
+        if let Some(file) = &self.file {
+            let _ = std::fs::remove_file(file);
+        }
+    }
+
+    /// Returns the cause of the warning that [`Self::repeat`] would print. `has_keys` says if the
+    /// new content has rows in `ev_key`, and is `None` if it lacks that table.
+    pub fn doubt(&self, has_keys: Option<bool>) -> Option<String> {
+        let name = &self.name;
+        match (&self.unread, has_keys) {
+            (Some(Unread::Lost(why)), Some(true)) => Some(format!(
+                "the erasures of the earlier {name} are unknown, because {why}: --erasures takes a \
+                 saved list"
+            )),
+            (_, None) if self.file.is_some() => {
+                Some(format!("{name} has erasures, but the file has no table ev_key"))
+            }
+            _ => None,
+        }
+    }
+
     /// Repeats the erasures after the upload, and removes the file.
     pub fn repeat(&self) -> LocalBoxFuture<'_, Result<()>> {
         let repeat = async move {
