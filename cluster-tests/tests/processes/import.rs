@@ -1,8 +1,11 @@
 //! `quire import` and the shell's `.import`. Good files arrive unchanged. A bad file is refused in
 //! one line, and changes nothing. The drill `import` has a large file, and kills.
 
+mod doubts;
 mod dumps;
 mod exports;
+mod refusals;
+mod runs;
 mod tables;
 
 use std::fs;
@@ -42,6 +45,14 @@ pub fn refused(output: &Output, words: &str) -> Result<()> {
     let said = String::from_utf8_lossy(&output.stderr);
     let is_plain = said.lines().count() == 1 && said.contains(words);
     ensure!(output.status.code() == Some(1) && is_plain, "expected `{words}`: {output:?}");
+    Ok(())
+}
+
+/// Like [`refused`], but notes and warnings may come first.
+pub fn refused_at_last(output: &Output, words: &str) -> Result<()> {
+    let said = String::from_utf8_lossy(&output.stderr);
+    let has_words = said.lines().last().is_some_and(|line| line.contains(words));
+    ensure!(output.status.code() == Some(1) && has_words, "expected `{words}`: {output:?}");
     Ok(())
 }
 
@@ -235,7 +246,8 @@ async fn a_bad_file_is_refused_in_one_line_and_changes_nothing() -> Result<()> {
         (file(&cluster, "foreign.db", "CREATE TABLE _quire_mine(a)")?, "_quire_mine"),
         (file(&cluster, "hidden.db", HIDDEN)?, "are reserved"),
     ] {
-        refused(&cluster.quire(&["import", "--replace", "kept", &path])?, words)?;
+        let replace = ["import", "--replace", "--accept=lost-tables", "kept", &path];
+        refused_at_last(&cluster.quire(&replace)?, words)?;
         refused(&cluster.quire(&["import", "never", &path])?, words)?;
     }
     assert_eq!(state(&cluster, "kept").await?, before);

@@ -23,7 +23,7 @@ pub enum Command {
     Sql(Box<shell::SqlArgs>),
     /// Make a database from an SQLite file or a dump, or fill a table from CSV or JSON
     Import(Box<import::ImportArgs>),
-    /// Write a database as SQL, or a table as CSV or JSON lines
+    /// Write a database as SQL, or a table as CSV, TSV or JSON
     Export(export::ExportArgs),
     /// Measure a cluster against a local SQLite file
     Bench(bench::BenchArgs),

@@ -223,7 +223,8 @@ impl Databases {
             None => self.check_database_count().map(|()| None),
             Some(store) if target.replace => Ok(Some(store.id())),
             Some(_) => Err(Failure::Refused(format!(
-                "the database {} exists: use --replace to replace it, or choose another name",
+                "the database {} exists: choose another name, or use --replace to give up all its \
+                 present tables",
                 target.name
             ))),
         }

@@ -7,30 +7,31 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Cluster;
 
-use super::{CLUSTER, integer, refused, run, state};
+use super::{CLUSTER, integer, refused_at_last, run, state};
 
-const T: &str = "CREATE TABLE t(name TEXT, qty INTEGER)";
-const NEW: &str = "";
-const CLEAN: &str = "'tea',1 'salt',2";
+pub const T: &str = "CREATE TABLE t(name TEXT, qty INTEGER)";
+pub const REAL: &str = "CREATE TABLE t(name TEXT, qty REAL)";
+pub const NEW: &str = "";
+pub const CLEAN: &str = "'tea',1 'salt',2";
 
 /// The rows of `t` and words of the report, or words of the refusal.
-type Expected<'a> = Result<(&'a str, &'a str), &'a str>;
+pub type Expected<'a> = Result<(&'a str, &'a str), &'a str>;
 
 /// A database with the table `t`.
-struct Desk {
-    cluster: Arc<Cluster>,
-    database: &'static str,
+pub struct Desk {
+    pub cluster: Arc<Cluster>,
+    pub database: &'static str,
 }
 
 impl Desk {
-    async fn new(database: &'static str) -> Result<Desk> {
+    pub async fn new(database: &'static str) -> Result<Desk> {
         let cluster = CLUSTER.get().await?;
         cluster.client()?.create_database(database).await?;
         Ok(Desk { cluster, database })
     }
 
     /// `command` is `import` or `.import`, with its options.
-    fn load(&self, command: &str, text: &[u8]) -> Result<Output> {
+    pub fn load(&self, command: &str, text: &[u8]) -> Result<Output> {
         let path = self.cluster.scratch(self.database);
         fs::write(&path, text)?;
         if command.starts_with('.') {
@@ -40,7 +41,7 @@ impl Desk {
         self.cluster.quire(&words.collect::<Vec<_>>())
     }
 
-    async fn check(
+    pub async fn check(
         &self,
         schema: &str,
         command: &str,
@@ -55,7 +56,7 @@ impl Desk {
         let (rows, words) = match expected {
             Ok(expected) => expected,
             Err(words) => {
-                refused(&output, words).context(case.clone())?;
+                refused_at_last(&output, words).context(case.clone())?;
                 ensure!(state(&self.cluster, self.database).await? == before, "{case}: a change");
                 return Ok(());
             }
@@ -128,8 +129,8 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
         (T, "", "a;b,1\nc;d,2\n", Ok(("'a;b',1 'c;d',2", ""))),
         (T, "", "a;b,c\nd;e,f\n", Err("name it with --separator")),
         (T, " --separator :", "tea:1\nsalt:2\n", Ok((CLEAN, ""))),
-        (T, "", "tea;1,5\nsalt;2,5\n", Ok(("'tea',1.5 'salt',2.5", "decimal commas"))),
-        (T, "", "tea;1.200\nsalt;2 000,5\n", Ok(("'tea',1200 'salt',2000.5", "decimal commas"))),
+        (REAL, "", "tea;1,5\nsalt;2,5\n", Ok(("'tea',1.5 'salt',2.5", "decimal commas"))),
+        (REAL, "", "tea;1.200\nsalt;2 000,5\n", Ok(("'tea',1200.0 'salt',2000.5", "commas"))),
         (T, "", "tea;1.200\n", Err("\"1.200\" in line 1 is unclear")),
         (T, "", THOUSANDS, Ok(("'tea','1,200' 'salt',2", stays))),
         (T, " --decimal point", THOUSANDS, Ok(("'tea',1200 'salt',2", ""))),
@@ -160,7 +161,7 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
         (FAILS, "", &many, Err("line 2053: UNIQUE constraint failed")),
         (ENDS, "", &many, Err("UNIQUE constraint failed")),
         (TREE, "", &tree, Ok((&tree_rows, ""))),
-        (TREE, "", "1,2\n", Err("FOREIGN KEY constraint failed")),
+        (TREE, "", "1,2\n", Err("line 1: FOREIGN KEY constraint failed: t has no row 2")),
     ];
     for command in ["import", ".import"] {
         for (schema, options, text, expected) in cases {
@@ -214,7 +215,7 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
         desk.check(NEW, "import --ignore pwd", text, Err(r#"the file has "a", "pw""#)).await?;
     }
     desk.check(NEW, "import --skip 5", "a,b\n1,2\n", Err("--skip 5 leaves no row")).await?;
-    let (digits, rows) = ("import --date-format a=%d%m%y", "'2026-01-31',150675");
+    let (digits, rows) = ("import --first-year 2000 --date-format a=%d%m%y", "'2026-01-31',150675");
     desk.check(NEW, digits, "a,b\n310126,150675\n", Ok((rows, ""))).await?;
     assert_eq!(desk.load("import --date-format %d%m%y", b"a\n1")?.status.code(), Some(2));
     let dates = "import --date-format %d/%m/%Y";
@@ -245,7 +246,8 @@ async fn the_shells_csv_comes_back() -> Result<()> {
 async fn the_dot_command_keeps_the_rules_of_sqlite3() -> Result<()> {
     let desk = Desk::new("dot").await?;
     let (any, blob) = ("CREATE TABLE t(a, b)", "CREATE TABLE t(b BLOB)");
-    desk.check(any, ".import", "1,\\N\nx\",\n", Ok(("'1','\\N' 'x\"',''", ""))).await?;
+    desk.check(any, ".import", "1,\\N\nx\",\n", Ok(("'1','\\N' 'x\"',''", "warning: column b")))
+        .await?;
     desk.check(blob, ".import", "b\n00ff\n", Ok(("'00ff'", "warning: column b"))).await?;
     desk.check(NEW, ".import", "tea,1\nsalt,2\n", Ok(("'salt','2'", "(tea TEXT, 1 TEXT)"))).await?;
     desk.check(T, ".separator :\n.import", "tea:1\nsalt:2\n", Ok((CLEAN, ""))).await?;

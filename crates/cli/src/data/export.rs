@@ -1,4 +1,4 @@
-//! `quire export`: writes a database as SQL, or rows as CSV or JSON lines.
+//! `quire export`: writes a database as SQL, or rows as CSV, TSV or JSON.
 //!
 //! *Invariant*: all rows are of one version of the database. A file appears whole or not at all.
 
@@ -51,11 +51,15 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
     let format = match (args.format.or(file.and_then(Format::of_name)), file) {
         (Some(format), _) => format,
         (None, Some(file)) => {
-            bail!("{} does not end in .sql, .csv or .jsonl: use --format", file.display())
+            bail!("{} does not end in .sql, .csv, .tsv or .jsonl: use --format", file.display())
         }
         (None, None) if args.table.is_none() && args.query.is_none() => Format::Sql,
         (None, None) => Format::Csv,
     };
+    let is_named_json = file.is_some_and(|file| file.extension().is_some_and(|end| end == "json"));
+    if is_named_json && args.format.is_none() {
+        eprintln!("note: each row is one line of JSON; --format json-array writes one array");
+    }
     let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
     let session = &mut client.database(&args.database).session();
     match file {
@@ -127,8 +131,8 @@ async fn write(
             sql_dump::write(session, &selection, &mut out).await?;
             return Ok(out.flush()?);
         }
-        (Format::Sql, ..) => bail!("--query needs the format csv or jsonl"),
-        (_, None, None) => bail!("CSV and JSON lines hold one table: use --table or --query"),
+        (Format::Sql, ..) => bail!("--query needs a format for rows, such as csv or jsonl"),
+        (_, None, None) => bail!("CSV and JSON hold one table: use --table or --query"),
         (_, None, Some(query)) => {
             let reads = sql::pieces(query).map(|piece| sql::is_read_only(piece.text));
             ensure!(reads.eq([true]), "--query takes one statement that only reads");
@@ -147,20 +151,37 @@ async fn write(
         quire_output::table::make_unique(&mut names);
         names.iter().map(|name| Column::new(name, "")).collect()
     });
-    let (mut text, mut guarded) = (String::new(), 0);
-    if format == Format::Csv {
-        field::write_header(&mut text, &columns, !args.exact);
-        out.write_all(text.as_bytes())?;
+
+    let separator = if format == Format::Tsv { '\t' } else { ',' };
+    let style = field::Style { separator, guards: !args.exact };
+    let mut text = String::new();
+    match format {
+        Format::JsonArray => text.push('['),
+        Format::Jsonl => {}
+        _ => field::write_header(&mut text, &columns, style),
     }
+    out.write_all(text.as_bytes())?;
+
+    let mut guarded = 0;
+    let mut before_object = "\n";
     while let Some(batch) = rows.next_batch().await? {
         text.clear();
         for row in batch.iter() {
             match format {
-                Format::Csv => guarded += field::write_row(&mut text, &columns, row, !args.exact),
-                _ => json::write_row(&mut text, &columns, row),
+                Format::JsonArray => {
+                    text.push_str(std::mem::replace(&mut before_object, ",\n"));
+                    json::write_row(&mut text, &columns, row);
+                    // The comma comes before the line end.
+                    text.pop();
+                }
+                Format::Jsonl => json::write_row(&mut text, &columns, row),
+                _ => guarded += field::write_row(&mut text, &columns, row, style),
             }
         }
         out.write_all(text.as_bytes())?;
+    }
+    if format == Format::JsonArray {
+        out.write_all(b"\n]\n")?;
     }
     out.flush()?;
     if guarded > 0 {

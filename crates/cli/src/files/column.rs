@@ -1,6 +1,6 @@
 //! The columns of a table, and how a file names them.
 
-use anyhow::{Result, bail};
+use std::collections::HashMap;
 
 /// SQLite's limit.
 pub(super) const COLUMNS_MAX: usize = 2000;
@@ -25,6 +25,8 @@ pub struct Column {
     pub is_date: bool,
     /// True when SQLite turns integers into floats.
     pub is_real: bool,
+    pub is_integer: bool,
+    pub is_boolean: bool,
     pub is_not_null: bool,
     /// SQL of the default value.
     pub default: Option<String>,
@@ -44,50 +46,77 @@ impl Column {
             _ if is_real || has(&["NUM", "DEC", "BOOL", "MONEY"]) => Kind::Number,
             _ => Kind::Loose,
         };
-        let is_date = has(&["DATE", "TIMESTAMP"])
-            || ["date", "day"].iter().any(|end| name.to_ascii_lowercase().ends_with(end));
+        let lower = name.to_ascii_lowercase();
+        let ends_with = |ends: &[&str]| ends.iter().any(|end| lower.ends_with(end));
+        let is_named_date = ends_with(&["date", "day"])
+            && !ends_with(&["update", "candidate", "mandate", "per_day", "per day"]);
+        let is_date = has(&["DATE", "TIMESTAMP"]) || is_named_date;
         Column {
             name: name.to_owned(),
             declared: declared.to_owned(),
             kind,
             is_date,
             is_real,
+            is_integer: has(&["INT"]),
+            is_boolean: has(&["BOOL"]),
             is_not_null: false,
             default: None,
         }
     }
+
+    /// True when a text that reads as a number may be stored as one.
+    pub(super) fn takes_numbers(&self) -> bool {
+        matches!(self.kind, Kind::Number | Kind::Loose | Kind::Any)
+    }
+
+    /// Returns a type with the affinity of this column.
+    pub fn affinity(&self) -> &'static str {
+        match self.kind {
+            Kind::Number if self.is_real && !self.is_integer => "REAL",
+            Kind::Number | Kind::Loose => "NUMERIC",
+            Kind::Text => "TEXT",
+            Kind::Blob | Kind::Any => "BLOB",
+        }
+    }
 }
 
-/// Finds the column that `name` means. Blanks, letter case and punctuation count only where they
-/// tell two columns apart.
-pub(super) fn find(columns: &[Column], name: &str) -> Option<usize> {
-    fn letters(name: &str) -> impl Iterator<Item = char> {
-        // A sign such as % or € may name a unit.
-        let is_layout =
-            |c: char| c.is_whitespace() || c.is_ascii_punctuation() && !"$%".contains(c);
-        name.chars()
-            .filter(move |c| !is_layout(*c) && !quire_text::is_invisible(*c))
-            .flat_map(char::to_lowercase)
+/// Finds the column that a name of the file means. Blanks, letter case and punctuation count only
+/// where they tell two columns apart.
+pub(super) struct Finder {
+    by_name: HashMap<String, usize>,
+    /// `None` if several columns have these letters.
+    by_letters: HashMap<String, Option<usize>>,
+}
+
+impl Finder {
+    pub(super) fn new(columns: &[Column]) -> Finder {
+        let mut by_name = HashMap::new();
+        let mut by_letters = HashMap::new();
+        for (at, Column { name, .. }) in columns.iter().enumerate() {
+            by_name.entry(name.to_ascii_lowercase()).or_insert(at);
+            by_letters.entry(letters(name)).and_modify(|found| *found = None).or_insert(Some(at));
+        }
+        by_letters.remove("");
+        Finder { by_name, by_letters }
     }
-    let exact = |name: &str| columns.iter().position(|it| it.name.eq_ignore_ascii_case(name));
-    exact(name).or_else(|| exact(name.trim())).or_else(|| {
-        letters(name).next()?;
-        let mut like =
-            (0..columns.len()).filter(|at| letters(&columns[*at].name).eq(letters(name)));
-        like.next().filter(|_| like.next().is_none())
-    })
+
+    pub(super) fn find(&self, name: &str) -> Option<usize> {
+        if self.by_name.is_empty() {
+            return None;
+        }
+        let lower = name.to_ascii_lowercase();
+        let exact = self.by_name.get(&lower).or_else(|| self.by_name.get(lower.trim()));
+        exact.copied().or_else(|| *self.by_letters.get(&letters(name))?)
+    }
+}
+
+fn letters(name: &str) -> String {
+    // A sign such as % or € may name a unit.
+    let is_layout = |c: char| c.is_whitespace() || c.is_ascii_punctuation() && !"$%".contains(c);
+    let kept = name.chars().filter(|c| !is_layout(*c) && !quire_text::is_invisible(*c));
+    kept.flat_map(char::to_lowercase).collect()
 }
 
 pub(super) fn names(columns: &[Column]) -> String {
     columns.iter().map(|column| &*column.name).collect::<Vec<_>>().join(", ")
-}
-
-/// Fails if a column is named twice. SQLite would drop one of the two values.
-pub(super) fn check_unique(columns: &[Column], line: u64) -> Result<()> {
-    for (at, Column { name, .. }) in columns.iter().enumerate() {
-        if columns[..at].iter().any(|other| other.name.eq_ignore_ascii_case(name)) {
-            bail!("line {line} names the column {name} twice");
-        }
-    }
-    Ok(())
 }

@@ -12,17 +12,19 @@
 use std::fmt::Write as _;
 
 use quire_base::codec::hexadecimal;
+use quire_base::sql::lexer::is_any;
 use quire_client::Value;
 use quire_client::wire::ValueRef;
 use quire_output::table::is_formula;
 
 use super::column::{Column, Kind};
+use super::dates;
 use super::layout::{SEPARATORS, is_data};
 use super::plan::Options;
 use super::remarks::Remark;
-use super::spelling::{self, Amount, Decimal};
+use super::spelling::{self, Amount, Decimal, Number, Plain};
 
-const NULL: &str = "\\N";
+pub(super) const NULL: &str = "\\N";
 
 impl From<Amount> for Value {
     fn from(amount: Amount) -> Value {
@@ -33,25 +35,37 @@ impl From<Amount> for Value {
     }
 }
 
+/// What the first pass has found out about a column.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Reading {
+    pub decimal: Option<Decimal>,
+    /// True when the column has a word for NULL with and without quotes. The quotes then mark a text.
+    pub keeps_quoted_null: bool,
+}
+
 pub(super) fn read(
     (text, is_quoted): (&str, bool),
     column: &Column,
-    decimal: Option<Decimal>,
+    reading: Reading,
     options: &Options,
 ) -> (Value, Option<Remark>) {
-    let (kind, trimmed) = (column.kind, text.trim());
+    let kind = column.kind;
+    let trimmed = text.trim();
     let text = if options.trim && !is_quoted { trimmed } else { text };
     let is_bare = !is_quoted && !options.keeps_text;
-    let is_null = match trimmed {
-        "" => {
-            is_bare && text.is_empty() && !(column.is_not_null && kind == Kind::Text)
-                || kind == Kind::Number && !options.keeps_text
-        }
-        _ => options.null.iter().any(|null| null == trimmed),
+    let is_marked_text = is_quoted && !options.quotes_all;
+
+    let is_null = if trimmed.is_empty() {
+        // With escapes, only `\N` means NULL among texts.
+        let is_text = options.escapes || column.is_not_null && kind == Kind::Text;
+        is_bare && text.is_empty() && !is_text || kind == Kind::Number && !options.keeps_text
+    } else {
+        options.means_null(trimmed, &column.name) && !(is_quoted && reading.keeps_quoted_null)
     };
     if is_null {
         return (Value::Null, None);
     }
+
     if is_bare && let Some(value) = literal(text) {
         return (value, (kind != Kind::Blob).then_some(Remark::Literal));
     }
@@ -62,24 +76,31 @@ pub(super) fn read(
         return (Value::Blob(blob.into()), None);
     }
     if kind != Kind::Number
-        && let Some(date) = options.iso_date(trimmed, column)
+        && let Some((date, remark)) = dates::read(trimmed, column, options)
     {
-        return (date.into(), None);
+        return (date.into(), Some(remark));
     }
-    let day_count = day_count(trimmed, column);
-    let number = || spelling::number(trimmed, decimal).or_else(|| spelling::number(trimmed, None));
+    if kind == Kind::Number
+        && let Some(boolean) = options.boolean(trimmed)
+    {
+        return (Value::Integer(boolean.into()), None);
+    }
+
+    let number = || number(trimmed, column, reading.decimal);
     let number = match kind {
         Kind::Number | Kind::Loose => number(),
-        Kind::Any if is_bare => number().filter(|number| !number.may_be_code),
-        Kind::Blob if is_bare => number().filter(|number| !number.loses_digits),
+        Kind::Any if is_bare => number().filter(|(number, _)| !number.may_be_code),
+        Kind::Blob if is_bare => number().filter(|(number, _)| !number.loses_digits),
         _ => None,
     };
-    if let Some(number) = number {
-        let is_rounded = number.amount.is_large() && column.is_real;
-        return (
-            number.amount.into(),
-            (number.loses_digits || is_rounded).then_some(Remark::LostDigits).or(day_count),
-        );
+    if let Some((number, remark)) = number {
+        return (number.amount.into(), remark);
+    }
+    if (column.is_boolean || column.is_integer)
+        && !is_marked_text
+        && let Some(boolean) = truth_word(trimmed)
+    {
+        return (Value::Integer(boolean.into()), None);
     }
     // The shell writes these.
     if kind == Kind::Number
@@ -88,23 +109,95 @@ pub(super) fn read(
     {
         return (Value::Float(if text == "Inf" { f64::INFINITY } else { f64::NEG_INFINITY }), None);
     }
+
     match text.strip_prefix('\'').filter(|rest| is_formula(rest.as_bytes())) {
         Some(rest) if options.guarded => (rest.into(), None),
         Some(_) => (text.into(), Some(Remark::Guarded)),
+        None if !is_marked_text && !options.escapes && is_null_word(trimmed, column) => {
+            let is_meant_as_text = is_quoted && reading.keeps_quoted_null;
+            (text.into(), (!is_meant_as_text).then_some(Remark::NullWord))
+        }
         None => {
             let padded = (!is_quoted && text.len() > trimmed.len()).then_some(Remark::Padded);
-            (text.into(), remark_on_text(trimmed, column).or(day_count).or(padded))
+            let remark = remark_on_text(trimmed, column).or_else(|| day_count(trimmed, column));
+            (text.into(), remark.or(padded))
         }
     }
+}
+
+/// Reads a number for `column`, with the remark for what that changes.
+#[inline]
+pub(super) fn number(
+    text: &str,
+    column: &Column,
+    decimal: Option<Decimal>,
+) -> Option<(Number, Option<Remark>)> {
+    let by_mark = spelling::number(text, decimal);
+    let number = by_mark.or_else(|| decimal.and_then(|_| spelling::number(text, None)))?;
+
+    let (is_rounded, has_fraction) = match number.amount {
+        Amount::Integer(_) => (column.is_real && number.amount.is_large(), false),
+        Amount::Float(float) => {
+            (spelling::is_rounded(text, float), column.is_integer && float.fract().abs() > 0.0)
+        }
+    };
+    let is_code = match column.kind {
+        // SQLite converts `+49` and `1.10` even in a column of the type STRING.
+        Kind::Loose => number.may_be_code || Plain::of(text).is_some_and(|it| it.is_padded()),
+        _ => column.is_integer && number.may_be_code && !text.starts_with('+'),
+    };
+
+    let remark = if number.loses_digits || is_rounded {
+        Some(Remark::LostDigits)
+    } else if by_mark.is_none() {
+        Some(Remark::OtherMark)
+    } else if is_code {
+        Some(Remark::Code)
+    } else if has_fraction {
+        Some(Remark::Fraction)
+    } else if column.kind == Kind::Blob && !text.starts_with(['+', '-']) {
+        // Its neighbours with an even number of digits are read as bytes.
+        Some(Remark::NotBlob)
+    } else {
+        day_count(text, column)
+    };
+    Some((number, remark))
 }
 
 /// Returns the remark for a value that is stored as text.
 pub(super) fn remark_on_text(text: &str, column: &Column) -> Option<Remark> {
     match column.kind {
+        Kind::Number if column.is_boolean => Some(Remark::NotBoolean),
         Kind::Number => Some(Remark::NotNumber),
         Kind::Blob => Some(Remark::NotBlob),
         _ => spelling::is_other_date(text).then_some(Remark::OtherDate),
     }
+}
+
+#[inline]
+pub(super) fn truth_word(text: &str) -> Option<bool> {
+    let is_true = text.eq_ignore_ascii_case("true");
+    (is_true || text.eq_ignore_ascii_case("false")).then_some(is_true)
+}
+
+/// True for a word that programs write for a missing value. Among texts, `NA` may be a country, and
+/// `Null` a name.
+#[inline]
+pub(super) fn is_null_word(text: &str, column: &Column) -> bool {
+    const ALWAYS: [&str; 9] =
+        ["NULL", "null", "(null)", "(NULL)", "<null>", "[NULL]", "#N/A", "NaN", NULL];
+    const AMONG_VALUES: [&str; 7] = ["null", "na", "n/a", "nan", "nat", "none", "nil"];
+    if text.len() > 6 {
+        return false;
+    }
+    let is_for_values = column.is_date || matches!(column.kind, Kind::Number | Kind::Loose);
+    ALWAYS.contains(&text) || is_for_values && is_any(text, &AMONG_VALUES)
+}
+
+/// True when a value begins and ends with a quote.
+#[inline]
+pub(super) fn has_quotes(text: &str) -> bool {
+    matches!(text.as_bytes(), [b'\'', .., b'\''] | [b'"', .., b'"'])
 }
 
 /// Spreadsheets count days since 1900. These are the years 1954 to 2064.
@@ -144,18 +237,34 @@ pub(super) fn is_telling<'a>(names: impl Iterator<Item = &'a str>) -> bool {
     names.filter(is_word).nth(1).is_some()
 }
 
-pub fn write_header(out: &mut String, columns: &[Column], guards: bool) {
+/// True for a name that a header can have without quotes.
+pub(super) fn is_word(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_')
+}
+
+/// How a CSV file is written.
+#[derive(Clone, Copy)]
+pub struct Style {
+    pub separator: char,
+    /// Puts `'` before a text that a spreadsheet would run.
+    pub guards: bool,
+}
+
+pub fn write_header(out: &mut String, columns: &[Column], style: Style) {
+    let Style { separator, guards } = style;
     for Column { name, .. } in columns {
         let guard = if guards && is_formula(name.as_bytes()) { "'" } else { "" };
-        let is_word = !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_');
-        put_text(out, &format!("{guard}{name}"), !is_word);
-        out.push(',');
+        put_text(out, &format!("{guard}{name}"), !is_word(name));
+        out.push(separator);
     }
     end_line(out);
 }
 
 /// Appends a line. Returns the number of texts that got a guard.
-pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], guards: bool) -> u64 {
+pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], style: Style) -> u64 {
+    let Style { separator, guards } = style;
+    // Only between other separators than commas can a reader find a decimal comma.
+    let decimals: &[_] = if separator == ',' { &[None] } else { &[None, Some(Decimal::Comma)] };
     let options = Options { guarded: guards, ..Options::default() };
     let cells = || row.iter().map(|value| value.as_ref().stored()).zip(columns);
     let is_name = |text: &&str| columns.iter().any(|column| repeats(text, &column.name));
@@ -169,18 +278,29 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], guards: bo
     let mut guarded = 0;
     for (value, column) in cells() {
         let comes_back = |text: &str, is_quoted: bool| {
-            read((text, is_quoted), column, None, &options).0.as_ref() == value
+            decimals.iter().all(|&decimal| {
+                let reading = Reading { decimal, ..Reading::default() };
+                read((text, is_quoted), column, reading, &options).0.as_ref() == value
+            })
         };
         // In a BLOB column, digits alone mean bytes.
         let sign = |is_positive| if column.kind == Kind::Blob && is_positive { "+" } else { "" };
         let _infallible = match value {
             ValueRef::Integer(number) => write!(out, "{}{number}", sign(number >= 0)),
-            ValueRef::Float(it) => write!(out, "{}{}", sign(it.is_sign_positive()), float(it)),
+            ValueRef::Float(number) => {
+                let text = float(number);
+                // A fourth digit shows that the point of 1.125 groups no thousands.
+                let is_doubtful = (column.is_integer || separator != ',')
+                    && Plain::of(&text).is_some_and(|plain| plain.may_group_by_point());
+                let zero = if is_doubtful { "0" } else { "" };
+                write!(out, "{}{text}{zero}", sign(number.is_sign_positive()))
+            }
             ValueRef::Blob(blob) => write!(out, "x'{}'", hexadecimal(blob)),
             ValueRef::Text(bytes) => {
                 let guard = if guards && is_formula(bytes) { "'" } else { "" };
                 let text = [guard, &String::from_utf8_lossy(bytes)].concat();
-                let is_quoted = needs_quotes(&text) || !comes_back(&text, false);
+                let is_quoted =
+                    needs_quotes(&text) || is_null_word(&text, column) || !comes_back(&text, false);
                 if is_like_header || is_quoted && !comes_back(&text, true) {
                     write!(out, "CAST(x'{}' AS TEXT)", hexadecimal(bytes))
                 } else {
@@ -191,7 +311,7 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], guards: bo
             }
             _ => Ok(()),
         };
-        out.push(',');
+        out.push(separator);
     }
     end_line(out);
     guarded
@@ -207,7 +327,9 @@ pub(super) fn float(value: f64) -> String {
 }
 
 fn needs_quotes(text: &str) -> bool {
-    text.bytes().any(|byte| SEPARATORS.contains(&byte) || byte == b'"' || byte.is_ascii_control())
+    let is_special = |byte: u8| matches!(byte, b'"' | b'\\') || byte.is_ascii_control();
+    text.bytes().any(|byte| SEPARATORS.contains(&byte) || is_special(byte))
+        || has_quotes(text)
         || text.trim() != text
         || text.starts_with(quire_text::is_invisible)
 }
@@ -219,7 +341,7 @@ fn put_text(out: &mut String, text: &str, is_quoted: bool) {
     }
 }
 
-/// Replaces the comma after the last field.
+/// Replaces the separator after the last field.
 fn end_line(out: &mut String) {
     out.pop();
     out.push_str("\r\n");

@@ -12,6 +12,8 @@ use quire_base::sql::{self, Verb, lexer};
 use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_text::{Encoding, Reader};
 
+use super::remarks::{Finding, Remark};
+
 const HEAD_BYTES: u64 = 64 << 10;
 
 const SAVE_AS_CSV: &str = "save the table as CSV";
@@ -35,12 +37,20 @@ pub enum Format {
     Sql,
     /// Values with a separator
     Csv,
+    /// Values with tabs between them
+    Tsv,
     /// One JSON object on each line; an import also takes an array of objects
     #[value(alias = "json", alias = "ndjson")]
     Jsonl,
+    /// One JSON array, with an object for each row
+    JsonArray,
 }
 
 impl Format {
+    pub fn is_json(self) -> bool {
+        matches!(self, Format::Jsonl | Format::JsonArray)
+    }
+
     /// Returns the format that the name of a file shows, as in `items.CSV.gz`.
     pub fn of_name(path: &Path) -> Option<Format> {
         let name = path.to_string_lossy().to_ascii_lowercase();
@@ -123,11 +133,56 @@ impl Input {
         Format::of_name(&self.path).unwrap_or_else(|| self.format_of_words())
     }
 
-    pub fn format_of_words(&self) -> Format {
+    /// True for an SQLite file that may have commits in a `-wal` file.
+    pub fn is_in_wal_mode(&self) -> bool {
+        const READ_VERSION_AT: usize = 19;
+        self.is_database() && self.head.get(READ_VERSION_AT) == Some(&2)
+    }
+
+    /// Returns a warning if the user's encoding would garble characters that are UTF-8.
+    pub fn doubt_about(&self, encoding: Option<&'static Encoding>) -> Option<Finding> {
+        // A byte order mark wins over the user's encoding.
+        if !encoding?.is_single_byte() || Encoding::for_bom(&self.head).is_some() {
+            return None;
+        }
+        let valid = || self.head.utf8_chunks().flat_map(|chunk| chunk.valid().chars());
+        let mut wide = valid().filter(|c| !c.is_ascii());
+        let example = wide.next()?;
+
+        // In other encodings, a few pairs of bytes are valid UTF-8 by chance.
+        let invalid = self.head.utf8_chunks().filter(|chunk| !chunk.invalid().is_empty()).count();
+        let is_likely = 4 * (1 + wide.count()) > invalid;
+        is_likely.then(|| Finding::new(Remark::Encoding, &format!("such as {example:?}")))
+    }
+
+    /// Fails if a file that is taken for CSV is something else, such as a server's error page.
+    pub fn check_is_csv(&self) -> Result<()> {
+        let name = name_of(&self.path);
+        let start: String = self.start().chars().take(200).filter(|c| !c.is_whitespace()).collect();
+        let start = start.to_ascii_lowercase();
+        let starts = |all: &[&str]| all.iter().any(|first| start.starts_with(first));
+        ensure!(
+            !starts(&["<!doctype", "<html", "<head", "<body", "<table", "<!--", "<h1>", "<?xml"]),
+            "{name} is a web page or XML, perhaps from a failed download: save the table as CSV, \
+             or use --format csv if it is CSV"
+        );
+        ensure!(
+            !starts(&["{\"", "[{\""]),
+            "{name} begins like JSON: use `quire import` with --format json, or --format csv if it is CSV"
+        );
+        Ok(())
+    }
+
+    /// Returns the beginning of the text, without leading blanks.
+    pub fn start(&self) -> String {
         // This encoding accepts any bytes. Wrong ones are reported when the text is read.
         let mut reader = Reader::with_encoding(&self.head[..], Encoding::for_label(b"latin1"));
         let text = String::from_utf8_lossy(reader.fill_buf().unwrap_or(&self.head));
-        let text = text.trim_start_matches('\u{feff}').trim_start();
+        text.trim_start_matches('\u{feff}').trim_start().to_owned()
+    }
+
+    pub fn format_of_words(&self) -> Format {
+        let text = &self.start();
         let mut tokens = sql::tokens(text);
         let [first, second] = [(); 2].map(|()| tokens.next().unwrap_or_default());
         let is_verb = Verb::of(first) != Verb::Other || lexer::is_any(first, &["DROP"]);

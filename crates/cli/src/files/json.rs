@@ -1,32 +1,26 @@
-//! Rows as JSON objects: one on each line, or in an array.
+//! The two passes over a JSON file, and the JSON of an exported row.
 //!
 //! A blob is `{"base64":".."}`, as over HTTP. A text that is not UTF-8 is
 //! `{"base64":"..","type":"text"}`. Any other object or array is stored as JSON text.
 //!
 //! *Invariant*: a number is read from its own digits, so none are lost on the way.
 
-use std::cell::Cell;
 use std::collections::HashMap;
-use std::fmt::{self, Write as _};
-use std::io::{self, BufRead, BufReader, Read};
+use std::fmt::Write as _;
+use std::io::BufRead;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use base64::prelude::*;
-use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess};
-use serde_json::value::RawValue;
 
 use quire_client::Value;
 use quire_client::wire::ValueRef;
-use quire_text::Line;
 
-use super::column::{self, COLUMNS_MAX, Column, Kind};
+use super::column::{self, COLUMNS_MAX, Column, Finder, Kind};
+use super::doubts::{Digits, PointHints, Watch};
+use super::objects::scan;
 use super::plan::{Emit, Open, Options, Plan};
-use super::records::ROW_BYTES_MAX;
 use super::remarks::{Remark, Remarks, excerpt};
-use super::{field, spelling};
-
-type Object = [(String, Box<RawValue>)];
-type Visit<'a> = &'a mut dyn FnMut(u64, &Object) -> Result<()>;
+use super::{dates, field};
 
 /// What the first pass has seen of one column.
 #[derive(Default)]
@@ -36,14 +30,35 @@ struct Seen {
     /// The type of all values, or the empty text if they have several.
     declared: Option<&'static str>,
     has_numbers: bool,
+    has_list: bool,
+    /// The numbers in strings, if SQLite converts those.
+    digits: Digits,
+}
+
+impl Seen {
+    fn add(&mut self, value: &Value) {
+        let declared = match value {
+            Value::Null => return,
+            Value::Integer(_) => "INTEGER",
+            Value::Float(_) => "REAL",
+            Value::Blob(_) => "BLOB",
+            _ => "TEXT",
+        };
+        self.has_numbers |= matches!(declared, "INTEGER" | "REAL");
+        let is_same = self.declared.is_none_or(|before| before == declared);
+        self.declared = Some(if is_same { declared } else { "" });
+    }
 }
 
 /// Makes the first pass. `table` is empty for a new table.
 pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Plan> {
-    let (mut columns, mut seen) = (Vec::<Column>::new(), Vec::<Seen>::new());
-    let (mut keys, mut rows) = (HashMap::<String, usize>::new(), 0);
+    let finder = Finder::new(table);
+    let mut columns = Vec::<Column>::new();
+    let mut seen = Vec::<Seen>::new();
+    let mut keys = HashMap::<String, usize>::new();
     let mut names = Vec::<String>::new();
-    scan(&mut *open()?, &mut |_, object| {
+    let mut rows = 0;
+    scan(&mut *open()?, options, &mut |line, object| {
         rows += 1;
         for (key, raw) in object {
             if options.ignores(key) {
@@ -52,25 +67,30 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
                 }
                 continue;
             }
-            if !keys.contains_key(key) {
-                ensure!(keys.len() < COLUMNS_MAX, "the file has too many keys for a table");
-                keys.insert(key.clone(), place(key, table, &mut columns)?);
-                names.push(key.clone());
-                seen.resize_with(columns.len(), Seen::default);
-            }
-            let (column, seen) = (&columns[keys[key]], &mut seen[keys[key]]);
-            ensure!(seen.last_row < rows, "the row names the column {} twice", column.name);
-            (seen.rows, seen.last_row) = (seen.rows + 1, rows);
-            let declared = match read(raw.get(), column, options)?.0 {
-                Value::Null => continue,
-                Value::Integer(_) => "INTEGER",
-                Value::Float(_) => "REAL",
-                Value::Blob(_) => "BLOB",
-                _ => "TEXT",
+            let at = match keys.get(key) {
+                Some(at) => *at,
+                None => {
+                    ensure!(
+                        keys.len() < COLUMNS_MAX,
+                        "the file has too many keys for a table: leave some out with --ignore"
+                    );
+                    let at = place(column_of(key, table, &finder, options)?, &mut columns);
+                    keys.insert(key.clone(), at);
+                    names.push(key.clone());
+                    seen.resize_with(columns.len(), Seen::default);
+                    at
+                }
             };
-            seen.has_numbers |= matches!(declared, "INTEGER" | "REAL");
-            seen.declared =
-                Some(if seen.declared.is_none_or(|it| it == declared) { declared } else { "" });
+
+            let (column, seen, raw) = (&columns[at], &mut seen[at], raw.get());
+            ensure!(seen.last_row < rows, "the row names the column {} twice", column.name);
+            seen.rows += 1;
+            seen.last_row = rows;
+            seen.has_list |= raw.starts_with('[');
+            seen.add(&read(raw, column, options)?.0);
+            if converts(column) && raw.starts_with('"') {
+                seen.digits.add(raw.trim_matches('"').trim(), line);
+            }
         }
         Ok(())
     })?;
@@ -79,34 +99,67 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         "the file is empty: it has no keys"
     );
     options.check_ignored(&names)?;
-    let is_new = table.is_empty();
+
+    let mut is_mixed = Vec::new();
     for (column, seen) in columns.iter_mut().zip(&seen) {
         column.default.take_if(|_| seen.rows == rows);
-        if is_new {
+        let is_guessed = table.is_empty() && options.type_of(&column.name).is_none();
+        if is_guessed {
             *column = Column::new(&column.name, seen.declared.unwrap_or_default());
         }
+        is_mixed.push(is_guessed && seen.has_numbers);
     }
 
-    let (targets, options) = (columns.clone(), options.clone());
+    let hints = PointHints {
+        is_usual: true,
+        is_in_other_column: seen.iter().any(|seen| seen.digits.has_decimal_point),
+        is_declared: true,
+    };
+    let mut watches = Vec::new();
+    for (at, Seen { digits, .. }) in seen.iter().enumerate() {
+        let mut watch = Watch::new(&columns, at, digits, options.decimal, options);
+        if options.decimal.is_none() && digits.may_be_thousands(&columns[at], hints)? {
+            watch.mark = Some(Remark::Thousands);
+        }
+        watches.push(watch);
+    }
+
+    // The only object of a file is often a wrapper around its rows or columns.
+    let is_alone = rows == 1;
+    let has_only_lists = is_alone && seen.iter().all(|seen| seen.has_list);
+    let targets = columns.clone();
+    let options = options.clone();
     let rows = move |input: &mut dyn BufRead, emit: Emit<'_>| {
-        let (mut remarks, mut row) = (Remarks::default(), Vec::new());
+        let mut remarks = Remarks::default();
+        let mut watches = watches.clone();
         let mut values = vec![None; targets.len()];
-        scan(input, &mut |line, object| {
+        let mut row = Vec::new();
+        scan(input, &options, &mut |line, object| {
             for (key, raw) in object.iter().filter(|(key, _)| !options.ignores(key)) {
                 let at = *keys.get(key).context("the file has changed meanwhile")?;
-                let (value, remark) = read(raw.get(), &targets[at], &options)?;
-                let doubt = match value {
-                    Value::Text(_) if rows == 1 && raw.get().starts_with('{') => {
+                let raw = raw.get();
+                let (value, remark) = read(raw, &targets[at], &options)?;
+                let remark = match (&value, remark) {
+                    (_, Some(Remark::NestedValue)) if is_alone => Some(Remark::Nested),
+                    (Value::Text(_), None) if is_alone && raw.starts_with('{') => {
                         Some(Remark::Nested)
                     }
-                    Value::Text(_) if is_new && seen[at].has_numbers => Some(Remark::Mixed),
-                    _ => None,
+                    (Value::Text(_), None) if is_mixed[at] => Some(Remark::Mixed),
+                    _ => remark,
                 };
-                if let Some(remark) = remark.or(doubt) {
-                    remarks.add(remark, Some(at), line, raw.get().trim_matches('"'));
+                if has_only_lists && at == 0 && remark != Some(Remark::Nested) {
+                    remarks.add(Remark::Lists, None, line, "");
+                }
+
+                // A number of JSON has only one reading.
+                if raw.starts_with('"') {
+                    watches[at].see(line, raw.trim_matches('"'), (&value, remark), &mut remarks)?;
+                } else if let Some(remark) = remark {
+                    remarks.add(remark, Some(at), line, raw);
                 }
                 values[at] = Some(value);
             }
+
             row.clear();
             for (value, column) in values.iter_mut().zip(&targets) {
                 row.extend(column.default.is_some().then(|| Value::Boolean(value.is_some())));
@@ -119,49 +172,104 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     Ok(Plan { columns, detected: vec!["JSON".to_owned()], rows: Box::new(rows) })
 }
 
-/// Returns the position of a key's column in `columns`, and adds the column if it is missing.
-fn place(key: &str, table: &[Column], columns: &mut Vec<Column>) -> Result<usize> {
-    let found = column::find(table, key).map(|at| table[at].clone());
-    let column =
-        found.or_else(|| table.is_empty().then(|| Column::new(key, ""))).with_context(|| {
-            let (key, names) = (excerpt(key), column::names(table));
-            format!("the row has the key {key}, but the table's columns are {names}: see --ignore")
-        })?;
-    let at = columns.iter().position(|it| it.name.eq_ignore_ascii_case(&column.name));
-    columns.extend(at.is_none().then_some(column));
-    Ok(at.unwrap_or(columns.len() - 1))
+fn column_of(key: &str, table: &[Column], finder: &Finder, options: &Options) -> Result<Column> {
+    match finder.find(key) {
+        Some(at) => options.retyped(&table[at]),
+        None if table.is_empty() => Ok(Column::new(key, options.type_of(key).unwrap_or(""))),
+        None => bail!(
+            "the row has the key {}, but the table's columns are {}: use --rows-in KEY if the key \
+             has the rows, or --ignore KEY to leave its values out",
+            excerpt(key),
+            column::names(table)
+        ),
+    }
+}
+
+/// Returns the position of a column in `columns`, and adds the column if it is missing.
+fn place(column: Column, columns: &mut Vec<Column>) -> usize {
+    let found = columns.iter().position(|it| it.name.eq_ignore_ascii_case(&column.name));
+    found.unwrap_or_else(|| {
+        columns.push(column);
+        columns.len() - 1
+    })
+}
+
+/// True when SQLite stores a string that reads as a number as that number.
+fn converts(column: &Column) -> bool {
+    matches!(column.kind, Kind::Number | Kind::Loose)
 }
 
 fn read(raw: &str, column: &Column, options: &Options) -> Result<(Value, Option<Remark>)> {
-    let converts = matches!(column.kind, Kind::Number | Kind::Loose);
     Ok(match raw {
         "null" => (Value::Null, None),
-        "true" | "false" => (Value::Integer((raw == "true").into()), None),
+        "true" | "false" => {
+            let remark = (column.kind == Kind::Text).then_some(Remark::BooleanText);
+            (Value::Integer((raw == "true").into()), remark)
+        }
         _ if raw.starts_with('"') => {
             let text = serde_json::from_str::<String>(raw);
             let text = text.map_err(|_| anyhow!("a text has half of a surrogate pair"))?;
-            let text = options.iso_date(&text, column).unwrap_or(text);
-            let remark = match spelling::number(text.trim(), None).filter(|_| converts) {
-                Some(number) => number.loses_digits.then_some(Remark::LostDigits),
-                None => field::remark_on_text(&text, column),
-            };
-            (text.into(), remark)
+            read_string(text, column, options)
         }
-        _ if let Some(date) = options.iso_date(raw, column) => (date.into(), None),
-        _ if let Some(number) = spelling::number(raw, None) => {
-            if column.kind == Kind::Text || number.loses_digits && !converts && !raw.contains('.') {
+        _ if options.means_null(raw, &column.name) => (Value::Null, None),
+        _ if let Some((date, remark)) = dates::read(raw, column, options) => {
+            (date.into(), Some(remark))
+        }
+        _ if let Some((number, remark)) = field::number(raw, column, None) => {
+            let is_long_integer = number.loses_digits && !converts(column) && !raw.contains('.');
+            if column.kind == Kind::Text || is_long_integer {
                 return Ok((raw.into(), field::day_count(raw, column)));
             }
-            let is_rounded = number.amount.is_large() && column.is_real;
-            let lost = (number.loses_digits || is_rounded).then_some(Remark::LostDigits);
-            (number.amount.into(), lost.or_else(|| field::day_count(raw, column)))
+            // JSON says that it is a number, so it is neither a code nor bytes.
+            let remark = remark.filter(|it| !matches!(it, Remark::Code | Remark::NotBlob));
+            (number.amount.into(), remark)
         }
         _ => {
             let json = compact(raw);
-            let remark = json.starts_with("[{").then_some(Remark::Nested);
-            (bytes(&json).unwrap_or_else(|| json.into()), remark)
+            match bytes(&json) {
+                Some(value) => (value, None),
+                None if column.kind == Kind::Number => (json.into(), Some(Remark::NotNumber)),
+                None if json.starts_with("[{") => (json.into(), Some(Remark::NestedValue)),
+                None => (json.into(), None),
+            }
         }
     })
+}
+
+fn read_string(text: String, column: &Column, options: &Options) -> (Value, Option<Remark>) {
+    let trimmed = text.trim();
+    if options.means_null(trimmed, &column.name) {
+        return (Value::Null, None);
+    }
+    if let Some((date, remark)) = dates::read(&text, column, options) {
+        return (date.into(), Some(remark));
+    }
+    if !converts(column) {
+        let remark = field::remark_on_text(&text, column);
+        return (text.into(), remark);
+    }
+
+    if column.kind == Kind::Number
+        && let Some(boolean) = options.boolean(trimmed)
+    {
+        return (Value::Integer(boolean.into()), None);
+    }
+    match field::number(trimmed, column, options.decimal) {
+        // SQLite knows neither a decimal comma nor blanks outside of ASCII.
+        Some((number, remark)) if options.decimal.is_some() || !text.is_ascii() => {
+            (number.amount.into(), remark)
+        }
+        Some((_, remark)) => (text.into(), remark),
+        None => {
+            let is_empty_number = trimmed.is_empty() && column.kind == Kind::Number;
+            let remark = if is_empty_number || field::is_null_word(trimmed, column) {
+                Some(Remark::NullWord)
+            } else {
+                field::remark_on_text(&text, column)
+            };
+            (text.into(), remark)
+        }
+    }
 }
 
 fn bytes(json: &str) -> Option<Value> {
@@ -202,81 +310,4 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value]) {
             write!(out, "{}{}:{value}", if at == 0 { '{' } else { ',' }, quoted(&column.name));
     }
     out.push_str("}\n");
-}
-
-/// Calls `visit` with each object and its line.
-fn scan(input: &mut dyn BufRead, visit: Visit<'_>) -> Result<()> {
-    let (input, position) = (BufReader::new(input as &mut dyn BufRead).bytes(), Cell::default());
-    let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
-    let mut objects = Objects { position: &position, visit, failure: None };
-    while let Err(more) = parser.end() {
-        let read = if more.is_io() { Err(more) } else { (&mut objects).deserialize(&mut parser) };
-        read.map_err(|error| match objects.failure.take() {
-            Some(failure) => failure,
-            None if error.is_io() => io::Error::from(error).into(),
-            None => anyhow!("wrong JSON: {error}"),
-        })?;
-    }
-    Ok(())
-}
-
-/// Keeps the parser's line, and the number of bytes since its row began.
-struct Counted<'a> {
-    /// The parser asks for single bytes.
-    input: io::Bytes<BufReader<&'a mut dyn BufRead>>,
-    position: &'a Cell<(Line, usize)>,
-}
-
-impl Read for Counted<'_> {
-    #[inline]
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let Some(first) = out.first_mut() else { return Ok(0) };
-        let Some(byte) = self.input.next().transpose()? else { return Ok(0) };
-        let (mut line, bytes) = self.position.get();
-        if bytes > ROW_BYTES_MAX {
-            return Err(io::Error::other(format!("the row in line {} is too long", line.number())));
-        }
-        *first = byte;
-        line.pass(&[byte]);
-        self.position.set((line, bytes + 1));
-        Ok(1)
-    }
-}
-
-/// Visits one object, or each object of an array.
-struct Objects<'a> {
-    position: &'a Cell<(Line, usize)>,
-    visit: Visit<'a>,
-    failure: Option<anyhow::Error>,
-}
-
-impl<'de> DeserializeSeed<'de> for &mut Objects<'_> {
-    type Value = ();
-
-    fn deserialize<D: de::Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
-        parser.deserialize_any(self)
-    }
-}
-
-impl<'de> de::Visitor<'de> for &mut Objects<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object for each row")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut rows: A) -> Result<(), A::Error> {
-        while rows.next_element_seed(&mut *self)?.is_some() {}
-        Ok(())
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        self.position.update(|(line, _)| (line, 0));
-        let (line, mut object) = (self.position.get().0.number(), Vec::new());
-        while let Some(entry) = entries.next_entry()? {
-            object.push(entry);
-        }
-        self.failure = (self.visit)(line, &object).with_context(|| format!("line {line}")).err();
-        self.failure.as_ref().map_or(Ok(()), |failure| Err(de::Error::custom(failure)))
-    }
 }

@@ -4,10 +4,11 @@ use std::io::{BufRead, Read as _};
 
 use anyhow::{Result, bail};
 
-use super::column::{self, Column};
+use super::column::{Column, Finder};
+use super::field::repeats;
 use super::plan::Options;
 use super::records::{Record, Records};
-use super::remarks::excerpt;
+use super::remarks::{Remark, excerpt};
 use super::spelling::{self, Decimal};
 
 pub(super) const SEPARATORS: [u8; 4] = *b",\t;|";
@@ -22,6 +23,8 @@ pub(super) struct Layout {
     pub first_line: u64,
     pub has_header: bool,
     pub title: Option<String>,
+    /// The warning if `has_header` is a guess that the first rows speak against.
+    pub doubt: Option<Remark>,
 }
 
 pub(super) fn separator_name(separator: u8) -> String {
@@ -34,6 +37,11 @@ pub(super) fn detect(
     table: &[Column],
     options: &Options,
 ) -> Result<Layout> {
+    let given_columns: Vec<Column> =
+        options.columns.iter().map(|name| Column::new(name, "")).collect();
+    let table = if given_columns.is_empty() { table } else { &given_columns };
+    let finder = Finder::new(table);
+
     // Excel takes the separator from such a first line.
     let hint = match input.fill_buf()? {
         [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', separator, b'\r' | b'\n', ..] => {
@@ -46,7 +54,7 @@ pub(super) fn detect(
     let above = skip(Records::new(input, given.unwrap_or(b','), options), rows, options)?;
     let mut text = Vec::new();
     input.take(SAMPLE_BYTES).read_to_end(&mut text)?;
-    let read = |separator| Sample::read(&text, above, separator, table, options);
+    let read = |separator| Sample::read(&text, above, separator, (table, &finder), options);
     let sample = match given {
         Some(separator) => read(separator),
         None => choose(SEPARATORS.map(read).into())?,
@@ -55,7 +63,9 @@ pub(super) fn detect(
         if options.skip.is_some() || options.no_header { 0 } else { sample.titles(options)? };
     let has_header = options.header || !options.no_header && sample.is_header(titles, options)?;
     let first = sample.rows.get(titles).filter(|_| has_header);
+    let is_guess = !options.header && !options.no_header;
     Ok(Layout {
+        doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
         separator: sample.separator,
         first_line: first.map_or(above + 1, |row| row.line),
         has_header,
@@ -104,9 +114,32 @@ pub(super) fn is_data(text: &str) -> bool {
         || spelling::is_date(text)
 }
 
+/// True when a row ends with numbers or dates in order, and has no others: `size,36,38,40`.
+fn ends_with_series(row: &Record) -> bool {
+    let series: Vec<&str> = row.filled().skip_while(|text| !is_data(text)).collect();
+    if series.len() < 2 {
+        return false;
+    }
+    if series.iter().all(|text| spelling::is_date(text)) {
+        // Two dates may be the start and the end of something.
+        return series.len() > 2;
+    }
+
+    let parse = |text: &&str| text.replacen(',', ".", 1).parse::<f64>().ok();
+    let Some(numbers) = series.iter().map(parse).collect::<Option<Vec<f64>>>() else {
+        return false;
+    };
+    // Two numbers are always in order, and a quantity and a price are more usual than two sizes.
+    if numbers.len() == 2 && numbers.iter().any(|number| number.fract() != 0.0) {
+        return false;
+    }
+    numbers.is_sorted_by(|a, b| a < b) || numbers.len() > 2 && numbers.is_sorted_by(|a, b| a > b)
+}
+
 /// The first rows that are not empty, as one separator splits them.
 struct Sample<'a> {
     table: &'a [Column],
+    finder: &'a Finder,
     separator: u8,
     rows: Vec<Record>,
     /// The width that has the most fields.
@@ -118,7 +151,7 @@ impl<'a> Sample<'a> {
         mut text: &[u8],
         above: u64,
         separator: u8,
-        table: &'a [Column],
+        (table, finder): (&'a [Column], &'a Finder),
         options: &Options,
     ) -> Self {
         let options = Options { as_sqlite3: true, ..options.clone() };
@@ -131,7 +164,7 @@ impl<'a> Sample<'a> {
         }
         let widths = || rows.iter().map(Record::width);
         let width = widths().max_by_key(|width| widths().filter(|it| it == width).sum::<usize>());
-        Sample { table, separator, width: width.unwrap_or(1), rows }
+        Sample { table, finder, separator, width: width.unwrap_or(1), rows }
     }
 
     fn splits(&self) -> bool {
@@ -152,7 +185,7 @@ impl<'a> Sample<'a> {
 
     /// Counts the fields that name a column of the table.
     fn named(&self, row: &Record) -> usize {
-        row.texts().filter(|text| column::find(self.table, text).is_some()).count()
+        row.texts().filter(|text| self.finder.find(text).is_some()).count()
     }
 
     fn show(&self, at: usize) -> String {
@@ -161,8 +194,7 @@ impl<'a> Sample<'a> {
 
     /// True when a field has a word in row `at`, and numbers or dates in most rows below.
     fn heads_data(&self, at: usize, field: usize) -> bool {
-        let mut texts =
-            self.rows[at..].iter().map(|row| row.texts().nth(field).unwrap_or("").trim());
+        let mut texts = self.rows[at..].iter().map(|row| row.field(field).0.trim());
         let is_word = texts.next().is_some_and(|text| !text.is_empty() && !is_data(text));
         let votes =
             texts.filter(|text| !text.is_empty()).map(|it| if is_data(it) { 1 } else { -1 });
@@ -178,6 +210,34 @@ impl<'a> Sample<'a> {
             && others.iter().all(has_index)
     }
 
+    /// True when the first row has only words, and each other row has more fields that are empty.
+    fn has_spare_fields(&self) -> bool {
+        let Some((first, others)) = self.rows.split_first() else { return false };
+        let is_full = first.width() > 1 && first.filled().count() == first.width();
+        let is_spare =
+            |row: &Record| row.width() > first.width() && row.used_width() <= first.width();
+        is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
+    }
+
+    /// Returns a warning if row `at` looks like the opposite of what it was taken for.
+    fn doubt(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
+        let (first, others) = self.rows.get(at..)?.split_first()?;
+        if !has_header {
+            return (!others.is_empty() && ends_with_series(first)).then_some(Remark::NoHeader);
+        }
+
+        // A name seldom comes again in its own column, unless the whole header does.
+        let repeats_a_name = |row: &Record| {
+            let pairs = first.texts().zip(row.texts()).filter(|(name, _)| !name.trim().is_empty());
+            let same = pairs.filter(|(name, text)| repeats(text, name)).count();
+            same > 0 && same < first.filled().count()
+        };
+        let heads_data = || (0..first.width()).any(|field| self.heads_data(at, field));
+        let is_unproven = self.table.is_empty() && !options.as_sqlite3;
+        (is_unproven && others.iter().any(repeats_a_name) && !heads_data())
+            .then_some(Remark::Header)
+    }
+
     /// Counts the rows above the header. Such a row fills at most half of the columns.
     fn titles(&self, options: &Options) -> Result<usize> {
         let usual = self.rows.iter().filter(|row| row.width() == self.width);
@@ -185,7 +245,8 @@ impl<'a> Sample<'a> {
         let is_full = |row: &Record| row.width() == self.width && 2 * row.filled().count() > filled;
         let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
         let Some(at) = top.iter().position(is_full) else { return Ok(0) };
-        if self.named(&top[0]) == self.width || self.begins_with_index() {
+        if self.named(&top[0]) == self.width || self.begins_with_index() || self.has_spare_fields()
+        {
             return Ok(0);
         }
         let doubt = |at: usize| {

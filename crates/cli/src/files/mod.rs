@@ -6,28 +6,40 @@
 //! | `statements` | the statements of a dump, one at a time |
 //! | `column` | the columns of a table, and how a file names them |
 //! | `plan` | the user's options, and the result of the first pass over a file of rows |
-//! | `remarks` | what the user is told about single values |
+//! | `remarks` | the notes and warnings, with the options that settle them |
 //! | `records` | the records of a CSV file |
 //! | `layout` | finds its separator, title and header |
+//! | `header` | which field fills which column |
 //! | `spelling` | numbers and dates as people write them |
+//! | `dates` | rewrites dates by the user's forms |
+//! | `dialects` | backslash escapes, and `NaN` in JSON |
 //! | `field` | turns a CSV field into a value, and back |
 //! | `types` | finds the type and the decimal mark of a CSV column |
+//! | `doubts` | finds values with a second reading, by their whole column |
+//! | `table` | the rows of data in a CSV file |
+//! | `objects` | the rows of a JSON file |
 //! | `csv`, `json` | the two passes over a file of rows |
 //!
 //! The first pass checks the whole file and finds its columns. The second returns its rows.
 //!
-//! *Invariant*: whatever is guessed, skipped or converted is reported. Doubt is an error that names
-//! the option that settles it. Memory does not grow with the number of rows.
+//! *Invariant*: whatever is guessed, skipped or converted is reported. Doubt is a warning or an
+//! error that names the option that settles it. Memory has a bound for any number of rows.
 
 pub mod column;
 pub mod csv;
+mod dates;
+pub mod dialects;
+mod doubts;
 pub mod field;
+mod header;
 pub mod input;
 pub mod json;
 mod layout;
+mod objects;
 pub mod plan;
 mod records;
 pub mod remarks;
 mod spelling;
 pub mod statements;
+mod table;
 mod types;

@@ -2,31 +2,50 @@
 
 use std::io::BufRead;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 
 use quire_client::Value;
 use quire_text::Encoding;
 
-use super::column::Column;
-use super::remarks::{Remarks, excerpt};
-use super::spelling::{self, Decimal};
+use super::column::{Column, Kind};
+use super::dates::SPREADSHEET;
+use super::remarks::{Remark, Remarks, excerpt};
+use super::spelling::Decimal;
 
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Reading the file")]
 pub struct Options {
+    /// Let warnings of this kind pass; each warning ends with its kind; may be repeated
+    #[arg(long, value_name = "KIND", value_delimiter = ',', hide_possible_values = true)]
+    pub accept: Vec<Remark>,
     /// Encoding of the file, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub encoding: Option<&'static Encoding>,
     /// Leave out this column of the file; may be repeated
     #[arg(long, value_name = "COLUMN")]
     pub ignore: Vec<String>,
+    /// Names of all columns of the file, in their order; they replace those of a header
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
+    pub columns: Vec<String>,
+    /// Type of a column in a new table, such as zip=TEXT; may be repeated
+    #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = parse_type)]
+    pub types: Vec<(String, String)>,
+    /// The words for 1 and 0 in columns for numbers, such as yes/no; may be repeated
+    #[arg(long, value_name = "TRUE/FALSE", value_parser = parse_booleans)]
+    pub booleans: Vec<(String, String)>,
     /// Store dates of this form, such as %d/%m/%Y, as YYYY-MM-DD; may be repeated
     #[arg(long, value_name = "[COLUMN=]FORM", value_parser = parse_date_format)]
     pub date_format: Vec<(Option<String>, String)>,
+    /// The earliest year that %y can mean [default: 1970, with a warning]
+    #[arg(long, value_name = "YEAR", value_parser = clap::value_parser!(u16).range(100..9900))]
+    pub first_year: Option<u16>,
+    /// The offset of a time zone that %Z reads, such as PST=-08:00; may be repeated
+    #[arg(long, value_name = "NAME=OFFSET", value_parser = parse_zone)]
+    pub zone: Vec<(String, i32)>,
     /// CSV: the separator, such as ';' or tab [default: detected]
     #[arg(long, alias = "delimiter", value_name = "CHARACTER", value_parser = parse_separator)]
     pub separator: Option<u8>,
-    /// CSV: the first row names the columns; an unknown name means the column at its position
+    /// The first row names the columns; an unknown name means the column at its position
     #[arg(long)]
     pub header: bool,
     /// CSV: the first row is data
@@ -35,24 +54,57 @@ pub struct Options {
     /// CSV: number of lines above the table [default: detected]
     #[arg(long, value_name = "LINES")]
     pub skip: Option<u64>,
-    /// CSV: the decimal mark; the other mark then groups thousands [default: detected]
+    /// CSV: leave out this many rows below the header, such as a row of units
+    #[arg(long, value_name = "ROWS", default_value_t, hide_default_value = true)]
+    pub skip_first: u64,
+    /// CSV: leave out this many lines at the end, such as totals or notes
+    #[arg(long, value_name = "LINES", default_value_t, hide_default_value = true)]
+    pub skip_last: u64,
+    /// CSV: fill up short rows with NULL, and a short header with names such as c5
+    #[arg(long)]
+    pub pad: bool,
+    /// CSV: add _2, _3 and so on to names that the header repeats
+    #[arg(long)]
+    pub number_names: bool,
+    /// The decimal mark; the other mark then groups thousands [default: detected]
     #[arg(long, value_name = "MARK")]
     pub decimal: Option<Decimal>,
-    /// CSV: a text that means NULL, such as NA; may be repeated
+    /// A text that means NULL, such as NA; may be repeated
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     pub null: Vec<String>,
+    /// A text that means NULL in one column; may be repeated
+    #[arg(long, value_name = "COLUMN=TEXT", value_parser = parse_null_in)]
+    pub null_in: Vec<(String, String)>,
     /// CSV: remove the blanks around values without quotes
     #[arg(long)]
     pub trim: bool,
     /// CSV: a quote is an ordinary character
     #[arg(long)]
     pub no_quotes: bool,
+    /// CSV: the character around values [default: "]
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_quote, conflicts_with = "no_quotes")]
+    pub quote: Option<u8>,
+    /// CSV: a quote is an ordinary character in a value that does not begin with one
+    #[arg(long)]
+    pub stray_quotes: bool,
+    /// CSV and SQL: a backslash begins an escape, as in the files of PostgreSQL and MySQL
+    #[arg(long)]
+    pub escapes: bool,
     /// CSV: also store empty rows, and rows that repeat the header
     #[arg(long)]
     pub all_rows: bool,
     /// CSV: remove the ' that `quire export` puts before a text such as =1 or +49
     #[arg(long)]
     pub guarded: bool,
+    /// JSON: the rows are the list in this key
+    #[arg(long, value_name = "KEY")]
+    pub rows_in: Option<String>,
+    /// JSON: each key has the values of a whole column
+    #[arg(long)]
+    pub transpose: bool,
+    /// JSON: read NaN as NULL, and Infinity as a number
+    #[arg(long)]
+    pub allow_nan: bool,
     /// The rules of sqlite3's `.import`: a new table has a header and TEXT columns, a quote within a
     /// field is text, and `skip` counts rows.
     #[arg(skip)]
@@ -60,25 +112,107 @@ pub struct Options {
     /// No field means NULL or a blob.
     #[arg(skip)]
     pub keeps_text: bool,
+    /// The file has quotes around plain words too, so they do not show that a value is a text.
+    #[arg(skip)]
+    pub quotes_all: bool,
 }
 
 impl Options {
+    /// Returns the options that apply to a whole database.
+    pub fn for_database(&self) -> Options {
+        let Options { accept, encoding, escapes, .. } = self.clone();
+        Options { accept, encoding, escapes, ..Options::default() }
+    }
+
+    /// Returns the options that are not for JSON alone.
+    pub fn for_csv(&self) -> Options {
+        Options { rows_in: None, transpose: false, allow_nan: false, ..self.clone() }
+    }
+
     /// Returns the options that are not for CSV alone.
     pub fn for_json(&self) -> Options {
-        let Options { encoding, ignore, date_format, .. } = self.clone();
-        Options { encoding, ignore, date_format, ..Options::default() }
+        Options {
+            separator: None,
+            skip: None,
+            skip_first: 0,
+            skip_last: 0,
+            pad: false,
+            number_names: false,
+            trim: false,
+            no_quotes: false,
+            quote: None,
+            stray_quotes: false,
+            escapes: false,
+            all_rows: false,
+            guarded: false,
+            ..self.clone()
+        }
     }
 
-    /// Rewrites a date of one of the user's forms.
-    pub(super) fn iso_date(&self, text: &str, column: &Column) -> Option<String> {
-        let is_meant = |name: &String| name.eq_ignore_ascii_case(&column.name);
-        let mut forms = self.date_format.iter().filter(|it| it.0.as_ref().is_none_or(is_meant));
-        forms.find_map(|(_, form)| spelling::iso_date(text, form))
+    /// True when a form of dates is given for this very column.
+    pub(super) fn names_dates(&self, column: &str) -> bool {
+        let mut names = self.date_format.iter().filter_map(|(name, _)| name.as_deref());
+        names.any(|name| name.eq_ignore_ascii_case(column))
     }
 
-    /// Returns the columns that are named with a form of dates.
-    pub fn date_columns(&self) -> impl Iterator<Item = &str> {
-        self.date_format.iter().filter_map(|(name, _)| name.as_deref())
+    /// True when the user has said that `text` means NULL in this column.
+    #[inline]
+    pub(super) fn means_null(&self, text: &str, column: &str) -> bool {
+        let is_meant =
+            |(name, null): &(String, String)| null == text && name.eq_ignore_ascii_case(column);
+        self.null.iter().any(|null| null == text) || self.null_in.iter().any(is_meant)
+    }
+
+    /// Returns the value of one of the user's words for true and false.
+    #[inline]
+    pub(super) fn boolean(&self, text: &str) -> Option<bool> {
+        self.booleans.iter().find_map(|(yes, no)| {
+            let is_true = yes.eq_ignore_ascii_case(text);
+            (is_true || no.eq_ignore_ascii_case(text)).then_some(is_true)
+        })
+    }
+
+    /// Returns the type that the user has given to a column.
+    pub(super) fn type_of(&self, column: &str) -> Option<&str> {
+        let found = self.types.iter().rfind(|(name, _)| name.eq_ignore_ascii_case(column));
+        found.map(|(_, declared)| declared.as_str())
+    }
+
+    /// Returns a column of the table as `--type` wants it to be read.
+    pub(super) fn retyped(&self, column: &Column) -> Result<Column> {
+        let Some(declared) = self.type_of(&column.name) else { return Ok(column.clone()) };
+        let wanted = Column::new(&column.name, declared);
+
+        // SQLite stores any value as it is only in these.
+        if matches!(column.kind, Kind::Any | Kind::Blob) {
+            return Ok(Column {
+                declared: column.declared.clone(),
+                is_not_null: column.is_not_null,
+                default: column.default.clone(),
+                ..wanted
+            });
+        }
+        ensure!(
+            wanted.affinity() == column.affinity(),
+            "--type cannot change the column {}, which is {}: import into a new table",
+            column.name,
+            column.declared
+        );
+        Ok(column.clone())
+    }
+
+    /// Fails if an option names a column that is not among `columns`.
+    pub fn check_columns(&self, columns: &[Column]) -> Result<()> {
+        let dates = self.date_format.iter().filter_map(|(name, _)| name.as_ref());
+        let named = (dates.map(|name| ("--date-format", name)))
+            .chain(self.types.iter().map(|(name, _)| ("--type", name)))
+            .chain(self.null_in.iter().map(|(name, _)| ("--null-in", name)));
+        for (option, name) in named {
+            if !columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
+                bail!("{option} names {name}, which is no column");
+            }
+        }
+        Ok(())
     }
 
     /// Fails if `--ignore` has a name that is not among the file's `names`, unless the file is empty.
@@ -101,12 +235,52 @@ impl Options {
 
 fn parse_date_format(text: &str) -> Result<(Option<String>, String), &'static str> {
     match text.split_once('=') {
+        Some((column, SPREADSHEET)) => Ok((Some(column.to_owned()), SPREADSHEET.to_owned())),
         _ if !text.contains('%') => Err("write a form such as %d/%m/%Y"),
         Some((column, form)) => Ok((Some(column.to_owned()), form.to_owned())),
         None if text.split('%').all(|part| part.len() <= 1) => {
             Err("this form also fits numbers: name its column, as in day=%Y%m%d")
         }
         None => Ok((None, text.to_owned())),
+    }
+}
+
+fn parse_type(text: &str) -> Result<(String, String), &'static str> {
+    const TYPES: [&str; 8] =
+        ["TEXT", "INTEGER", "REAL", "NUMERIC", "BOOLEAN", "BLOB", "DATE", "DATETIME"];
+    let (column, declared) = text.rsplit_once('=').ok_or("write it as in zip=TEXT")?;
+    let declared = declared.to_ascii_uppercase();
+    if !TYPES.contains(&declared.as_str()) {
+        return Err("the types are TEXT, INTEGER, REAL, NUMERIC, BOOLEAN, BLOB, DATE and DATETIME");
+    }
+    Ok((column.to_owned(), declared))
+}
+
+fn parse_booleans(text: &str) -> Result<(String, String), &'static str> {
+    match text.split_once('/') {
+        Some((yes, no)) if !yes.is_empty() && !yes.eq_ignore_ascii_case(no) => {
+            Ok((yes.to_owned(), no.to_owned()))
+        }
+        _ => Err("write the word for true, a slash and the word for false, as in yes/no"),
+    }
+}
+
+fn parse_zone(text: &str) -> Result<(String, i32), &'static str> {
+    const USAGE: &str = "write it as in PST=-08:00";
+    let (name, offset) = text.split_once('=').ok_or(USAGE)?;
+    let offset: chrono::FixedOffset = offset.parse().map_err(|_| USAGE)?;
+    Ok((name.to_owned(), offset.local_minus_utc()))
+}
+
+fn parse_null_in(text: &str) -> Result<(String, String), &'static str> {
+    let (column, null) = text.split_once('=').ok_or("write it as in price=NA")?;
+    Ok((column.to_owned(), null.to_owned()))
+}
+
+fn parse_quote(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        [byte] if byte.is_ascii_punctuation() && !b",;|\\".contains(byte) => Ok(*byte),
+        _ => Err("a quote is one ASCII sign, such as '"),
     }
 }
 
@@ -130,8 +304,8 @@ pub type Open<'a> = &'a dyn Fn() -> Result<Box<dyn BufRead + 'a>>;
 /// Takes the values of a row, with its line.
 pub type Emit<'a> = &'a mut dyn FnMut(u64, &mut Vec<Value>) -> Result<()>;
 
-/// The second pass.
-pub type Rows = Box<dyn FnOnce(&mut dyn BufRead, Emit<'_>) -> Result<Remarks> + Send>;
+/// The second pass. It can be repeated, and refuses only dates that do not fit their forms.
+pub type Rows = Box<dyn Fn(&mut dyn BufRead, Emit<'_>) -> Result<Remarks> + Send + Sync>;
 
 pub struct Plan {
     /// The columns that the file fills. One with a `default` has two values in each row: first a

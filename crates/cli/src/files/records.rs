@@ -13,6 +13,7 @@ use csv_core::ReadFieldResult;
 use quire_base::limits::VALUE_BYTES_MAX;
 use quire_text::Line;
 
+use super::dialects::unescape;
 use super::plan::Options;
 
 /// Room for the largest blob, in hexadecimal digits.
@@ -21,7 +22,8 @@ pub(super) const ROW_BYTES_MAX: usize = 2 * VALUE_BYTES_MAX as usize;
 /// More than a spreadsheet has.
 const FIELDS_MAX: usize = 1 << 16;
 
-const QUOTE_CURE: &str = "put the value in quotes and double its own, or use --no-quotes";
+const QUOTE_CURE: &str = "put the value in quotes and double its own, or use --no-quotes if no \
+                          value of the file is in quotes";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Record {
@@ -42,10 +44,22 @@ impl Record {
         self.ends.len()
     }
 
-    /// Returns the text of a field, and whether it had quotes.
+    /// Returns the width without the blank fields at the end.
+    pub(super) fn used_width(&self) -> usize {
+        let last = (0..self.width()).rfind(|at| !self.field(*at).0.trim().is_empty());
+        last.map_or(0, |last| last + 1)
+    }
+
+    pub(super) fn has_backslash(&self) -> bool {
+        self.text.contains('\\')
+    }
+
+    /// Returns the text of a field, and whether it had quotes. A missing field is empty.
+    #[inline]
     pub(super) fn field(&self, at: usize) -> (&str, bool) {
+        let Some(&(end, is_quoted)) = self.ends.get(at) else { return ("", false) };
         let start = at.checked_sub(1).map_or(0, |before| self.ends[before].0);
-        (&self.text[start..self.ends[at].0], self.ends[at].1)
+        (&self.text[start..end], is_quoted)
     }
 
     pub(super) fn texts(&self) -> impl Iterator<Item = &str> {
@@ -67,6 +81,7 @@ pub(super) struct Records<'a> {
     input: &'a mut dyn BufRead,
     parser: csv_core::Reader,
     separator: u8,
+    quote: Option<u8>,
     options: &'a Options,
     line: Line,
     /// The bytes of the current field, as they stand in the file.
@@ -76,10 +91,24 @@ pub(super) struct Records<'a> {
 
 impl<'a> Records<'a> {
     pub(super) fn new(input: &'a mut dyn BufRead, separator: u8, options: &'a Options) -> Self {
-        let mut builder = csv_core::ReaderBuilder::new();
-        let parser = builder.delimiter(separator).quoting(!options.no_quotes).build();
-        let (line, raw, parsed) = (Line::default(), Vec::new(), vec![0; 4096].into());
-        Records { input, parser, separator, options, line, raw, parsed }
+        // With tabs and escapes, PostgreSQL and MySQL put no value in quotes.
+        let has_quotes = !(options.no_quotes || options.escapes && separator == b'\t');
+        let quote = options.quote.or(has_quotes.then_some(b'"'));
+        let parser = csv_core::ReaderBuilder::new()
+            .delimiter(separator)
+            .quoting(quote.is_some())
+            .quote(quote.unwrap_or(b'"'))
+            .build();
+        Records {
+            input,
+            parser,
+            separator,
+            quote,
+            options,
+            line: Line::default(),
+            raw: Vec::new(),
+            parsed: vec![0; 4096].into(),
+        }
     }
 
     /// Returns the line of the next record.
@@ -106,6 +135,20 @@ impl<'a> Records<'a> {
         Ok(self.input.fill_buf()?.first().copied())
     }
 
+    fn take(&mut self) -> Result<Option<u8>> {
+        let byte = self.peek()?;
+        if let Some(byte) = byte {
+            self.line.pass(&[byte]);
+            self.input.consume(1);
+        }
+        Ok(byte)
+    }
+
+    /// Returns true if the next byte ends a field.
+    fn is_at_end(&mut self) -> Result<bool> {
+        Ok(self.peek()?.is_none_or(|byte| byte == self.separator || matches!(byte, b'\r' | b'\n')))
+    }
+
     /// Reads the next record. An empty line is one empty field. Returns false at the end.
     pub(super) fn read(&mut self, record: &mut Record) -> Result<bool> {
         self.skip_to(self.line())?;
@@ -122,7 +165,11 @@ impl<'a> Records<'a> {
         while !is_last {
             ensure!(record.width() < FIELDS_MAX, "line {} has too many columns", record.line);
             let is_quoted;
-            (is_quoted, is_last) = self.field(&mut text)?;
+            (is_quoted, is_last) = if self.options.escapes {
+                self.escaped_field(&mut text)?
+            } else {
+                self.field(&mut text)?
+            };
             record.ends.push((text.len(), is_quoted));
         }
         record.spans_lines = self.line() > record.line + 1;
@@ -140,7 +187,7 @@ impl<'a> Records<'a> {
             self.input.consume(1);
             first = self.peek()?;
         }
-        let is_quoted = first == Some(b'"') && !self.options.no_quotes;
+        let is_quoted = first.is_some() && first == self.quote;
         if is_quoted {
             text.truncate(start);
         } else if text.len() > start {
@@ -165,30 +212,91 @@ impl<'a> Records<'a> {
             }
         };
         if is_quoted {
-            match after_closing_quote(&self.raw[1..self.raw.len() - usize::from(has_end)]) {
+            let inner = &self.raw[1..self.raw.len() - usize::from(has_end)];
+            let has_escape = || inner.windows(2).any(|pair| pair == [b'\\', self.raw[0]]);
+            let cure = || if has_escape() { "if \\ escapes it, use --escapes" } else { QUOTE_CURE };
+            match after_closing_quote(inner, self.raw[0]) {
                 Some(rest) if rest.trim_ascii().is_empty() => {
                     text.truncate(text.len() - rest.len())
                 }
                 Some(_) => bail!(
                     "the quote in line {line} is stray, because text follows the quote that closes \
-                     it: {QUOTE_CURE}"
+                     it: {}",
+                    cure()
                 ),
-                None => bail!("the quote in line {line} is never closed: {QUOTE_CURE}"),
+                None => bail!("the quote in line {line} is never closed: {}", cure()),
             }
-        } else if !self.options.no_quotes && !self.options.as_sqlite3 {
+        } else if self.quote == Some(b'"') && !self.options.as_sqlite3 && !self.options.stray_quotes
+        {
             ensure!(
                 !has_stray_quote(&text[start..]),
-                "line {line} has a stray quote: {QUOTE_CURE}"
+                "line {line} has a stray quote: use --stray-quotes if it belongs to the value"
             );
         }
         Ok((is_quoted, is_last))
     }
+
+    /// Like [`Self::field`], for `--escapes`. `csv-core` knows no escapes outside of quotes.
+    fn escaped_field(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
+        let line = self.line();
+        let start = text.len();
+        let is_quoted = self.quote.is_some() && self.peek()? == self.quote;
+        if is_quoted {
+            self.take()?;
+        }
+
+        let mut is_open = is_quoted;
+        let mut is_null = false;
+        let is_last = loop {
+            ensure!(text.len() < ROW_BYTES_MAX, "line {line} is too long: is a quote not closed?");
+            let Some(byte) = self.take()? else {
+                ensure!(!is_open, "the quote in line {line} is never closed: {QUOTE_CURE}");
+                break true;
+            };
+            match byte {
+                b'\\' => {
+                    let letter = self.take()?.unwrap_or(b'\\');
+                    let is_alone = !is_quoted && text.len() == start && self.is_at_end()?;
+                    match (letter, unescape(letter)) {
+                        (b'N', _) if is_alone => {
+                            text.extend_from_slice(b"\\N");
+                            is_null = true;
+                        }
+                        // PostgreSQL ends its rows with this line.
+                        (b'.', _) if is_alone => {}
+                        (_, Some(byte)) => text.push(byte),
+                        (_, None) => bail!(
+                            "line {line} has \\{}, which is no escape: leave out --escapes",
+                            char::from(letter)
+                        ),
+                    }
+                }
+                _ if is_open && Some(byte) == self.quote => {
+                    if self.peek()? == self.quote {
+                        self.take()?;
+                        text.push(byte);
+                    } else {
+                        ensure!(self.is_at_end()?, "line {line} has a stray quote: {QUOTE_CURE}");
+                        is_open = false;
+                    }
+                }
+                _ if is_open => text.push(byte),
+                b'\r' | b'\n' => break true,
+                _ if byte == self.separator => break false,
+                _ => text.push(byte),
+            }
+        };
+
+        // The text of `\\N` must not be taken for NULL.
+        let is_like_null = !is_null && text[start..] == *b"\\N";
+        Ok((is_quoted || is_like_null, is_last))
+    }
 }
 
-fn after_closing_quote(mut raw: &[u8]) -> Option<&[u8]> {
+fn after_closing_quote(mut raw: &[u8], quote: u8) -> Option<&[u8]> {
     loop {
-        match &raw[raw.iter().position(|byte| *byte == b'"')? + 1..] {
-            [b'"', rest @ ..] => raw = rest,
+        match &raw[raw.iter().position(|byte| *byte == quote)? + 1..] {
+            [next, rest @ ..] if *next == quote => raw = rest,
             rest => return Some(rest),
         }
     }

@@ -1,6 +1,6 @@
 //! Numbers and dates as people write them.
 
-use chrono::{NaiveDate, NaiveDateTime};
+use std::fmt;
 
 /// Most digits that the shortest form of a float has.
 const FLOAT_DIGITS_MAX: usize = 17;
@@ -26,6 +26,77 @@ impl Amount {
     pub(super) fn is_large(self) -> bool {
         matches!(self, Amount::Integer(it) if it.unsigned_abs() > 1 << f64::MANTISSA_DIGITS)
     }
+}
+
+impl fmt::Display for Amount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Amount::Integer(integer) => integer.fmt(f),
+            Amount::Float(float) => float.fmt(f),
+        }
+    }
+}
+
+/// Digits with at most a sign and one point or comma.
+pub(super) struct Plain<'a> {
+    whole: &'a [u8],
+    pub has_point: bool,
+    pub fraction: &'a [u8],
+}
+
+impl Plain<'_> {
+    #[inline]
+    pub(super) fn of(text: &str) -> Option<Plain<'_>> {
+        let digits = match text.as_bytes() {
+            [b'-' | b'+', digits @ ..] | digits => digits,
+        };
+        let (whole, rest) =
+            digits.split_at(digits.iter().take_while(|byte| byte.is_ascii_digit()).count());
+        match rest {
+            [] if !whole.is_empty() => Some(Plain { whole, has_point: false, fraction: rest }),
+            [mark @ (b'.' | b','), fraction @ ..]
+                if !fraction.is_empty() && fraction.iter().all(u8::is_ascii_digit) =>
+            {
+                Some(Plain { whole, has_point: *mark == b'.', fraction })
+            }
+            _ => None,
+        }
+    }
+
+    /// True for `12.500`, which is also twelve thousand five hundred.
+    pub(super) fn may_group_by_point(&self) -> bool {
+        let is_first_group = (1..=3).contains(&self.whole.len()) && self.whole[0] != b'0';
+        self.has_point && is_first_group && self.fraction.len() == 3
+    }
+
+    /// True for `1.10`, but not for `1.00`.
+    pub(super) fn is_padded(&self) -> bool {
+        self.fraction.ends_with(b"0") && self.fraction.iter().any(|digit| *digit != b'0')
+    }
+}
+
+/// True when `float`, which was read from `text`, gives other digits back.
+#[inline]
+pub(super) fn is_rounded(text: &str, float: f64) -> bool {
+    fn significant(text: &str) -> String {
+        let mantissa = text.chars().take_while(|c| !matches!(c, 'e' | 'E'));
+        mantissa.filter(char::is_ascii_digit).skip_while(|digit| *digit == '0').collect()
+    }
+
+    // SQLite writes infinity as 9.0e999.
+    if float.is_infinite() {
+        return !(text.ends_with("999") && significant(text).trim_end_matches('0') == "9");
+    }
+    if text.len() <= f64::DIGITS as usize {
+        return false;
+    }
+
+    // A program writes the shortest digits of a float, or a fixed number of them.
+    let digits = significant(text);
+    let shortest = digits.trim_end_matches('0');
+    shortest.len() > f64::DIGITS as usize
+        && significant(&format!("{float:e}")) != shortest
+        && significant(&format!("{float:.*e}", shortest.len().min(100) - 1)) != shortest
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -91,7 +162,7 @@ pub(super) fn is_date(text: &str) -> bool {
     is_iso_date(text) || is_other_date(text)
 }
 
-fn is_iso_date(text: &str) -> bool {
+pub(super) fn is_iso_date(text: &str) -> bool {
     matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, b'0'..=b'9', ..])
 }
 
@@ -117,15 +188,4 @@ pub(super) fn is_other_date(text: &str) -> bool {
         Some(['y', 'n' | 'm', 'n'] | ['n' | 'm', 'n', 'y'] | ['n', 'm', 'n' | 'y']) => true,
         _ => false,
     }
-}
-
-/// Rewrites a date of the form `format` for SQLite's functions.
-pub(super) fn iso_date(text: &str, format: &str) -> Option<String> {
-    let zoned = chrono::DateTime::parse_from_str(text, format).map(|time| time.to_rfc3339());
-    let time = || NaiveDateTime::parse_from_str(text, format).map(|time| time.to_string());
-    let date = || NaiveDate::parse_from_str(text, format).map(|date| date.to_string());
-    let has_time = ["%H", "%I"].iter().any(|hour| format.contains(hour));
-    let found = zoned.or_else(|_| time()).ok().or_else(|| date().ok().filter(|_| !has_time));
-    // `%Y` also reads the year 24.
-    found.filter(|date| !date.starts_with("00"))
 }

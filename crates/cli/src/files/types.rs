@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 
 use quire_client::Value;
 
+use super::doubts::Digits;
 use super::field;
 use super::plan::Options;
 use super::remarks::excerpt;
@@ -14,9 +15,20 @@ use super::spelling::{self, Amount, Decimal, Number};
 /// What the first pass has seen in one column.
 #[derive(Clone, Default)]
 pub(super) struct Seen {
+    /// The name by which options mean the column.
+    name: String,
     /// Number of values other than NULL.
     pub values: u64,
     blobs: u64,
+    /// Number of the user's words for booleans, and of `true` and `false`.
+    booleans: u64,
+    truth_words: u64,
+    /// Number of values that have kept quotes around them.
+    in_quotes: u64,
+    /// True after one of the user's words for NULL, without and with quotes.
+    pub has_bare_null: bool,
+    pub has_quoted_null: bool,
+    pub digits: Digits,
     pub like_numbers: u64,
     /// The values as they read with the user's decimal mark, and with a comma.
     pub plain: Fit,
@@ -30,7 +42,7 @@ pub(super) struct Seen {
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Fit {
-    has_float: bool,
+    pub has_float: bool,
     has_large: bool,
     /// Number of values that must stay text.
     pub others: u64,
@@ -46,28 +58,52 @@ impl Fit {
     }
 }
 
+/// What the first pass must find out.
+#[derive(Clone, Copy)]
+pub(super) struct Finds {
+    pub types: bool,
+    pub decimal_comma: bool,
+}
+
 impl Seen {
+    pub(super) fn new(name: &str) -> Seen {
+        Seen { name: name.to_owned(), ..Seen::default() }
+    }
+
+    #[inline]
     pub(super) fn add(
         &mut self,
         (text, is_quoted): (&str, bool),
         line: u64,
-        finds_mark: bool,
+        finds: Finds,
         options: &Options,
     ) {
         let text = text.trim();
         let literal = field::literal(text).filter(|_| !is_quoted);
-        if text.is_empty()
-            || literal == Some(Value::Null)
-            || options.null.iter().any(|it| it == text)
-        {
+        if text.is_empty() || literal == Some(Value::Null) {
             return;
         }
-        let plain = spelling::number(text, options.decimal);
+        if options.means_null(text, &self.name) {
+            self.has_bare_null |= !is_quoted;
+            self.has_quoted_null |= is_quoted;
+            return;
+        }
+
         self.values += 1;
+        self.in_quotes += u64::from(!is_quoted && field::has_quotes(text));
+        self.digits.add(text, line);
+        if !finds.types && !finds.decimal_comma {
+            return;
+        }
+
+        let plain = spelling::number(text, options.decimal);
+        self.booleans += u64::from(options.boolean(text).is_some());
+        self.truth_words += u64::from(field::truth_word(text).is_some());
         self.blobs += u64::from(matches!(literal, Some(Value::Blob(_))));
         self.like_numbers += u64::from(plain.is_some() || spelling::is_like_number(text));
         self.plain.add(plain);
-        if !finds_mark || !text.contains(|c: char| !c.is_ascii_alphanumeric() && c != '-') {
+        if !finds.decimal_comma || !text.contains(|c: char| !c.is_ascii_alphanumeric() && c != '-')
+        {
             return self.comma.add(plain);
         }
         let comma = spelling::number(text, Some(Decimal::Comma));
@@ -101,10 +137,19 @@ impl Seen {
         Ok((marks == (true, false)).then_some(Decimal::Comma))
     }
 
+    pub(super) fn has_only_truth_words(&self) -> bool {
+        self.truth_words == self.values
+    }
+
+    pub(super) fn is_mostly_in_quotes(&self) -> bool {
+        2 * self.in_quotes >= self.values
+    }
+
     pub(super) fn declared(&self, fit: Fit) -> &'static str {
         match fit {
             _ if self.values == 0 => "TEXT",
             _ if self.blobs == self.values => "BLOB",
+            _ if self.booleans == self.values => "BOOLEAN",
             Fit { others: 1.., .. } => "TEXT",
             Fit { has_float: false, .. } => "INTEGER",
             Fit { has_large: false, .. } => "REAL",

@@ -17,6 +17,7 @@ const HELP: &str = r"
 .help [COMMAND]             show this list, or a part of it
 .import FILE TABLE          insert the rows of a CSV file
     --empty-as-null         read NULL and blobs as the mode csv writes them
+    --dry-run, --strict     store nothing; store nothing after a warning
     --skip ROWS, --header   and all options for CSV of `quire import --help`
 .indexes [LIKE]             list the indexes of tables
 .mode [MODE] [OPTION]       show or set the format of results

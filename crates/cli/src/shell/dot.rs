@@ -39,9 +39,9 @@ impl Shell {
             (".headers", _) => style.headers = Some(switch(command.only()?)?),
             (".help", _) => self.output.line(&command::help(first)?)?,
             (".import", arguments) => {
-                let rows =
-                    csv::import(&mut self.session, arguments, self.output.separator()).await?;
-                eprintln!("imported rows: {rows}");
+                let separator = self.output.separator().map(str::to_owned);
+                let out = self.output.writer();
+                csv::import(&mut self.session, arguments, separator.as_deref(), out).await?;
             }
             (".indexes", [] | [_]) => self.list(INDEXES, &arguments, str::to_owned).await?,
             (".mode", []) => {

@@ -15,6 +15,9 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use quire_client::sql::{self, Piece, Verb, lexer};
 
+use crate::files::dialects;
+use crate::files::plan::Options;
+use crate::files::remarks::{Finding, Remark};
 use crate::files::statements::{self, Part};
 
 const CUT: &str = "the dump is cut short: it ends without COMMIT";
@@ -22,12 +25,117 @@ const CUT: &str = "the dump is cut short: it ends without COMMIT";
 /// A longer statement is run in parts if it can be, and is checked before its end has arrived.
 const LONG_BYTES: usize = 32 << 10;
 
-/// Runs the statements of `dump` on a new database at `target`.
+/// The program that has written a dump.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Origin {
+    Sqlite,
+    Mysql,
+    Postgres,
+    Unknown,
+}
+
+impl Origin {
+    /// Looks at the comments and settings before the first row, which could have any text.
+    pub(super) fn of(start: &str) -> Origin {
+        const MYSQL: [&str; 6] = [
+            "-- MySQL dump",
+            "-- MariaDB dump",
+            "-- phpMyAdmin",
+            "/*!40",
+            "/*M!",
+            "\nLOCK TABLES `",
+        ];
+        let start = start.split("INSERT INTO").next().unwrap_or_default();
+        if start.starts_with("PRAGMA") {
+            Origin::Sqlite
+        } else if MYSQL.iter().any(|mark| start.contains(mark)) {
+            Origin::Mysql
+        } else if start.contains("-- PostgreSQL database") || start.contains("pg_catalog.") {
+            Origin::Postgres
+        } else {
+            Origin::Unknown
+        }
+    }
+}
+
+pub(super) struct Reading<'a> {
+    pub origin: Origin,
+    pub options: &'a Options,
+    /// The advice to run the file in a database that exists.
+    pub script_command: String,
+}
+
+impl Reading<'_> {
+    /// Returns a warning if the backslashes of a statement may be escapes. Fails if they are.
+    fn check_backslashes(&self, piece: Piece<'_>) -> Result<Option<Finding>> {
+        let is_mysql = self.origin == Origin::Mysql;
+        let may_be_mysql = is_mysql || self.origin == Origin::Unknown && has_backticks(piece.text);
+        if !may_be_mysql || !has_backslash_in_string(piece.text) {
+            return Ok(None);
+        }
+        ensure!(
+            !is_mysql || self.options.accept.contains(&Remark::Escapes),
+            "near line {}: MySQL has written this dump, so a backslash in a text begins an escape: \
+             use --escapes to decode them, or --accept escapes if that is done",
+            piece.line
+        );
+        Ok(Some(Finding::new(Remark::Escapes, &format!("first near line {}", piece.line))))
+    }
+
+    /// Adds the cause to SQLite's error about `statement`.
+    fn explain(&self, error: anyhow::Error, statement: &str) -> anyhow::Error {
+        let message = error.to_string();
+        let first_word = lexer::tokens(statement).next().unwrap_or_default();
+        let is_syntax = message.contains("syntax error") || message.contains("unrecognized token");
+        let cause = match self.origin {
+            _ if message.contains("no such table") && Verb::of(statement) == Verb::Insert => {
+                format!(
+                    "the file does not create this table: {} to add its rows to a database that has it",
+                    self.script_command
+                )
+            }
+            Origin::Postgres => format!(
+                "this is a dump of PostgreSQL, {OTHER_SQL} `\\copy t TO t.csv CSV HEADER`, and \
+                 import it with --table t"
+            ),
+            _ if is_syntax && !self.options.escapes && statement.contains("\\'") => {
+                "if \\ escapes a quote, as in MySQL, use --escapes".to_owned()
+            }
+            Origin::Mysql => format!(
+                "this is a dump of MySQL, {OTHER_SQL} `mysqldump --tab`, and import it with \
+                 --table t --escapes --no-header"
+            ),
+            _ if is_syntax && lexer::is_any(first_word, &["SET", "USE", "LOCK", "COPY", "GO"]) => {
+                format!(
+                    "this is for another database, {OTHER_SQL} its tool for CSV, and import it \
+                     with --table t"
+                )
+            }
+            _ => return error,
+        };
+        anyhow!("{message}: {cause}")
+    }
+}
+
+const OTHER_SQL: &str = "but Quire runs the SQL of SQLite: write each table with";
+
+/// True for an INSERT that names its table as MySQL's tools do.
+fn has_backticks(statement: &str) -> bool {
+    statement.starts_with("INSERT INTO `")
+}
+
+fn has_backslash_in_string(statement: &str) -> bool {
+    statement.contains('\\')
+        && lexer::tokens(statement).any(|token| token.starts_with('\'') && token.contains('\\'))
+}
+
+/// Runs the statements of `dump` on a new database at `target`. Returns a warning, if it has one.
 pub(super) fn load(
     dump: &mut dyn BufRead,
     target: &Path,
+    reading: &Reading<'_>,
     functions: super::Functions,
-) -> Result<()> {
+) -> Result<Option<Finding>> {
     let mut sqlite = Connection::open(target)?;
     sqlite.execute_batch(
         "PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE; PRAGMA foreign_keys = OFF",
@@ -39,15 +147,36 @@ pub(super) fn load(
         AuthAction::Attach { .. } | AuthAction::Unknown { .. } => Authorization::Deny,
         _ => Authorization::Allow,
     }))?;
-    statements::split(dump, &mut |part| match part {
-        Part::Statement(piece) => run(&sqlite, piece),
-        Part::Unfinished(piece) => check_start(&sqlite, piece),
-    })?;
+
+    let mut finding = None;
+    let mut visit = |part: Part<'_>| match part {
+        Part::Statement(piece) if reading.options.escapes && piece.text.contains('\\') => {
+            let text = dialects::decode_strings(piece.text)
+                .map_err(|error| anyhow!("near line {}: {error}", piece.line))?;
+            run(&sqlite, Piece { text: &text, ..piece }).map_err(|it| reading.explain(it, &text))
+        }
+        Part::Statement(piece) => {
+            if finding.is_none() {
+                finding = reading.check_backslashes(piece)?;
+            }
+            run(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
+        }
+        Part::Unfinished(piece) => {
+            check_start(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
+        }
+    };
+    if reading.options.escapes {
+        statements::split(&mut dialects::mysql_quotes(dump), &mut visit)?;
+    } else {
+        statements::split(dump, &mut visit)?;
+    }
+
     ensure!(sqlite.is_autocommit(), CUT);
     if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
         bail!("the dump creates nothing: it is empty, or it ends with ROLLBACK");
     }
-    sqlite.close().map_err(|(_, error)| error.into())
+    sqlite.close().map_err(|(_, error)| error)?;
+    Ok(finding)
 }
 
 /// Fails if the beginning of a long statement is wrong. After a stray quote, the rest of the dump
@@ -86,6 +215,14 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
         return Ok(());
     }
     if let Err(error) = execute(sqlite, text) {
+        // `.schema` lists the tables that SQLite makes itself. Such a table needs no statement.
+        match error.to_string().strip_prefix("object name reserved for internal use: sqlite_") {
+            Some(rest) if rest.starts_with("sequence") => return Ok(()),
+            Some(rest) if rest.starts_with("stat") => {
+                return Ok(execute(sqlite, "ANALYZE sqlite_schema")?);
+            }
+            _ => {}
+        }
         let is_cut = !piece.complete && !sqlite.is_autocommit() && !is_within(&error, text);
         ensure!(
             !is_cut || text.trim_end().ends_with("COMMIT;"),

@@ -1,38 +1,44 @@
-//! Inserts the rows of a CSV or JSON file into a table, for `quire import` and for `.import`.
-//!
-//! The file is checked before the transaction begins, so a slow pipe holds up no other writer.
-//!
-//! *Invariant*: all rows are inserted, or none.
+//! The two sides of an import of rows: the table, and the file with its passes.
 
 use std::fs::File;
-use std::io::{BufRead, Read, Seek as _};
+use std::io::{self, BufRead, Read};
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 
-use quire_admin::process::{note, progress_bar};
-use quire_base::sql::lexer::{is_any, quoted};
+use quire_admin::process::progress_bar;
+use quire_base::sql::lexer::{self, is_any, quoted};
 use quire_client::{DriverError, Session, Value, params};
 use quire_text::{Encoding, Reader};
 
-use crate::files::column::Column;
+use super::database::script_command;
+use super::insert::Batch;
+use super::report::{SHOWN_ROWS, first_rows};
+use crate::files::column::{Column, Kind};
 use crate::files::input::{Format, Input, name_of};
-use crate::files::plan::{Options, Plan, Rows};
-use crate::files::remarks::Remarks;
+use crate::files::plan::{Emit, Options, Plan};
+use crate::files::remarks::Finding;
 use crate::files::{csv, json};
 
 /// Size of one INSERT. The node keeps a statement with this many parameters prepared.
 const BATCH_VALUES: usize = 4000;
 const BATCH_BYTES: usize = 1 << 20;
 
+#[derive(Default)]
 pub(crate) struct Table {
     pub name: String,
     /// The name in SQL, with its schema if the user has named one.
     pub quoted: String,
     /// The columns that an INSERT can fill. Empty if there is no such table.
     pub columns: Vec<Column>,
+    /// True when a constraint or a trigger can take a row away without an error.
+    pub may_drop_rows: bool,
+    pub replaces_rows: bool,
+    /// True when a foreign key may be checked only at the commit.
+    pub defers_keys: bool,
 }
 
 impl Table {
@@ -40,12 +46,12 @@ impl Table {
     pub(crate) fn missing(name: &str) -> Table {
         let (schema, name) = split_schema(name);
         let schema = schema.map(|schema| format!("{schema}.")).unwrap_or_default();
-        Table { name: name.to_owned(), quoted: schema + &quoted(name), columns: Vec::new() }
+        Table { name: name.to_owned(), quoted: schema + &quoted(name), ..Table::default() }
     }
 
     /// `main.t` means `t`, unless a table has that whole name.
     pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<Table, DriverError> {
-        let mut table = Table { name: name.to_owned(), quoted: quoted(name), columns: Vec::new() };
+        let mut table = Table { name: name.to_owned(), quoted: quoted(name), ..Table::default() };
         for (schema, bare) in [(None, name), split_schema(name)] {
             let sql = "SELECT name, type, dflt_value, [notnull] FROM pragma_table_info";
             let schema = schema.map(|schema| format!(", '{schema}'")).unwrap_or_default();
@@ -59,11 +65,42 @@ impl Table {
                 });
             }
             if !table.columns.is_empty() {
+                table.read_definition(session).await?;
                 break;
             }
             table = Table::missing(name);
         }
         Ok(table)
+    }
+
+    /// Finds what `pragma_table_info` does not show.
+    async fn read_definition(&mut self, session: &mut Session) -> Result<(), DriverError> {
+        const DEFINITIONS: &str = "SELECT type, sql FROM
+            (SELECT * FROM sqlite_temp_schema UNION ALL SELECT * FROM sqlite_schema)
+            WHERE tbl_name = ? COLLATE NOCASE AND type IN ('table', 'trigger')";
+        let found: Vec<(String, String)> =
+            session.query_as(DEFINITIONS, params![&*self.name]).await?;
+        self.may_drop_rows = found.iter().any(|(kind, _)| kind == "trigger");
+
+        let definition = found.iter().find(|(kind, _)| kind == "table");
+        let tokens: Vec<&str> = definition.iter().flat_map(|(_, sql)| lexer::tokens(sql)).collect();
+        for pair in tokens.windows(2) {
+            let is = |first, second| is_any(pair[0], &[first]) && is_any(pair[1], &[second]);
+            self.replaces_rows |= is("CONFLICT", "REPLACE");
+            self.may_drop_rows |= is("CONFLICT", "REPLACE") || is("CONFLICT", "IGNORE");
+            self.defers_keys |= is("INITIALLY", "DEFERRED")
+                || is_any(pair[0], &["REFERENCES"])
+                    && lexer::unquote(pair[1]).eq_ignore_ascii_case(&self.name);
+        }
+
+        // Outside of a STRICT table, ANY is an unknown type: SQLite turns `007` into 7.
+        let mut options = tokens.iter().rev().take_while(|token| **token != ")");
+        if !options.any(|token| is_any(token, &["STRICT"])) {
+            for column in self.columns.iter_mut().filter(|it| is_any(&it.declared, &["ANY"])) {
+                column.kind = Kind::Loose;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -72,232 +109,232 @@ fn split_schema(name: &str) -> (Option<&str>, &str) {
     parts.map_or((None, name), |(schema, name)| (Some(schema), name))
 }
 
-/// A file that has passed the first pass.
-pub(crate) struct Load {
-    name: String,
-    table: Table,
+/// A CSV or JSON file that has passed the first pass.
+pub(super) struct RowFile {
+    pub name: String,
+    pub options: Options,
+    pub plan: Plan,
     file: File,
-    encoding: Option<&'static Encoding>,
-    plan: Plan,
+    /// A warning about the file's encoding.
+    doubt: Option<Finding>,
 }
 
-#[derive(Default)]
-struct Batch {
-    lines: Vec<u64>,
-    values: Vec<Value>,
-    bytes: usize,
+/// The result of a second pass that stores nothing.
+pub(super) struct Rehearsal {
+    pub count: u64,
+    pub first_rows: Vec<Vec<Value>>,
+    pub findings: Vec<Finding>,
+}
+
+impl RowFile {
+    /// Makes the first pass. `table` is empty for a new table.
+    pub(super) fn open(
+        path: &Path,
+        format: Option<Format>,
+        table: &[Column],
+        mut options: Options,
+    ) -> Result<RowFile> {
+        let name = name_of(path);
+        let input = Input::open(path)?;
+        let is_json = check_format(&input, path, format, &options)?.is_json();
+        if format == Some(Format::Tsv) {
+            options.separator.get_or_insert(b'\t');
+        }
+        let doubt = input.doubt_about(options.encoding);
+
+        let survey = || {
+            let file = input.into_file()?;
+            let open = || {
+                let text = text(&file, options.encoding, "checking")?;
+                Ok(Box::new(text) as Box<dyn BufRead>)
+            };
+            let survey = if is_json { json::survey } else { csv::survey };
+            let mut plan = survey(&open, table, &options)?;
+            options.check_columns(&plan.columns)?;
+
+            let mut start = text(&file, options.encoding, "")?;
+            start.fill_buf()?;
+            plan.detected.insert(1, start.encoding().name().to_owned());
+            drop(start);
+            Ok((file, plan))
+        };
+        let (file, plan) = survey().map_err(|error| refusal(&name, &error))?;
+        Ok(RowFile { name, options, plan, file, doubt })
+    }
+
+    /// Makes the second pass.
+    fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<Vec<Finding>> {
+        let mut text = text(&self.file, self.options.encoding, doing)?;
+        let remarks = (self.plan.rows)(&mut text, emit)?;
+        Ok(self.doubt.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
+    }
+
+    /// Calls `visit` with the line and the values of each row in `range`. A missing key of JSON
+    /// gives NULL. Returns the number of all rows, and the findings.
+    pub(super) fn each_row(
+        &self,
+        range: Range<u64>,
+        visit: &mut dyn FnMut(u64, &[Value]) -> Result<()>,
+    ) -> Result<(u64, Vec<Finding>)> {
+        let mut count = 0;
+        let findings = self.read("checking", &mut |line, row| {
+            if range.contains(&count) {
+                // Removes the booleans that stand before values with a default.
+                row.retain(|value| !matches!(value, Value::Boolean(_)));
+                visit(line, row)?;
+            }
+            count += 1;
+            Ok(())
+        })?;
+        Ok((count, findings))
+    }
+
+    pub(super) fn rehearse(&self, skipped: u64) -> Result<Rehearsal> {
+        let mut first_rows = Vec::new();
+        let shown = skipped..skipped.saturating_add(SHOWN_ROWS as u64);
+        let (count, findings) = self.each_row(shown, &mut |_, row| {
+            first_rows.push(row.to_vec());
+            Ok(())
+        })?;
+        Ok(Rehearsal { count, first_rows, findings })
+    }
+
+    /// Returns the names of the columns, and rows as they look after SQLite's conversions.
+    pub(super) fn as_stored(&self, rows: &[Vec<Value>]) -> Result<(Vec<String>, Vec<Vec<Value>>)> {
+        let columns = &self.plan.columns;
+        let define = |column: &Column| format!("{} {}", quoted(&column.name), column.affinity());
+        let definitions: Vec<String> = columns.iter().map(define).collect();
+        let sqlite = rusqlite::Connection::open_in_memory()?;
+        sqlite.execute(&format!("CREATE TABLE t({})", definitions.join(",")), [])?;
+
+        for row in rows {
+            sqlite.execute_batch(&quire_output::literal::insert("t", row, false))?;
+        }
+        Ok(first_rows(&sqlite, "SELECT * FROM t")?)
+    }
+
+    /// Sends the rows after the `skipped` first ones. A batch ends with each `part_rows` rows.
+    pub(super) fn send(
+        &self,
+        skipped: u64,
+        part_rows: u64,
+        sender: &mpsc::Sender<Batch>,
+    ) -> Result<Vec<Finding>> {
+        let send = |batch: &mut Batch| {
+            if batch.lines.is_empty() {
+                return Ok(());
+            }
+            sender.blocking_send(std::mem::take(batch)).ok().context("cancelled")
+        };
+
+        let mut batch = Batch::default();
+        let mut to_skip = skipped;
+        let mut in_part = 0;
+        let findings = self.read("inserting", &mut |line, row| {
+            if to_skip > 0 {
+                to_skip -= 1;
+                return Ok(());
+            }
+            let sizes = row.iter().map(|value| match value {
+                Value::Text(text) => text.as_bytes().len(),
+                Value::Blob(blob) => blob.len(),
+                _ => 0,
+            });
+            let bytes: usize = sizes.sum();
+            if batch.values.len() + row.len() > BATCH_VALUES || batch.bytes + bytes > BATCH_BYTES {
+                send(&mut batch)?;
+            }
+            batch.bytes += bytes;
+            batch.lines.push(line);
+            batch.values.append(row);
+
+            in_part += 1;
+            if in_part == part_rows {
+                in_part = 0;
+                send(&mut batch)?;
+            }
+            Ok(())
+        })?;
+        send(&mut batch)?;
+        Ok(findings)
+    }
+}
+
+/// Returns the format of a file of rows. Fails if the file has none, or if an option does not fit.
+fn check_format(
+    input: &Input,
+    path: &Path,
+    given: Option<Format>,
+    options: &Options,
+) -> Result<Format> {
+    let name = name_of(path);
+    ensure!(
+        !input.is_database(),
+        "{name} is a whole SQLite database: import it under a new name without --table, and copy \
+         a table from there with `quire export --table`"
+    );
+    // The shell's `.import` reads only CSV, under any name.
+    let format =
+        given.unwrap_or_else(|| if options.as_sqlite3 { Format::Csv } else { input.format() });
+    ensure!(
+        format != Format::Sql,
+        "{name} is SQL, not rows: {} to add it to a database, or use --format csv if it is CSV",
+        script_command("DATABASE", path)
+    );
+
+    if format.is_json() {
+        ensure!(*options == options.for_json(), "{name} is JSON, but an option is for CSV");
+    } else {
+        ensure!(*options == options.for_csv(), "{name} is CSV, but an option is for JSON");
+        if given.is_none() {
+            input.check_is_csv()?;
+        }
+    }
+    Ok(format)
 }
 
 fn text<'a>(
-    mut file: &'a File,
+    file: &'a File,
     encoding: Option<&'static Encoding>,
     doing: &'static str,
 ) -> Result<Reader<Box<dyn Read + 'a>>> {
-    file.rewind()?;
     let progress = progress_bar(file.metadata()?.len()).with_message(doing);
-    Ok(Reader::with_encoding(Box::new(progress.wrap_read(file)), encoding))
+    Ok(Reader::with_encoding(Box::new(progress.wrap_read(Pass { file, offset: 0 })), encoding))
 }
 
-impl Load {
-    pub(crate) async fn check(
-        path: &Path,
-        format: Option<Format>,
-        table: Table,
-        options: Options,
-    ) -> Result<Load> {
-        let (path, name) = (path.to_owned(), name_of(path));
-        let check = move || {
-            let input = Input::open(&path)?;
-            let format = format.unwrap_or_else(|| input.format());
-            ensure!(
-                !input.is_database() && format != Format::Sql,
-                "{name} is a whole database or SQL: use `quire import` without --table, or name \
-                 its --format"
-            );
-            let is_csv = format == Format::Csv;
-            ensure!(
-                is_csv || options == options.for_json(),
-                "{name} is JSON, but an option is for CSV"
-            );
-            let (survey, encoding) =
-                (if is_csv { csv::survey } else { json::survey }, options.encoding);
-            let check = || {
-                let file = input.into_file()?;
-                let open = || Ok(Box::new(text(&file, encoding, "checking")?) as Box<dyn BufRead>);
-                let mut plan = survey(&open, &table.columns, &options)?;
-                for name in options.date_columns() {
-                    let is_known = plan.columns.iter().any(|it| it.name.eq_ignore_ascii_case(name));
-                    ensure!(is_known, "--date-format names {name}, which is no column");
-                }
-                let mut start = text(&file, encoding, "")?;
-                start.fill_buf()?;
-                plan.detected.insert(1, start.encoding().name().to_owned());
-                drop(start);
-                Ok((file, plan))
-            };
-            let (file, plan) = check().map_err(|error| refusal(&name, &error))?;
-            Ok(Load { name, table, file, encoding, plan })
-        };
-        spawn_blocking(check).await?
-    }
+/// Reads a file from its start. A cancelled pass may still be reading while the next one begins, so
+/// each has its own position.
+struct Pass<'a> {
+    file: &'a File,
+    offset: u64,
+}
 
-    /// Inserts the rows, and says what was detected. Returns their number.
-    pub(crate) async fn insert(self, session: &mut Session) -> Result<u64> {
-        let Load { name, table, file, encoding, plan: Plan { columns, mut detected, rows } } = self;
-        let (begin, end, undo) = match session.in_transaction() {
-            true => (
-                "SAVEPOINT quire_file",
-                "RELEASE quire_file",
-                "ROLLBACK TO quire_file; RELEASE quire_file",
-            ),
-            false => ("BEGIN IMMEDIATE", "COMMIT", "ROLLBACK"),
-        };
-        let is_own = !session.in_transaction();
-        session.execute(begin, params![]).await.map_err(|error| refusal(&name, &error.into()))?;
-        let (sender, mut batches) = mpsc::channel(4);
-        let reader =
-            spawn_blocking(move || read(rows, &mut text(&file, encoding, "inserting")?, &sender));
-        let inserted = async {
-            prepare(session, &table, &columns, is_own).await?;
-            let (insert, mut count, mut stored) = (Insert::new(&table, &columns), 0, 0);
-            while let Some(batch) = batches.recv().await {
-                stored += insert.run(session, &batch).await?;
-                count += batch.lines.len() as u64;
-            }
-            Ok((count, stored, reader.await??))
-        };
-        let (count, stored, remarks) = match inserted.await {
-            Ok(inserted) => inserted,
-            Err(error) => {
-                // This fails only if the whole transaction is lost, which also undoes the rows.
-                let _ = session.execute(undo, params![]).await;
-                return Err(refusal(&name, &error));
-            }
-        };
-        match session.execute(end, params![]).await {
-            Ok(_) => {}
-            Err(DriverError::OutcomeUnknown { cause }) => {
-                bail!(
-                    "{name}: all rows were imported, or none ({cause}): look before you repeat it"
-                )
-            }
-            Err(error) => return Err(refusal(&name, &anyhow!("at the commit: {error}"))),
-        }
-        let new = if table.columns.is_empty() { "new " } else { "" };
-        detected.push(format!(
-            "{new}table {}({})",
-            table.name,
-            definitions(&columns, str::to_owned)
-        ));
-        note(format_args!("{name}: {}", detected.join(", ")));
-        remarks.lines(&columns).iter().for_each(note);
-        if stored < count {
-            note(format_args!(
-                "warning: ON CONFLICT IGNORE or a trigger took rows ({})",
-                count - stored
-            ));
-        }
-        Ok(count)
+impl Read for Pass<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let read = self.file.read_at(out, self.offset)?;
+        self.offset += read as u64;
+        Ok(read)
     }
 }
 
 /// Returns the error for a file that has changed nothing.
 pub(super) fn refusal(name: &str, error: &anyhow::Error) -> anyhow::Error {
+    anyhow!("{name}: {}; nothing was imported", advice(error))
+}
+
+/// Adds the way on to an error of the node, of SQLite or of the decoder, which know no options.
+pub(super) fn advice(error: &anyhow::Error) -> String {
     let error = format!("{error:#}");
+    let error = error.trim_end_matches(": send ROLLBACK first");
+    let has = |words: &[&str]| words.iter().any(|words| error.contains(words));
     let advice = if error.ends_with("text as UTF-8") {
         ", or use --encoding windows-1252 or the like"
+    } else if has(&["other sessions waited too long"]) {
+        ": commit in parts with --commit-every ROWS, or raise the setting timeouts.transaction"
+    } else if has(&["cannot store TEXT value", "cannot store REAL value", "datatype mismatch"]) {
+        ": --dry-run shows such values, with the options that read them, such as --null or --decimal"
     } else {
         ""
     };
-    anyhow!("{name}: {error}{advice}; nothing was imported")
-}
-
-fn definitions(columns: &[Column], name: fn(&str) -> String) -> String {
-    let all = columns.iter().map(|it| format!("{} {}", name(&it.name), it.declared));
-    all.map(|it| it.trim_end().to_owned()).collect::<Vec<_>>().join(", ")
-}
-
-/// Makes the second pass.
-fn read(rows: Rows, text: &mut dyn BufRead, sender: &mpsc::Sender<Batch>) -> Result<Remarks> {
-    let mut batch = Batch::default();
-    let send = |batch: &mut Batch| match batch.lines.is_empty() {
-        true => Ok(()),
-        false => sender.blocking_send(std::mem::take(batch)).ok().context("cancelled"),
-    };
-    let remarks = rows(text, &mut |line, row| {
-        let sizes = row.iter().map(|value| match value {
-            Value::Text(text) => text.as_bytes().len(),
-            Value::Blob(blob) => blob.len(),
-            _ => 0,
-        });
-        let bytes: usize = sizes.sum();
-        if batch.values.len() + row.len() > BATCH_VALUES || batch.bytes + bytes > BATCH_BYTES {
-            send(&mut batch)?;
-        }
-        batch.bytes += bytes;
-        batch.lines.push(line);
-        batch.values.append(row);
-        Ok(())
-    })?;
-    send(&mut batch).map(|()| remarks)
-}
-
-async fn prepare(
-    session: &mut Session,
-    table: &Table,
-    columns: &[Column],
-    is_own: bool,
-) -> Result<()> {
-    const OWN_KEYS: &str =
-        "SELECT 1 FROM pragma_foreign_key_list(?1) WHERE \"table\" = ?1 COLLATE NOCASE";
-    if table.columns.is_empty() {
-        let create = format!("CREATE TABLE {}({})", table.quoted, definitions(columns, quoted));
-        session.execute(&create, params![]).await?;
-    } else if is_own && !session.query(OWN_KEYS, params![&*table.name]).await?.rows.is_empty() {
-        // A row may refer to a later one.
-        session.execute("PRAGMA defer_foreign_keys = ON", params![]).await?;
-    }
-    Ok(session.execute("SAVEPOINT quire_rows", params![]).await.map(drop)?)
-}
-
-struct Insert {
-    /// The statement for one row.
-    first: String,
-    /// What each further row adds.
-    next: String,
-}
-
-impl Insert {
-    fn new(table: &Table, columns: &[Column]) -> Insert {
-        let list = |of: fn(&Column) -> String| columns.iter().map(of).collect::<Vec<_>>().join(",");
-        let row =
-            list(|it| it.default.as_ref().map_or("?".into(), |sql| format!("iif(?,?,{sql}\n)")));
-        let names = list(|it| quoted(&it.name));
-        Insert {
-            first: format!("INSERT INTO {}({names}) VALUES({row})", table.quoted),
-            next: format!(",({row})"),
-        }
-    }
-
-    /// Returns the number of stored rows. If SQLite refuses the batch, inserts its rows one by one
-    /// to find the line.
-    async fn run(&self, session: &mut Session, Batch { lines, values, .. }: &Batch) -> Result<u64> {
-        let sql = self.first.clone() + &self.next.repeat(lines.len() - 1);
-        let mut stored = 0;
-        match session.execute(&sql, &values[..]).await {
-            Ok(done) => stored = done.rows_affected,
-            Err(error) => {
-                // This fails if SQLite has ended the transaction. Each row would then be committed.
-                let is_undone = matches!(error, DriverError::Sqlite { .. })
-                    && session.execute("ROLLBACK TO quire_rows", params![]).await.is_ok();
-                ensure!(is_undone, "lines {} to {}: {error}", lines[0], lines[lines.len() - 1]);
-                for (line, row) in lines.iter().zip(values.chunks(values.len() / lines.len())) {
-                    let done = session.execute(&self.first, row).await;
-                    stored += done.map_err(|error| anyhow!("line {line}: {error}"))?.rows_affected;
-                }
-            }
-        }
-        session.execute("RELEASE quire_rows; SAVEPOINT quire_rows", params![]).await?;
-        Ok(stored)
-    }
+    format!("{error}{advice}")
 }

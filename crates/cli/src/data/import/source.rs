@@ -23,7 +23,7 @@ use super::Functions;
 pub(super) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
     /// releases all locks of this process on that file.
-    _lock: Connection,
+    lock: Connection,
     file: File,
     pub(super) page_size: u32,
     pub(super) pages: u32,
@@ -77,7 +77,12 @@ impl Source {
         if has < needs {
             bail!("{name} is cut short: it has {has} of {needs} bytes");
         }
-        Ok(Source { _lock: lock, file, page_size, pages, offset: 0 })
+        Ok(Source { lock, file, page_size, pages, offset: 0 })
+    }
+
+    /// Returns a connection that sees the version that is imported.
+    pub(super) fn sqlite(&self) -> &Connection {
+        &self.lock
     }
 
     /// Returns the next whole pages, or `None` at the end.

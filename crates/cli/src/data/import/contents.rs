@@ -1,0 +1,120 @@
+//! The tables of an SQLite file: what a dry run shows of them, and what the cluster would lose if
+//! the file replaced a database.
+
+use std::io::Write;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use rusqlite::Connection;
+
+use quire_admin::data::database::explain;
+use quire_base::sql::lexer::quoted;
+use quire_client::{Client, DriverError, params};
+use quire_output::escape::one_line;
+
+use super::report::{count_of_rows, first_rows, show_rows};
+
+const TABLES: &str = r"SELECT name FROM pragma_table_list
+    WHERE schema = 'main' AND type IN ('table', 'virtual')
+    AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND name NOT LIKE '\_quire\_%' ESCAPE '\'
+    ORDER BY name";
+
+/// Most tables with their first rows in a dry run, and most tables that a message names.
+const SHOWN_TABLES: usize = 10;
+
+/// Time limit for reading the present database. A broken one must stay replaceable.
+const READ_MAX: Duration = Duration::from_secs(10);
+
+fn tables(file: &Connection) -> rusqlite::Result<Vec<String>> {
+    file.prepare(TABLES)?.query_map([], |row| row.get(0))?.collect()
+}
+
+fn any_row(table: &str) -> String {
+    format!("SELECT 1 FROM main.{} LIMIT 1", quoted(table))
+}
+
+/// Returns `None` if the table is missing or cannot be read.
+pub(super) fn has_rows(file: &Connection, table: &str) -> Option<bool> {
+    file.prepare(&any_row(table)).and_then(|mut query| query.exists([])).ok()
+}
+
+/// Writes each table with its number of rows, and the first rows of the first tables.
+pub(super) fn show(file: &Connection, checks: bool, out: &mut dyn Write) -> Result<()> {
+    if checks {
+        let found = file.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0));
+        let found: String = found.unwrap_or_else(|error| error.to_string());
+        ensure!(found == "ok", "the file is damaged ({found:.200}): repair it, or use --no-check");
+    }
+
+    for (at, table) in tables(file)?.iter().enumerate() {
+        let from = format!("FROM main.{}", quoted(table));
+        let count = file.query_row(&format!("SELECT count(*) {from}"), [], |row| row.get(0));
+        let count: i64 = match count {
+            Ok(count) => count,
+            Err(error) if checks => return Err(anyhow!("{table}: {error}: use --no-check")),
+            Err(error) => {
+                let _ = writeln!(out, "{}", one_line(&format!("table {table}: {error}")));
+                continue;
+            }
+        };
+
+        // A closed pipe is no error.
+        let _ = writeln!(out, "table {}: {}", one_line(table), count_of_rows(count.unsigned_abs()));
+        if at < SHOWN_TABLES
+            && count > 0
+            && let Ok((names, rows)) = first_rows(file, &format!("SELECT * {from}"))
+        {
+            show_rows(out, &names, &rows)?;
+        }
+    }
+    Ok(())
+}
+
+/// The database that has the name of the import.
+pub(super) enum Present {
+    Missing,
+    /// The node refuses to say if there is one. It will refuse the import too, and give the reason.
+    Hidden(DriverError),
+    /// It is damaged, or its schema gate is closed.
+    Unread,
+    /// The file has each of its tables, and has rows in those that have some now.
+    Covered,
+    /// The file lacks these tables, or all their rows.
+    Larger(String),
+}
+
+/// `client` must not create databases.
+pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> Result<Present> {
+    match client.databases().await {
+        Ok(names) if names.iter().any(|it| it == name) => {}
+        Ok(_) => return Ok(Present::Missing),
+        Err(error @ DriverError::Sqlite { .. }) => return Ok(Present::Hidden(error)),
+        Err(error) => return Err(explain(error)),
+    }
+    if client.schema().await.is_ok_and(|gate| gate.open == 0) {
+        return Ok(Present::Unread);
+    }
+
+    let database = client.database(name).timeout(READ_MAX);
+    let (Ok(present), Ok(brought)) = (database.query_as::<String>(TABLES, ()).await, tables(file))
+    else {
+        return Ok(Present::Unread);
+    };
+    let mut lost = Vec::new();
+    for table in present {
+        if !brought.iter().any(|it| it.eq_ignore_ascii_case(&table)) {
+            lost.push(table);
+        } else if has_rows(file, &table) == Some(false) {
+            let rows = database.query(&any_row(&table), params![]).await;
+            if rows.is_ok_and(|found| !found.rows.is_empty()) {
+                lost.push(format!("the rows of {table}"));
+            }
+        }
+    }
+
+    if lost.len() > SHOWN_TABLES {
+        let more = lost.split_off(SHOWN_TABLES).len();
+        lost.push(format!("and {more} more"));
+    }
+    Ok(if lost.is_empty() { Present::Covered } else { Present::Larger(lost.join(", ")) })
+}

@@ -1,0 +1,168 @@
+//! Makes a whole database from an SQLite file or a dump.
+//!
+//! *Invariant*: all warnings are printed before the first page is sent. No message suggests
+//! `--replace` for a file that lacks tables of the present database.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use bytesize::ByteSize;
+
+use quire_admin::data::Functions;
+use quire_admin::data::erasures::Erasures;
+use quire_admin::data::upload::{UNCHANGED, upload};
+use quire_admin::process::{note, say, shell_word, unless_interrupted};
+use quire_client::ImportTarget;
+use quire_output::escape;
+
+use super::contents::{self, Present};
+use super::source::Source;
+use super::{ImportArgs, dump, rows};
+use crate::files::input::{Format, Input, name_of};
+use crate::files::remarks::{Finding, Remark};
+
+/// A file that is ready to be sent.
+struct Opened {
+    source: Source,
+    is_dump: bool,
+    findings: Vec<Finding>,
+}
+
+pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()> {
+    let name = args.database.as_str();
+    let temporary = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let copy = temporary.path().join("copy.db");
+    let own = args.clone();
+    let opening = tokio::task::spawn_blocking(move || open(&own, &copy, functions));
+    let mut opened = unless_interrupted(async { opening.await? }).await?;
+
+    let replaces = unless_interrupted(check_present(args, &mut opened)).await?;
+    let Opened { mut source, is_dump, mut findings } = opened;
+    if args.run.dry_run {
+        let kind = if is_dump { "SQL" } else { "an SQLite file" };
+        note(format_args!("{}: {kind}", name_of(&args.file)));
+        contents::show(source.sqlite(), !args.no_check, &mut escape::stdout())?;
+    }
+
+    // The erasures warn by themselves after the import. That is too late for these two options.
+    let erasures = Erasures::save(&args.cluster, name, &args.repeat, args.replace).await?;
+    if (args.run.dry_run || args.run.strict)
+        && let Some(doubt) = erasures.doubt(contents::has_rows(source.sqlite(), "ev_key"))
+    {
+        findings.push(Finding::new(Remark::Erasures, &doubt));
+    }
+    if let Err(error) = args.run.report(&findings, &args.options.accept) {
+        return Err(erasures.abandon(anyhow!("{}: {error}{UNCHANGED}", name_of(&args.file))));
+    }
+    if args.run.dry_run {
+        erasures.discard();
+        let size = ByteSize(u64::from(source.pages) * u64::from(source.page_size));
+        let action = if replaces { "replace the database with" } else { "import" };
+        say(format_args!("{name}: would {action} {size}{UNCHANGED}"));
+        return Ok(());
+    }
+
+    let target = ImportTarget {
+        name: name.into(),
+        page_size: source.page_size,
+        pages: source.pages,
+        replace: args.replace,
+        check: !args.no_check,
+    };
+    let next = async || source.next().with_context(|| args.file.display().to_string());
+    let uploaded = upload(&args.cluster.client()?, target, None, next).await;
+    let bytes = uploaded.map_err(|error| erasures.abandon(error))?;
+    say(format_args!("{name}: imported {}", ByteSize(bytes)));
+    erasures.repeat().await
+}
+
+/// Fails if the name is taken, and warns of what a replacement loses. Returns true if there is a
+/// database to replace.
+async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
+    let name = args.database.as_str();
+    let compared = contents::compare(&args.client()?, name, opened.source.sqlite()).await;
+    match compared.map_err(|error| anyhow!("{error:#}{UNCHANGED}"))? {
+        Present::Missing => return Ok(false),
+        Present::Hidden(error) if args.run.dry_run => return Err(error.into()),
+        Present::Hidden(_) => {}
+        Present::Larger(lost) if args.replace => {
+            opened.findings.push(Finding::new(Remark::LostTables, &lost));
+        }
+        Present::Larger(lost) => {
+            let add = if opened.is_dump {
+                format!("{} to add the file to it, or ", script_command(name, &args.file))
+            } else {
+                String::new()
+            };
+            bail!(
+                "the database {name} exists, and a replacement would lose what the file lacks \
+                 ({lost}): {add}choose another name{UNCHANGED}"
+            );
+        }
+        Present::Unread if args.replace && (args.run.dry_run || args.run.strict) => {
+            let detail = format!("perhaps: {name} cannot be read");
+            opened.findings.push(Finding::new(Remark::LostTables, &detail));
+        }
+        Present::Unread | Present::Covered => ensure!(
+            args.replace,
+            "the database {name} exists: choose another name, or use --replace to give up all its \
+             present rows{UNCHANGED}"
+        ),
+    }
+    Ok(true)
+}
+
+/// Returns the advice to run a file of SQL in a database that exists.
+pub(super) fn script_command(database: &str, file: &Path) -> String {
+    let file = file.to_string_lossy();
+    let is_compressed = [".gz", ".zst"].iter().any(|end| file.to_ascii_lowercase().ends_with(end));
+    if is_compressed {
+        return format!("unpack it and run `quire sql {database} --file FILE`");
+    }
+    format!("run `quire sql {database} --file {}`", shell_word(&file))
+}
+
+/// Opens an SQLite file or a dump. Uses the path `copy` if a temporary file is needed.
+fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> {
+    let ImportArgs { options, run, .. } = args;
+    let input = Input::open(&args.file)?;
+    let name = name_of(&args.file);
+    ensure!(!input.is_empty(), "{name} is empty");
+    ensure!(
+        *options == options.for_database() && run.commit_every.is_none() && run.resume == 0,
+        "the options for rows need --table NAME"
+    );
+
+    let is_dump = !input.is_database();
+    let mut findings = Vec::new();
+    if input.is_database() && input.is_plain() {
+        drop(input);
+        let source = Source::open(&args.file, &name, copy, functions)?;
+        return Ok(Opened { source, is_dump, findings });
+    }
+
+    if is_dump {
+        ensure!(
+            [args.format.unwrap_or(input.format()), input.format_of_words()].contains(&Format::Sql),
+            "{name} is neither an SQLite database nor a dump of one: for CSV or JSON, use --table \
+             NAME (or is it encrypted?)"
+        );
+        findings.extend(input.doubt_about(options.encoding));
+        let reading = dump::Reading {
+            origin: dump::Origin::of(&input.start()),
+            options,
+            script_command: script_command(args.database.as_str(), &args.file),
+        };
+        let mut text = quire_text::Reader::with_encoding(input.into_stream(), options.encoding);
+        let loaded = dump::load(&mut text, copy, &reading, functions);
+        findings.extend(loaded.map_err(|error| rows::refusal(&name, &error))?);
+    } else {
+        if input.is_in_wal_mode() {
+            findings.push(Finding::new(Remark::Wal, "if it has one"));
+        }
+        let copied = std::io::copy(&mut input.into_stream(), &mut std::fs::File::create(copy)?);
+        copied.with_context(|| name.clone())?;
+    }
+    let source = Source::open(copy, &name, &copy.with_extension("2"), functions)?;
+    Ok(Opened { source, is_dump, findings })
+}

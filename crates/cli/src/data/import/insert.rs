@@ -1,0 +1,140 @@
+//! One transaction of an import of rows.
+//!
+//! *Invariant*: it inserts all its rows or none. Each row that a constraint or a trigger takes away
+//! is counted.
+
+use anyhow::{Result, anyhow, ensure};
+
+use quire_base::sql::lexer::quoted;
+use quire_client::{DriverError, Session, Value, params};
+
+use super::rows::Table;
+use crate::files::column::Column;
+use crate::files::remarks::{Finding, Remark};
+
+/// Rows for one INSERT.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub lines: Vec<u64>,
+    pub values: Vec<Value>,
+    pub bytes: usize,
+}
+
+pub(super) fn definitions(columns: &[Column], name: fn(&str) -> String) -> String {
+    let all = columns.iter().map(|it| format!("{} {}", name(&it.name), it.declared));
+    all.map(|it| it.trim_end().to_owned()).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) struct Part<'a> {
+    table: &'a Table,
+    columns: &'a [Column],
+    /// False within a transaction of the shell's user.
+    is_own: bool,
+    /// The statement for one row, and what each further row adds.
+    first: String,
+    next: String,
+    /// Number of rows that were sent, and of those that SQLite has stored.
+    pub sent: u64,
+    stored: u64,
+    /// Number of rows in the table before, if new rows can replace them.
+    before: Option<u64>,
+}
+
+impl<'a> Part<'a> {
+    pub(super) fn new(table: &'a Table, columns: &'a [Column], is_own: bool) -> Part<'a> {
+        let list = |of: fn(&Column) -> String| columns.iter().map(of).collect::<Vec<_>>().join(",");
+        let row =
+            list(|it| it.default.as_ref().map_or("?".into(), |sql| format!("iif(?,?,{sql}\n)")));
+        let names = list(|it| quoted(&it.name));
+        Part {
+            table,
+            columns,
+            is_own,
+            first: format!("INSERT INTO {}({names}) VALUES({row})", table.quoted),
+            next: format!(",({row})"),
+            sent: 0,
+            stored: 0,
+            before: None,
+        }
+    }
+
+    pub(super) async fn begin(&mut self, session: &mut Session, creates: bool) -> Result<()> {
+        const OWN_KEYS: &str =
+            "SELECT 1 FROM pragma_foreign_key_list(?1) WHERE \"table\" = ?1 COLLATE NOCASE";
+        let Table { name, quoted: target, .. } = self.table;
+        self.sent = 0;
+        self.stored = 0;
+        let begin = if self.is_own { "BEGIN IMMEDIATE" } else { "SAVEPOINT quire_file" };
+        session.execute(begin, params![]).await?;
+
+        if creates {
+            let create = format!("CREATE TABLE {target}({})", definitions(self.columns, quoted));
+            session.execute(&create, params![]).await?;
+        } else if self.is_own && !session.query(OWN_KEYS, params![&**name]).await?.rows.is_empty() {
+            // A row may refer to a later one.
+            session.execute("PRAGMA defer_foreign_keys = ON", params![]).await?;
+        }
+        if self.table.replaces_rows {
+            self.before = Some(self.count(session).await?);
+        }
+        session.execute("SAVEPOINT quire_rows", params![]).await?;
+        Ok(())
+    }
+
+    async fn count(&self, session: &mut Session) -> Result<u64> {
+        let query = format!("SELECT count(*) FROM {}", self.table.quoted);
+        let counts: Vec<i64> = session.query_as(&query, params![]).await?;
+        Ok(counts.first().map_or(0, |count| count.unsigned_abs()))
+    }
+
+    /// If SQLite refuses the batch, inserts its rows one by one to find the line.
+    pub(super) async fn insert(&mut self, session: &mut Session, batch: &Batch) -> Result<()> {
+        let Batch { lines, values, .. } = batch;
+        let sql = self.first.clone() + &self.next.repeat(lines.len() - 1);
+        match session.execute(&sql, &values[..]).await {
+            Ok(done) => self.stored += done.rows_affected,
+            Err(error) => {
+                // This fails if SQLite has ended the transaction. Each row would then be committed.
+                let is_undone = matches!(error, DriverError::Sqlite { .. })
+                    && session.execute("ROLLBACK TO quire_rows", params![]).await.is_ok();
+                ensure!(is_undone, "lines {} to {}: {error}", lines[0], lines[lines.len() - 1]);
+                for (line, row) in lines.iter().zip(values.chunks(values.len() / lines.len())) {
+                    let done = session.execute(&self.first, row).await;
+                    let done = done.map_err(|error| anyhow!("line {line}: {error}"))?;
+                    self.stored += done.rows_affected;
+                }
+            }
+        }
+        self.sent += lines.len() as u64;
+        session.execute("RELEASE quire_rows; SAVEPOINT quire_rows", params![]).await?;
+        Ok(())
+    }
+
+    /// Returns the warnings about rows that are not in the table now.
+    pub(super) async fn losses(&self, session: &mut Session) -> Result<Vec<Finding>> {
+        let mut findings = Vec::new();
+        if self.stored < self.sent {
+            findings
+                .push(Finding::new(Remark::SkippedRows, &(self.sent - self.stored).to_string()));
+        }
+        if let Some(before) = self.before {
+            let replaced = (before + self.stored).saturating_sub(self.count(session).await?);
+            if replaced > 0 {
+                findings.push(Finding::new(Remark::ReplacedRows, &replaced.to_string()));
+            }
+        }
+        Ok(findings)
+    }
+
+    pub(super) async fn commit(&self, session: &mut Session) -> Result<(), DriverError> {
+        let commit = if self.is_own { "COMMIT" } else { "RELEASE quire_file" };
+        session.execute(commit, params![]).await.map(drop)
+    }
+
+    pub(super) async fn undo(&self, session: &mut Session) {
+        let undo =
+            if self.is_own { "ROLLBACK" } else { "ROLLBACK TO quire_file; RELEASE quire_file" };
+        // This fails only if the whole transaction is lost, which also undoes the rows.
+        let _ = session.execute(undo, params![]).await;
+    }
+}

@@ -1,0 +1,291 @@
+//! Inserts the rows of a CSV or JSON file into a table, for `quire import` and for `.import`.
+//!
+//! The file is checked before the transaction begins, so a slow pipe holds up no other writer.
+//!
+//! *Invariant*: all rows are inserted or none, unless the user asks for parts. The warnings about
+//! the file are printed before the first commit.
+
+use std::io::Write;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow, bail, ensure};
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+
+use quire_admin::process::note;
+use quire_client::{DriverError, Session};
+
+use super::insert::{Part, definitions};
+use super::references;
+use super::report::{RunArgs, count_of_rows, show_rows};
+use super::rows::{RowFile, Table, advice, refusal};
+use crate::files::input::Format;
+use crate::files::plan::Options;
+use crate::files::remarks::{Finding, Remark};
+
+/// A file that has passed the first pass.
+pub(crate) struct Load {
+    table: Table,
+    file: Arc<RowFile>,
+    run: RunArgs,
+    /// The number of rows, if the file has been read to its end and its warnings are printed.
+    rehearsed: Option<u64>,
+}
+
+/// How far the commits have got.
+#[derive(Clone, Copy)]
+struct Progress {
+    /// Number of the file's first rows that are stored, also by an earlier command.
+    committed: u64,
+    /// Number of rows in a commit with an unknown outcome.
+    in_doubt: Option<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Ending {
+    Commit,
+    /// Rolls the first part back.
+    Trial,
+    /// The same after a failed commit, only to find the row that breaks a foreign key.
+    Diagnosis,
+}
+
+impl Load {
+    /// Reads the file without changing anything. A dry run writes the first rows to `out`.
+    pub(crate) async fn check(
+        (path, format): (&Path, Option<Format>),
+        table: Table,
+        (options, run): (Options, RunArgs),
+        out: &mut dyn Write,
+    ) -> Result<Load> {
+        // Otherwise the second pass could stop an import that has already changed something.
+        let needs_rehearsal = run.dry_run
+            || run.strict
+            || run.commit_every.is_some()
+            || run.resume > 0
+            || !options.date_format.is_empty();
+        let is_accepted = [Remark::SkippedRows, Remark::ReplacedRows]
+            .iter()
+            .all(|remark| options.accept.contains(remark));
+        ensure!(
+            !(run.strict && run.commit_every.is_some() && table.may_drop_rows) || is_accepted,
+            "ON CONFLICT or a trigger of {} may take rows after a part is stored: leave out \
+             --commit-every, or use --accept skipped-rows,replaced-rows",
+            table.name
+        );
+
+        let path = path.to_owned();
+        let columns = table.columns.clone();
+        let file =
+            spawn_blocking(move || RowFile::open(&path, format, &columns, options)).await??;
+        let mut load = Load { table, file: Arc::new(file), run, rehearsed: None };
+        if needs_rehearsal {
+            load.rehearse(out).await.map_err(|error| refusal(&load.file.name, &error))?;
+        }
+        Ok(load)
+    }
+
+    async fn rehearse(&mut self, out: &mut dyn Write) -> Result<()> {
+        let file = self.file.clone();
+        let resume = self.run.resume;
+        let rehearsal = spawn_blocking(move || file.rehearse(resume)).await??;
+        ensure!(
+            rehearsal.count >= resume,
+            "--resume {resume} is beyond the file, which has {}",
+            count_of_rows(rehearsal.count)
+        );
+        self.rehearsed = Some(rehearsal.count - resume);
+
+        self.say_detected();
+        if self.run.dry_run && !rehearsal.first_rows.is_empty() {
+            let (names, rows) = self.file.as_stored(&rehearsal.first_rows)?;
+            show_rows(out, &names, &rows)?;
+        }
+        self.report(&rehearsal.findings)
+    }
+
+    fn say_detected(&self) {
+        let plan = &self.file.plan;
+        note(format_args!(
+            "{}: {}, {}table {}({})",
+            self.file.name,
+            plan.detected.join(", "),
+            if self.table.columns.is_empty() { "new " } else { "" },
+            self.table.name,
+            definitions(&plan.columns, str::to_owned)
+        ));
+    }
+
+    fn report(&self, findings: &[Finding]) -> Result<()> {
+        self.run.report(findings, &self.file.options.accept)
+    }
+
+    /// Returns the number of rows that a dry run has found.
+    pub(crate) fn rehearsed_rows(&self) -> u64 {
+        self.rehearsed.unwrap_or(0)
+    }
+
+    /// Inserts the rows, and returns their number. A dry run rolls them back.
+    pub(crate) async fn insert(&self, session: &mut Session) -> Result<u64> {
+        ensure!(
+            self.run.commit_every.is_none() || !session.in_transaction(),
+            "--commit-every cannot be used in a transaction"
+        );
+        let mut progress = Progress { committed: self.run.resume, in_doubt: None };
+        let ending = if self.run.dry_run { Ending::Trial } else { Ending::Commit };
+        let Err(mut error) = self.attempt(session, ending, &mut progress).await else {
+            return Ok(self.rehearsed.unwrap_or(progress.committed));
+        };
+
+        // The failed commit has ended the transaction, so only another one can find the line.
+        if error.to_string().starts_with("at the commit: FOREIGN KEY")
+            && let Err(found) = self.attempt(session, Ending::Diagnosis, &mut progress).await
+            && found.to_string().contains("FOREIGN KEY")
+        {
+            error = found;
+        }
+        Err(self.failure(&error, progress))
+    }
+
+    /// Says what is stored after an error, and how to go on.
+    fn failure(&self, error: &anyhow::Error, progress: Progress) -> anyhow::Error {
+        let name = &self.file.name;
+        let committed = progress.committed;
+        match progress.in_doubt {
+            Some(_) if committed == 0 && self.run.commit_every.is_none() => anyhow!(
+                "{name}: all rows were imported, or none ({error:#}): look before you repeat it"
+            ),
+            Some(rows) => {
+                let perhaps = committed + rows;
+                anyhow!(
+                    "{name}: the first {committed} rows are stored, or the first {perhaps} \
+                     ({error:#}): count them, and go on with --resume {committed} or --resume \
+                     {perhaps}"
+                )
+            }
+            None if committed == 0 => refusal(name, error),
+            None => anyhow!(
+                "{name}: {}; the first {committed} rows are stored, so go on with --resume \
+                 {committed}",
+                advice(error)
+            ),
+        }
+    }
+
+    async fn attempt(
+        &self,
+        session: &mut Session,
+        ending: Ending,
+        progress: &mut Progress,
+    ) -> Result<()> {
+        let mut part = Part::new(&self.table, &self.file.plan.columns, !session.in_transaction());
+        let result = self.fill(session, &mut part, ending, progress).await;
+        let is_open = session.in_transaction() || session.is_lost();
+        if (result.is_err() || ending != Ending::Commit) && is_open {
+            part.undo(session).await;
+        }
+        result
+    }
+
+    /// Leaves the last transaction open, unless it has committed it.
+    async fn fill(
+        &self,
+        session: &mut Session,
+        part: &mut Part<'_>,
+        ending: Ending,
+        progress: &mut Progress,
+    ) -> Result<()> {
+        let is_new = self.table.columns.is_empty();
+        part.begin(session, is_new).await?;
+        // A new table has no constraints to try.
+        if is_new && ending != Ending::Commit {
+            return Ok(());
+        }
+
+        let (sender, mut batches) = mpsc::channel(4);
+        let file = self.file.clone();
+        let skipped = progress.committed;
+        let part_rows = self.run.commit_every.unwrap_or(u64::MAX);
+        let reader = spawn_blocking(move || file.send(skipped, part_rows, &sender));
+        while let Some(batch) = batches.recv().await {
+            if part.sent == part_rows {
+                if ending == Ending::Trial {
+                    note(format_args!("note: constraints are tried on {part_rows} rows only"));
+                }
+                self.finish(session, part, Vec::new(), ending, progress).await?;
+                if ending != Ending::Commit {
+                    return Ok(());
+                }
+                note(format_args!("note: the first {} rows are stored", progress.committed));
+                part.begin(session, false).await?;
+            }
+            part.insert(session, &batch).await?;
+        }
+
+        let mut findings = reader.await??;
+        if self.rehearsed.is_some() || ending == Ending::Diagnosis {
+            findings.clear();
+        } else {
+            self.say_detected();
+        }
+        self.finish(session, part, findings, ending, progress).await
+    }
+
+    /// Prints the warnings of a part, and then commits or tries it.
+    async fn finish(
+        &self,
+        session: &mut Session,
+        part: &Part<'_>,
+        mut findings: Vec<Finding>,
+        ending: Ending,
+        progress: &mut Progress,
+    ) -> Result<()> {
+        if ending != Ending::Diagnosis {
+            findings.extend(part.losses(session).await?);
+            self.report(&findings)?;
+        }
+        if ending != Ending::Commit {
+            return self.check_references(session, progress.committed, part.sent).await;
+        }
+
+        match part.commit(session).await {
+            Ok(()) => progress.committed += part.sent,
+            Err(DriverError::OutcomeUnknown { cause }) => {
+                progress.in_doubt = Some(part.sent);
+                bail!(cause);
+            }
+            Err(error) => bail!("at the commit: {error}"),
+        }
+        Ok(())
+    }
+
+    /// Fails with the line of a row that the commit would refuse. The transaction has `count` rows,
+    /// which follow the `skipped` first ones of the file.
+    async fn check_references(
+        &self,
+        session: &mut Session,
+        skipped: u64,
+        count: u64,
+    ) -> Result<()> {
+        if !self.table.defers_keys {
+            return Ok(());
+        }
+        let broken = references::broken(session, &self.table, &self.file.plan.columns).await?;
+        if broken.is_empty() {
+            return Ok(());
+        }
+
+        let file = self.file.clone();
+        let find = move || {
+            file.each_row(skipped..skipped + count, &mut |line, row| match broken
+                .iter()
+                .find_map(|key| key.fault_of(row))
+            {
+                Some(fault) => bail!("line {line}: {fault}"),
+                None => Ok(()),
+            })
+        };
+        spawn_blocking(find).await?.map(drop)
+    }
+}

@@ -1,0 +1,93 @@
+//! Tells the user what an import does, before it is committed: `--dry-run` and `--strict`.
+
+use std::io::Write;
+
+use anyhow::{Result, ensure};
+
+use quire_admin::process::note;
+use quire_client::Value;
+use quire_output::literal;
+use quire_output::table::{Mode, Output};
+
+use crate::files::remarks::{Finding, Remark};
+
+/// Number of rows that a dry run shows.
+pub(super) const SHOWN_ROWS: usize = 5;
+
+/// Most characters of one value that a dry run shows.
+const SHOWN_CHARS: usize = 40;
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub(crate) struct RunArgs {
+    /// Show what was detected, the first rows and all warnings, and store nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Store nothing, and fail, if there is a warning
+    #[arg(long)]
+    pub strict: bool,
+    /// Commit after this many rows, so that other writers wait less; a failure keeps those parts
+    #[arg(long, value_name = "ROWS", value_parser = clap::value_parser!(u64).range(1..))]
+    pub commit_every: Option<u64>,
+    /// Leave out this many first rows, which an import with --commit-every has stored
+    #[arg(long, value_name = "ROWS", default_value_t, hide_default_value = true)]
+    pub resume: u64,
+}
+
+impl RunArgs {
+    /// Prints the findings. With `--strict`, fails if one of them is a warning.
+    pub(super) fn report(self, findings: &[Finding], accepted: &[Remark]) -> Result<()> {
+        for finding in findings {
+            note(finding.line(accepted));
+        }
+        let warnings = findings.iter().filter(|finding| finding.is_warning(accepted)).count();
+        ensure!(
+            !self.strict || warnings == 0,
+            "--strict allows no warning, and there {}",
+            if warnings == 1 { "is 1".to_owned() } else { format!("are {warnings}") }
+        );
+        Ok(())
+    }
+}
+
+pub(super) fn count_of_rows(count: u64) -> String {
+    format!("{count} row{}", if count == 1 { "" } else { "s" })
+}
+
+/// Returns the first rows of a query, written as SQL so that their types show.
+pub(super) fn first_rows(
+    sqlite: &rusqlite::Connection,
+    query: &str,
+) -> rusqlite::Result<(Vec<String>, Vec<Vec<Value>>)> {
+    use rusqlite::types::ValueRef;
+
+    let mut statement = sqlite.prepare(query)?;
+    let names: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+    let show = |value: ValueRef<'_>| {
+        let start = |bytes: &[u8]| bytes[..bytes.len().min(4 * SHOWN_CHARS)].to_vec();
+        let text = match value {
+            ValueRef::Null => "NULL".to_owned(),
+            ValueRef::Integer(integer) => integer.to_string(),
+            ValueRef::Real(float) => format!("{float:?}"),
+            ValueRef::Text(text) => format!("'{}'", String::from_utf8_lossy(&start(text))),
+            ValueRef::Blob(blob) => literal::value(&Value::Blob(start(blob).into()), false),
+        };
+        match text.char_indices().nth(SHOWN_CHARS) {
+            Some((end, _)) => Value::from(format!("{}..", &text[..end])),
+            None => Value::from(text),
+        }
+    };
+
+    let rows = statement
+        .query_map([], |row| (0..names.len()).map(|at| row.get_ref(at).map(show)).collect())?;
+    let rows = rows.take(SHOWN_ROWS).collect::<rusqlite::Result<_>>()?;
+    Ok((names, rows))
+}
+
+pub(super) fn show_rows(out: &mut dyn Write, names: &[String], rows: &[Vec<Value>]) -> Result<()> {
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let mut output = Output::new(out, Mode::Table);
+    output.table(&names, rows)?;
+    // A closed pipe is no error.
+    let _ = output.flush();
+    Ok(())
+}

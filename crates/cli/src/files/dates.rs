@@ -1,0 +1,96 @@
+//! Rewrites the dates that `--date-format` describes, for SQLite's functions.
+//!
+//! *Invariant*: no part of a date is dropped or guessed without a remark.
+
+use chrono::format::{Parsed, StrftimeItems, parse, parse_and_remainder};
+use chrono::{NaiveDate, TimeDelta};
+
+use quire_base::sql::lexer::is_any;
+
+use super::column::Column;
+use super::plan::Options;
+use super::remarks::Remark;
+
+/// The form for days since 1900, as spreadsheets count them.
+pub(super) const SPREADSHEET: &str = "spreadsheet";
+
+/// Returns the date in `text`, if one of the user's forms for this column fits.
+#[inline]
+pub(super) fn read(text: &str, column: &Column, options: &Options) -> Option<(String, Remark)> {
+    let is_meant = |name: &String| name.eq_ignore_ascii_case(&column.name);
+    let forms = options.date_format.iter().filter(|(name, _)| name.as_ref().is_none_or(is_meant));
+    let mut dates = forms.filter_map(|(_, form)| by_form(text, form, options));
+
+    let (date, remark) = dates.next()?;
+    if remark != Remark::Zone && dates.any(|(other, _)| other != date) {
+        return Some((date, Remark::TwoForms));
+    }
+    Some((date, remark))
+}
+
+fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)> {
+    if form == SPREADSHEET {
+        return Some((of_day_count(text)?, Remark::Date));
+    }
+    let (mut parsed, zone) = parse_with_zone(text, form)?;
+    let mut remark = Remark::Date;
+
+    if let (Some(short), None, None) = (parsed.year_mod_100(), parsed.year(), parsed.year_div_100())
+    {
+        match options.first_year.map(i64::from) {
+            Some(first) => {
+                let year = first + (i64::from(short) - first).rem_euclid(100);
+                parsed.set_year(year).ok()?;
+            }
+            None => remark = Remark::Century,
+        }
+    }
+
+    // A name such as CST has several meanings, so only the user can give its offset.
+    if let Some(zone) = zone.filter(|_| parsed.offset().is_none()) {
+        match options.zone.iter().find(|(name, _)| name.eq_ignore_ascii_case(zone)) {
+            Some((_, offset)) => parsed.set_offset(i64::from(*offset)).ok()?,
+            None if is_any(zone, &["", "UTC", "GMT", "Z"]) => {}
+            None => remark = Remark::Zone,
+        }
+    }
+
+    let has_time = parsed.hour_mod_12().is_some() || parsed.minute().is_some();
+    let date = if let Ok(time) = parsed.to_datetime() {
+        time.to_rfc3339()
+    } else if has_time {
+        parsed.to_naive_datetime_with_offset(0).ok()?.to_string()
+    } else {
+        parsed.to_naive_date().ok()?.to_string()
+    };
+    // `%Y` also reads the year 24.
+    (!date.starts_with("00")).then_some((date, remark))
+}
+
+/// Also returns the text for `%Z`, which chrono would skip.
+fn parse_with_zone<'a>(text: &'a str, form: &str) -> Option<(Parsed, Option<&'a str>)> {
+    let mut parsed = Parsed::new();
+    let Some((before, after)) = form.split_once("%Z") else {
+        parse(&mut parsed, text, StrftimeItems::new(form)).ok()?;
+        return Some((parsed, None));
+    };
+
+    let rest = parse_and_remainder(&mut parsed, text, StrftimeItems::new(before)).ok()?;
+    let end = rest.find(|c: char| c.is_whitespace() || c == ')').unwrap_or(rest.len());
+    let (zone, rest) = rest.split_at(end);
+    parse(&mut parsed, rest, StrftimeItems::new(after)).ok()?;
+    Some((parsed, Some(zone)))
+}
+
+fn of_day_count(text: &str) -> Option<String> {
+    const SECONDS_OF_DAY: f64 = 86_400.0;
+
+    // Spreadsheets disagree about the days before March 1900. The last day is in 9999.
+    let days: f64 = text.replacen(',', ".", 1).parse().ok()?;
+    if !(61.0..2_958_466.0).contains(&days) {
+        return None;
+    }
+    let start = NaiveDate::from_ymd_opt(1899, 12, 30)?.and_hms_opt(0, 0, 0)?;
+    let time = start + TimeDelta::try_seconds((days * SECONDS_OF_DAY).round() as i64)?;
+    Some(if days.fract() == 0.0 { time.date().to_string() } else { time.to_string() })
+}

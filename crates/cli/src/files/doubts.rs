@@ -1,0 +1,261 @@
+//! Doubts about values that only their whole column shows, for CSV and for the texts of JSON.
+//!
+//! The first pass collects [`Digits`]. They decide what a [`Watch`] looks for in the second pass,
+//! so a column without doubts costs little.
+
+use std::collections::HashMap;
+
+use anyhow::{Result, bail};
+
+use quire_client::Value;
+
+use super::column::{Column, Kind};
+use super::plan::Options;
+use super::remarks::{Remark, Remarks, excerpt};
+use super::spelling::{self, Amount, Decimal, Plain};
+
+/// Most numbers that are remembered to find two spellings of one, in all columns together.
+const NUMBERS_MAX: usize = 1 << 20;
+
+/// Most shapes of dates that are remembered for a column.
+const SHAPES_MAX: usize = 8;
+
+/// A value of the file, with its line.
+type Example = (u64, String);
+
+/// How the numbers of a column are written.
+#[derive(Clone, Default)]
+pub(super) struct Digits {
+    has_whole: bool,
+    pub has_negative: bool,
+    /// True after a point that cannot group thousands, as in `1.5` or `0.125`.
+    pub has_decimal_point: bool,
+    /// True after a point that can, as in `12.500`.
+    has_group: bool,
+    has_group_with_zero: bool,
+    /// The first such number that is no integer if the point is the decimal mark.
+    group_as_fraction: Option<Example>,
+    /// A bit for each length of a fraction.
+    fraction_lengths: u32,
+    has_padded_fraction: bool,
+}
+
+impl Digits {
+    #[inline]
+    pub(super) fn add(&mut self, text: &str, line: u64) {
+        let Some(plain) = Plain::of(text) else { return };
+        self.has_negative |= text.starts_with('-');
+        if plain.fraction.is_empty() {
+            self.has_whole = true;
+            return;
+        }
+
+        self.fraction_lengths |= 1 << plain.fraction.len().min(31);
+        self.has_padded_fraction |= plain.is_padded();
+        if plain.may_group_by_point() {
+            self.has_group = true;
+            self.has_group_with_zero |= text.ends_with('0');
+            if plain.fraction != b"000" {
+                self.group_as_fraction.get_or_insert_with(|| (line, excerpt(text)));
+            }
+        } else {
+            self.has_decimal_point |= plain.has_point;
+        }
+    }
+
+    /// Returns true if the points of this column may group thousands. Fails if they are read as
+    /// decimal marks although the column is for integers.
+    pub(super) fn may_be_thousands(&self, column: &Column, hints: PointHints) -> Result<bool> {
+        if !self.has_group || self.has_decimal_point || !column.takes_numbers() {
+            return Ok(false);
+        }
+        if column.is_integer
+            && let Some((line, text)) = &self.group_as_fraction
+        {
+            bail!(
+                "{text} in line {line} would be a fraction in the INTEGER column {}: use --decimal \
+                 comma if the point groups thousands, and else --decimal point",
+                column.name
+            );
+        }
+
+        // No program writes both 850 and 12.500 for numbers with a decimal point.
+        let is_mixed = self.has_whole && self.has_group_with_zero;
+        if is_mixed || column.is_integer || !hints.is_usual {
+            return Ok(true);
+        }
+        let is_like_floats = !self.has_whole && !self.has_group_with_zero;
+        Ok(!(hints.is_in_other_column || hints.is_declared && is_like_floats))
+    }
+}
+
+/// What speaks for a decimal point, apart from the values of the column.
+#[derive(Clone, Copy)]
+pub(super) struct PointHints {
+    /// True for JSON, and for CSV with commas between its fields.
+    pub is_usual: bool,
+    pub is_in_other_column: bool,
+    /// True when the user has given the column a type for numbers.
+    pub is_declared: bool,
+}
+
+/// Follows one column through the second pass.
+#[derive(Clone)]
+pub(super) struct Watch {
+    at: usize,
+    decimal: Option<Decimal>,
+    /// The remark for each number with a point or a comma.
+    pub mark: Option<Remark>,
+    /// A plus among negative numbers is a sign. Otherwise it may begin a telephone number.
+    doubts_plus: bool,
+    is_version: bool,
+    /// The length of the fraction of each number so far, if two spellings are possible.
+    spellings: Option<HashMap<u64, usize>>,
+    spellings_max: usize,
+    dates: Option<Dates>,
+}
+
+impl Watch {
+    pub(super) fn new(
+        columns: &[Column],
+        at: usize,
+        digits: &Digits,
+        decimal: Option<Decimal>,
+        options: &Options,
+    ) -> Watch {
+        let column = &columns[at];
+        let is_padded = column.takes_numbers() && digits.has_padded_fraction;
+        let has_spellings = is_padded && digits.fraction_lengths.count_ones() > 1;
+        let has_dates = !options.date_format.is_empty();
+        Watch {
+            at,
+            decimal,
+            mark: None,
+            doubts_plus: column.kind == Kind::Number && !digits.has_negative,
+            is_version: is_padded && column.name.to_ascii_lowercase().contains("version"),
+            spellings: has_spellings.then(HashMap::new),
+            spellings_max: NUMBERS_MAX / columns.len(),
+            dates: has_dates.then(|| Dates::new(column, options)),
+        }
+    }
+
+    /// Records the remark of a value, and adds those that follow from its column. `text` is the
+    /// value as it stands in the file.
+    #[inline]
+    pub(super) fn see(
+        &mut self,
+        line: u64,
+        text: &str,
+        (value, remark): (&Value, Option<Remark>),
+        remarks: &mut Remarks,
+    ) -> Result<()> {
+        let remark = match &mut self.dates {
+            Some(dates) if *value != Value::Null => dates.see(line, text.trim(), remark)?,
+            _ => remark,
+        };
+        if let Some(remark) = remark {
+            remarks.add(remark, Some(self.at), line, text);
+        }
+
+        let has_plus = self.doubts_plus && remark.is_none() && text.starts_with('+');
+        let is_watched = self.mark.is_some() || self.is_version || self.spellings.is_some();
+        if (has_plus || is_watched) && *value != Value::Null {
+            self.see_number(line, text.trim(), has_plus, remarks);
+        }
+        Ok(())
+    }
+
+    fn see_number(&mut self, line: u64, text: &str, has_plus: bool, remarks: &mut Remarks) {
+        let Some(number) = spelling::number(text, self.decimal) else { return };
+        if has_plus && number.may_be_code {
+            remarks.add(Remark::Code, Some(self.at), line, text);
+        }
+        if let Some(remark) = self.mark.filter(|_| text.contains(['.', ','])) {
+            remarks.add(remark, Some(self.at), line, &format!("{text} as {}", number.amount));
+        }
+
+        let (Amount::Float(float), Some(plain)) = (number.amount, Plain::of(text)) else { return };
+        let mut has_twin = self.is_version && plain.is_padded();
+        if let Some(spellings) = self.spellings.as_mut().filter(|_| float.fract() != 0.0) {
+            match spellings.get(&float.to_bits()) {
+                Some(length) => has_twin |= *length != plain.fraction.len(),
+                None if spellings.len() < self.spellings_max => {
+                    spellings.insert(float.to_bits(), plain.fraction.len());
+                }
+                None => {}
+            }
+        }
+        if has_twin {
+            remarks.add(Remark::SameNumber, Some(self.at), line, text);
+        }
+    }
+}
+
+/// Notices a form that fits only some dates of a column. It has then probably swapped day and
+/// month in those.
+#[derive(Clone)]
+struct Dates {
+    column: String,
+    /// True when the user has said that this column has dates.
+    is_named: bool,
+    accepts_zones: bool,
+    accepts_misfits: bool,
+    /// The first date of each shape that a form fits, and that none fits.
+    fitting: HashMap<String, Example>,
+    misfits: HashMap<String, Example>,
+}
+
+impl Dates {
+    fn new(column: &Column, options: &Options) -> Dates {
+        Dates {
+            column: column.name.clone(),
+            is_named: options.names_dates(&column.name),
+            accepts_zones: options.accept.contains(&Remark::Zone),
+            accepts_misfits: options.accept.contains(&Remark::OtherDate),
+            fitting: HashMap::new(),
+            misfits: HashMap::new(),
+        }
+    }
+
+    /// Returns the remark for the value.
+    fn see(&mut self, line: u64, text: &str, remark: Option<Remark>) -> Result<Option<Remark>> {
+        if remark == Some(Remark::Zone) && !self.accepts_zones {
+            bail!(
+                "{} in line {line} would lose its time zone: give each zone its offset, as in \
+                 --zone PST=-08:00, or use --accept zone to store local times",
+                excerpt(text)
+            );
+        }
+
+        let is_unread = self.is_named && !text.is_empty() && !spelling::is_iso_date(text);
+        let (examples, remark) = match remark {
+            Some(Remark::Date | Remark::Century | Remark::Zone | Remark::TwoForms) => {
+                (&mut self.fitting, remark)
+            }
+            Some(Remark::NullWord) => return Ok(remark),
+            Some(Remark::OtherDate) => (&mut self.misfits, remark),
+            _ if is_unread => (&mut self.misfits, Some(Remark::OtherDate)),
+            _ => return Ok(remark),
+        };
+        if examples.len() == SHAPES_MAX || !text.contains(|c: char| c.is_ascii_digit()) {
+            return Ok(remark);
+        }
+
+        let shape: String = text.chars().filter(|c| !c.is_alphanumeric()).take(16).collect();
+        examples.entry(shape.clone()).or_insert_with(|| (line, excerpt(text)));
+        if let (Some(fitting), Some(misfit)) = (self.fitting.get(&shape), self.misfits.get(&shape))
+            && !self.accepts_misfits
+        {
+            bail!(
+                "in the column {}, --date-format fits {} in line {}, but not {} in line {}: name a \
+                 form that fits both, or use --accept other-date if only the latter is wrong",
+                self.column,
+                fitting.1,
+                fitting.0,
+                misfit.1,
+                misfit.0
+            );
+        }
+        Ok(remark)
+    }
+}

@@ -1,0 +1,296 @@
+//! The rows of a JSON file: objects on lines or in an array, or the other layouts that options name.
+//!
+//! *Invariant*: one outer object is in memory at a time, and its size has a limit.
+
+use std::cell::Cell;
+use std::collections::HashMap;
+use std::fmt;
+use std::io::{self, BufRead, BufReader, Read};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess};
+use serde_json::value::RawValue;
+
+use quire_text::Line;
+
+use super::dialects::json_without_nan;
+use super::plan::Options;
+use super::records::ROW_BYTES_MAX;
+use super::remarks::excerpt;
+
+type Entry = (String, Box<RawValue>);
+type Visit<'a> = &'a mut dyn FnMut(u64, &[Entry]) -> Result<()>;
+
+/// Calls `visit` with each row and its line.
+pub(super) fn scan(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<()> {
+    if options.allow_nan {
+        return scan_json(&mut json_without_nan(input), options, visit);
+    }
+    scan_json(input, options, visit)
+}
+
+fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<()> {
+    let position = Position::default();
+    let input = BufReader::new(input as &mut dyn BufRead).bytes();
+    let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
+    let mut objects = Objects {
+        position: &position,
+        options,
+        visit,
+        names: options.columns.clone(),
+        awaits_header: options.header,
+        failure: None,
+    };
+    while let Err(more) = parser.end() {
+        let read = if more.is_io() { Err(more) } else { (&mut objects).deserialize(&mut parser) };
+        read.map_err(|error| match objects.failure.take() {
+            Some(failure) => failure,
+            None if error.is_io() => io::Error::from(error).into(),
+            None => anyhow!("wrong JSON: {error}{}", cause(&error, position.last_byte.get())),
+        })?;
+    }
+    Ok(())
+}
+
+/// Explains an error of the parser by the byte at which it has stopped.
+fn cause(error: &serde_json::Error, byte: u8) -> &'static str {
+    match byte {
+        _ if error.is_eof() => ": the file is cut short",
+        _ if error.is_data() => {
+            ": if each row is a list, name its columns with --columns, or use --header"
+        }
+        b'N' | b'I' => ": if that is NaN or Infinity, use --allow-nan",
+        b'\'' | b'T' | b'F' => ": it may be Python's notation, so write it with json.dump",
+        b'/' | b'#' => ": JSON has no comments",
+        0xE2 => ": JSON has only straight quotes, and no invisible characters between values",
+        _ => "",
+    }
+}
+
+/// Where the parser is.
+#[derive(Default)]
+struct Position {
+    line: Cell<Line>,
+    /// Number of bytes since the row began.
+    row_bytes: Cell<usize>,
+    last_byte: Cell<u8>,
+}
+
+/// Keeps the position up to date.
+struct Counted<'a> {
+    /// The parser asks for single bytes.
+    input: io::Bytes<BufReader<&'a mut dyn BufRead>>,
+    position: &'a Position,
+}
+
+impl Read for Counted<'_> {
+    #[inline]
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let Some(first) = out.first_mut() else { return Ok(0) };
+        let Some(byte) = self.input.next().transpose()? else { return Ok(0) };
+        let mut line = self.position.line.get();
+        let bytes = self.position.row_bytes.get();
+        if bytes > ROW_BYTES_MAX {
+            return Err(io::Error::other(format!("the row in line {} is too long", line.number())));
+        }
+        *first = byte;
+        line.pass(&[byte]);
+        self.position.line.set(line);
+        self.position.row_bytes.set(bytes + 1);
+        self.position.last_byte.set(byte);
+        Ok(1)
+    }
+}
+
+/// Visits one object, or each object of an array.
+struct Objects<'a> {
+    position: &'a Position,
+    options: &'a Options,
+    visit: Visit<'a>,
+    /// The columns of rows that are lists.
+    names: Vec<String>,
+    awaits_header: bool,
+    failure: Option<anyhow::Error>,
+}
+
+impl Objects<'_> {
+    fn has_lists(&self) -> bool {
+        self.awaits_header || !self.names.is_empty()
+    }
+
+    /// Visits the rows of an outer object.
+    fn object(&mut self, line: u64, object: &[Entry]) -> Result<()> {
+        let Some(key) = &self.options.rows_in else { return self.rows(line, object) };
+        let Some((_, inner)) = object.iter().find(|(name, _)| name == key) else {
+            let keys: Vec<String> = object.iter().take(20).map(|(name, _)| excerpt(name)).collect();
+            bail!("--rows-in {} matches no key: the object has {}", excerpt(key), keys.join(", "));
+        };
+
+        if let Ok(Entries(object)) = serde_json::from_str(inner.get()) {
+            return self.rows(line, &object);
+        }
+        let rows: Vec<&RawValue> = serde_json::from_str(inner.get())
+            .map_err(|_| anyhow!("the key {} has no list of rows", excerpt(key)))?;
+        for row in rows {
+            if let Ok(Entries(object)) = serde_json::from_str(row.get()) {
+                self.rows(line, &object)?;
+            } else if self.has_lists() {
+                self.list(line, serde_json::from_str(row.get())?)?;
+            } else {
+                bail!("a row is no object: if it is a list, use --columns or --header");
+            }
+        }
+        Ok(())
+    }
+
+    /// Visits an object as a row, or as whole columns.
+    fn rows(&mut self, line: u64, object: &[Entry]) -> Result<()> {
+        ensure!(
+            !self.has_lists(),
+            "the row is an object, but --columns and --header are for lists"
+        );
+        if !self.options.transpose {
+            return (self.visit)(line, object);
+        }
+        transposed(object)?.iter().try_for_each(|row| (self.visit)(line, row))
+    }
+
+    /// Visits a row that is a list of values.
+    fn list(&mut self, line: u64, values: Vec<Box<RawValue>>) -> Result<()> {
+        if std::mem::take(&mut self.awaits_header) {
+            if self.names.is_empty() {
+                let name = |raw: &RawValue| {
+                    serde_json::from_str(raw.get()).unwrap_or_else(|_| raw.get().to_owned())
+                };
+                self.names = values.iter().map(|raw| name(raw)).collect();
+            }
+            return Ok(());
+        }
+        ensure!(
+            values.len() == self.names.len(),
+            "the row has {} values for {} columns",
+            values.len(),
+            self.names.len()
+        );
+        let row: Vec<Entry> = self.names.iter().cloned().zip(values).collect();
+        (self.visit)(line, &row)
+    }
+
+    /// Ends the parser if a row was refused. The reason stays here, with its causes.
+    fn check<E: de::Error>(&mut self, line: u64, result: Result<()>) -> Result<(), E> {
+        self.failure = result.with_context(|| format!("line {line}")).err();
+        self.failure.as_ref().map_or(Ok(()), |failure| Err(E::custom(failure)))
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for &mut Objects<'_> {
+    type Value = ();
+
+    fn deserialize<D: de::Deserializer<'de>>(self, parser: D) -> Result<(), D::Error> {
+        parser.deserialize_any(self)
+    }
+}
+
+impl<'de> de::Visitor<'de> for &mut Objects<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object for each row")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        if !self.has_lists() {
+            while items.next_element_seed(&mut *self)?.is_some() {}
+            return Ok(());
+        }
+
+        // The list is one row, or else its first item is.
+        let first_line = self.position.line.get().number();
+        self.position.row_bytes.set(0);
+        let mut values = Vec::new();
+        while let Some(item) = items.next_element::<Box<RawValue>>()? {
+            if !values.is_empty() || !item.get().starts_with('[') {
+                values.push(item);
+                continue;
+            }
+            self.position.row_bytes.set(0);
+            let line = self.position.line.get().number();
+            let row = serde_json::from_str(item.get()).map_err(anyhow::Error::from);
+            let result = row.and_then(|row| self.list(line, row));
+            self.check(line, result)?;
+        }
+        if values.is_empty() {
+            return Ok(());
+        }
+        let result = self.list(first_line, values);
+        self.check(first_line, result)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<(), A::Error> {
+        self.position.row_bytes.set(0);
+        let line = self.position.line.get().number();
+        let Entries(object) = EntriesVisitor.visit_map(entries)?;
+        let result = self.object(line, &object);
+        self.check(line, result)
+    }
+}
+
+/// Turns columns into rows. A column is a list, or an object with a key for each row.
+fn transposed(columns: &[Entry]) -> Result<Vec<Vec<Entry>>> {
+    let mut rows: Vec<Vec<Entry>> = Vec::new();
+    let mut positions = HashMap::new();
+    let mut length = None;
+    for (name, raw) in columns {
+        let cells: Vec<Entry> = if let Ok(Entries(cells)) = serde_json::from_str(raw.get()) {
+            cells
+        } else if let Ok(values) = serde_json::from_str::<Vec<Box<RawValue>>>(raw.get()) {
+            // With a value too few, all later ones may be in the wrong row.
+            let expected = *length.get_or_insert(values.len());
+            ensure!(
+                values.len() == expected,
+                "the list {} has {} values, but the first has {expected}",
+                excerpt(name),
+                values.len()
+            );
+            (0_usize..).map(|at| at.to_string()).zip(values).collect()
+        } else {
+            bail!("--transpose needs a list in each key, but {} has none", excerpt(name));
+        };
+
+        for (label, value) in cells {
+            let at = *positions.entry(label).or_insert(rows.len());
+            if at == rows.len() {
+                rows.push(Vec::new());
+            }
+            rows[at].push((name.clone(), value));
+        }
+    }
+    Ok(rows)
+}
+
+/// The entries of an object, in their order and with repeated keys.
+struct Entries(Vec<Entry>);
+
+impl<'de> de::Deserialize<'de> for Entries {
+    fn deserialize<D: de::Deserializer<'de>>(parser: D) -> Result<Entries, D::Error> {
+        parser.deserialize_map(EntriesVisitor)
+    }
+}
+
+struct EntriesVisitor;
+
+impl<'de> de::Visitor<'de> for EntriesVisitor {
+    type Value = Entries;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Entries, A::Error> {
+        let mut object = Vec::new();
+        while let Some(entry) = entries.next_entry()? {
+            object.push(entry);
+        }
+        Ok(Entries(object))
+    }
+}
