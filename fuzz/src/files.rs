@@ -6,7 +6,7 @@ use quire_base::sql;
 use quire_cli::files::column::Column;
 use quire_cli::files::plan::Options;
 use quire_cli::files::statements::{self, Part};
-use quire_cli::files::{csv, field, json};
+use quire_cli::files::{csv, dialects, field, json};
 use quire_client::Value;
 use quire_text::Reader;
 
@@ -14,9 +14,10 @@ use super::Input;
 
 /// Pieces of files, between tildes.
 const ROWS: &str = "a~b~a b~,~,~;~\t~|~\n~\n~\r\n~\r~\"~\"\"~ ~0~1~234~.~-~+~e~/~2026~Jan~é~\u{feff}~\\N~\
-                    x'00'~'~=~sep=~#~{\"a\":~,\"b\":~}~[~]~null~{\"base64\":\"AA==\"}~\\~Inf~00ff";
-const SQL: &str =
-    "INSERT INTO t VALUES~(1)~(~)~,~;~;~'~\"~[~]~-~--~/~/*~*/~*~\n~\r~ ~x~CREATE TRIGGER ~END";
+                    x'00'~'~=~sep=~#~{\"a\":~,\"b\":~}~[~]~null~{\"base64\":\"AA==\"}~\\~Inf~00ff~\
+                    NULL~true~NaN~500~\\n";
+const SQL: &str = "INSERT INTO t VALUES~(1)~(~)~,~;~;~'~\"~[~]~-~--~/~/*~*/~*~\n~\r~ ~x~\\~\
+                   CREATE TRIGGER ~END";
 
 pub fn one(data: &[u8]) {
     let mut input = Input::new(data);
@@ -47,7 +48,7 @@ fn read(
         rows.push(row.clone());
         Ok(())
     });
-    remarks.expect("the first pass has accepted the file").lines(&plan.columns);
+    remarks.expect("the first pass has accepted the file").findings(&plan.columns);
     Ok(rows)
 }
 
@@ -57,7 +58,23 @@ fn any_file(bytes: &[u8], input: &mut Input<'_>) {
     let (table, is_csv) = (&table[..input.below(3)], !input.rarely(4));
     let [header, all_rows, no_quotes, as_sqlite3] = [(); 4].map(|()| input.rarely(5));
     let skip = input.rarely(5).then_some(1);
-    let options = Options { header, all_rows, no_quotes, as_sqlite3, skip, ..Options::default() };
+    let options = Options {
+        header,
+        all_rows,
+        no_quotes,
+        as_sqlite3,
+        skip,
+        skip_first: input.rarely(5).into(),
+        skip_last: input.rarely(5).into(),
+        pad: input.rarely(4),
+        number_names: input.rarely(4),
+        escapes: input.rarely(4),
+        quote: input.rarely(8).then_some(b'\''),
+        transpose: input.rarely(5),
+        allow_nan: input.rarely(4),
+        rows_in: input.rarely(8).then(|| "a".to_owned()),
+        ..Options::default()
+    };
     let rows = read(bytes, is_csv, table, &options);
     if let Ok(text) = quire_text::decode(bytes) {
         let units = [0xFEFF].into_iter().chain(text.encode_utf16());
@@ -74,7 +91,8 @@ fn written_rows_come_back(input: &mut Input<'_>) {
         table.push(column);
     }
     let (mut rows, mut csv, mut lines) = (Vec::new(), String::new(), String::new());
-    field::write_header(&mut csv, &table, false);
+    let style = field::Style { separator: ',', guards: false };
+    field::write_header(&mut csv, &table, style);
     for _ in 0..input.below(6) {
         let value = |column: &Column| match (input.below(8), column.declared != "TEXT") {
             (0, _) => Value::Null,
@@ -86,7 +104,7 @@ fn written_rows_come_back(input: &mut Input<'_>) {
             _ => text(input, ROWS, 4).into(),
         };
         let row: Vec<Value> = table.iter().map(value).collect();
-        field::write_row(&mut csv, &table, &row, false);
+        field::write_row(&mut csv, &table, &row, style);
         json::write_row(&mut lines, &table, &row);
         rows.push(row);
     }
@@ -97,6 +115,15 @@ fn written_rows_come_back(input: &mut Input<'_>) {
 }
 
 fn chunks_do_not_matter(text: &str, bytes: usize) {
+    let without_escapes = |capacity| {
+        let mut input = BufReader::with_capacity(capacity, text.as_bytes());
+        std::io::read_to_string(dialects::mysql_quotes(&mut input)).expect("the text is ASCII")
+    };
+    let rewritten = without_escapes(bytes);
+    assert_eq!(rewritten, without_escapes(1 << 10));
+    assert!(text.contains('\\') || dialects::decode_strings(&rewritten).is_ok_and(|it| it == text));
+    let _may_fail = dialects::decode_strings(&rewritten);
+
     let mut whole = sql::pieces(text).map(|piece| (piece.line, piece.text));
     let split =
         statements::split(&mut BufReader::with_capacity(bytes, text.as_bytes()), &mut |part| {
