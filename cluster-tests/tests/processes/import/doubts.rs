@@ -106,6 +106,10 @@ async fn a_number_that_differs_from_its_text_gets_a_warning() -> Result<()> {
             .or("--type a=REAL", "1.5 100000.0"),
         Doubt::new(REAL, "name,qty\na,123e456\n", "lost-digits", "'a',9.0e+999"),
         Doubt::new(REAL, "name;qty\na;1.5\n", "other-mark", "'a',1.5").by("import --decimal comma"),
+        Doubt::new(NEW, "ip\n192.168.100.200\n", "code", "192168100200")
+            .by("import --decimal comma")
+            .or("--type ip=TEXT", "'192.168.100.200'"),
+        Doubt::new(T, "name,qty\nx'00',1\n", "bytes", "X'00',1"),
         Doubt::new(T, "name,qty\na,2.5\n", "fraction", "'a',2.5"),
         Doubt::new(T, "name,qty\na,+4930123\n", "code", "'a',4930123"),
         Doubt::new(T, "name,qty\na,12E3\n", "code", "'a',12000").by(".import"),
@@ -178,6 +182,14 @@ async fn a_doubt_about_the_layout_gets_a_warning() -> Result<()> {
             .or("--header", "'shirt',7,4"),
         Doubt::new(NEW, "ann,rome\nbob,rome\n", "header", "'bob','rome'")
             .or("--no-header", "'ann','rome' 'bob','rome'"),
+        Doubt::new(NEW, "a,b\nx,y,z\nu,1,2\nv,1,2\n", "title", "'u',1,2 'v',1,2"),
+        Doubt::new(
+            T,
+            "name,qty\na,1\nBy: us,\n,\nMay,\n",
+            "footnotes",
+            "'a',1 'By: us',NULL 'May',NULL",
+        )
+        .or("--skip-last 3", "'a',1"),
         Doubt::new(NEW, "a|b\n--|--\nx|y\n", "ruler", "'--','--' 'x','y'")
             .or("--skip-first 1", "'x','y'"),
         Doubt::new(T, "name,qty\ntea,1\nTotal,1\n,\n", "totals", "'tea',1 'Total',1")

@@ -26,6 +26,8 @@ async fn a_refusal_of_csv_names_the_option_that_loads_it() -> Result<()> {
         (NEW, "name,qty\n'a, b',1\nc,2\n", "--quote '", "'a, b',1 'c',2"),
         (NEW, "name,qty\n\"a \\\"b\\\"\",1\n", "--escapes", "'a \"b\"',1"),
         (NEW, "name,qty\ntea\",1\n\"a,b\",2\n", "--stray-quotes", "'tea\"',1 'a,b',2"),
+        (NEW, "a,b\n\"a, \"b\"\" c\",1\n", "--stray-quotes", "'a, \"b\"\" c',1"),
+        (NEW, "price\n1,5\n", "--separator tab", "1.5"),
         (NEW, "<html>\n<p>\n", "--format csv", "'<p>'"),
         (keyed, "tea,1\nsalt,2\n", "--columns name,qty", "1,'tea',1 2,'salt',2"),
         (strict, "name,qty\ntea,NA\n", "--null NA", "'tea',NULL"),

@@ -37,14 +37,14 @@ async fn a_dry_run_of_rows_shows_all_and_stores_nothing() -> Result<()> {
 
     let late = format!("id;up\n{}099;\n", (1..9).map(|id| format!("{id};1\n")).collect::<String>());
     for command in ["import --dry-run", ".import --empty-as-null --dry-run"] {
-        let words = ["separator ';'", "| 5  | 1  |", "first in line 10: \"099\"", "would"];
+        let words = ["separator ';'", "│ 5  ┆ 1  │", "first in line 10: \"099\"", "would"];
         shows(&desk.load(command, late.as_bytes())?, &words)?;
         let strict = desk.load(&format!("{command} --strict"), late.as_bytes())?;
         refused_at_last(&strict, "--strict allows no warning")?;
         refused_at_last(&desk.load(command, b"id,up\n1,1\n1,1\n")?, "line 3: UNIQUE")?;
         refused_at_last(&desk.load(command, b"id,up\n1,2\n2,7\n")?, "line 3: FOREIGN KEY")?;
     }
-    shows(&desk.load("import --dry-run", br#"{"id":"4"}"#)?, &["JSON", "| 4  |", "1 row into t"])?;
+    shows(&desk.load("import --dry-run", br#"{"id":"4"}"#)?, &["JSON", "│ 4  │", "1 row into t"])?;
     assert_eq!(state(cluster, "tried").await?, before);
 
     let path = cluster.scratch("tried.csv");
@@ -70,7 +70,7 @@ async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<(
 
     for path in [file(&cluster, "tried-whole.db", ROWS)?, dump] {
         let new = cluster.quire(&["import", "--dry-run", "--strict", "never-whole", &path])?;
-        shows(&new, &["table t: 1000 rows", "| 1 | '000", "would import"])?;
+        shows(&new, &["table t: 1000 rows", "│ 1 ┆ '000", "would import"])?;
         let replace = cluster.quire(&["import", "--dry-run", "--replace", "tried-whole", &path])?;
         shows(&replace, &["would replace", "warning: --replace removes tables", "(other)"])?;
         refused_at_last(&cluster.quire(&["import", "--dry-run", "tried-whole", &path])?, "exists")?;

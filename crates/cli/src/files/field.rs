@@ -10,6 +10,7 @@
 //! *Invariant*: [`write_row`] chooses a form by asking `read`, so each value comes back equal.
 
 use std::fmt::Write as _;
+use std::net::Ipv4Addr;
 
 use quire_base::codec::hexadecimal;
 use quire_base::sql::lexer::is_any;
@@ -67,7 +68,12 @@ pub(super) fn read(
     }
 
     if is_bare && let Some(value) = literal(text) {
-        return (value, (kind != Kind::Blob).then_some(Remark::Literal));
+        let remark = match (&value, kind) {
+            (_, Kind::Blob) => None,
+            (Value::Blob(_), Kind::Text | Kind::Number) => Some(Remark::Bytes),
+            _ => Some(Remark::Literal),
+        };
+        return (value, remark);
     }
     if kind == Kind::Blob
         && (is_bare || text.is_empty() && !options.keeps_text)
@@ -142,6 +148,7 @@ pub(super) fn number(
         }
     };
     let is_code = match column.kind {
+        _ if decimal.is_some() && text.parse::<Ipv4Addr>().is_ok() => true,
         // SQLite converts `+49` and `1.10` even in a column of the type STRING.
         Kind::Loose => number.may_be_code || Plain::of(text).is_some_and(|it| it.is_padded()),
         _ => column.is_integer && number.may_be_code && !text.starts_with('+'),

@@ -23,6 +23,7 @@ pub(super) struct Layout {
     pub first_line: u64,
     pub has_header: bool,
     pub title: Option<String>,
+    pub has_doubtful_title: bool,
     /// The warning if `has_header` is a guess that the first rows speak against.
     pub doubt: Option<Remark>,
 }
@@ -65,6 +66,7 @@ pub(super) fn detect(
     let first = sample.rows.get(titles).filter(|_| has_header);
     let is_guess = !options.header && !options.no_header;
     Ok(Layout {
+        has_doubtful_title: sample.has_doubtful_title(titles),
         doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
         separator: sample.separator,
         first_line: first.map_or(above + 1, |row| row.line),
@@ -115,14 +117,14 @@ pub(super) fn is_data(text: &str) -> bool {
 }
 
 /// True when a row ends with numbers or dates in order, and has no others: `size,36,38,40`.
-fn ends_with_series(row: &Record) -> bool {
+fn ends_with_series(row: &Record, next: &Record) -> bool {
     let series: Vec<&str> = row.filled().skip_while(|text| !is_data(text)).collect();
     if series.len() < 2 {
         return false;
     }
     if series.iter().all(|text| spelling::is_date(text)) {
         // Two dates may be the start and the end of something.
-        return series.len() > 2;
+        return series.len() > 2 || !next.filled().any(spelling::is_date);
     }
 
     let parse = |text: &&str| text.replacen(',', ".", 1).parse::<f64>().ok();
@@ -219,11 +221,21 @@ impl<'a> Sample<'a> {
         is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
     }
 
+    /// True when the rows above row `at` may be a header with too few names.
+    fn has_doubtful_title(&self, at: usize) -> bool {
+        let (Some(title), Some(header)) = (self.rows.first(), self.rows.get(at)) else {
+            return false;
+        };
+        let is_adjacent = at == 1 && header.line == title.line + 1;
+        let is_comment = title.field(0).0.starts_with('#');
+        is_adjacent && title.filled().count() > 1 && !is_comment && self.named(header) == 0
+    }
+
     /// Returns a warning if row `at` looks like the opposite of what it was taken for.
     fn doubt(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
         let (first, others) = self.rows.get(at..)?.split_first()?;
         if !has_header {
-            return (!others.is_empty() && ends_with_series(first)).then_some(Remark::NoHeader);
+            return ends_with_series(first, others.first()?).then_some(Remark::NoHeader);
         }
 
         // A name seldom comes again in its own column, unless the whole header does.

@@ -84,7 +84,7 @@ pub struct Options {
     /// CSV: the character around values [default: "]
     #[arg(long, value_name = "CHARACTER", value_parser = parse_quote, conflicts_with = "no_quotes")]
     pub quote: Option<u8>,
-    /// CSV: a quote is an ordinary character in a value that does not begin with one
+    /// CSV: a quote within a value need not be doubled
     #[arg(long)]
     pub stray_quotes: bool,
     /// CSV and SQL: a backslash begins an escape, as in the files of PostgreSQL and MySQL

@@ -25,6 +25,9 @@ const FIELDS_MAX: usize = 1 << 16;
 const QUOTE_CURE: &str = "put the value in quotes and double its own, or use --no-quotes if no \
                           value of the file is in quotes";
 
+const INNER_QUOTE_CURE: &str = "use --stray-quotes if a value in quotes has quotes of its own, or \
+                                --no-quotes if no value of the file is in quotes";
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Record {
     pub line: u64,
@@ -165,8 +168,8 @@ impl<'a> Records<'a> {
         while !is_last {
             ensure!(record.width() < FIELDS_MAX, "line {} has too many columns", record.line);
             let is_quoted;
-            (is_quoted, is_last) = if self.options.escapes {
-                self.escaped_field(&mut text)?
+            (is_quoted, is_last) = if self.options.escapes || self.options.stray_quotes {
+                self.unusual_field(&mut text)?
             } else {
                 self.field(&mut text)?
             };
@@ -214,7 +217,7 @@ impl<'a> Records<'a> {
         if is_quoted {
             let inner = &self.raw[1..self.raw.len() - usize::from(has_end)];
             let has_escape = || inner.windows(2).any(|pair| pair == [b'\\', self.raw[0]]);
-            let cure = || if has_escape() { "if \\ escapes it, use --escapes" } else { QUOTE_CURE };
+            let cure = |usual| if has_escape() { "if \\ escapes it, use --escapes" } else { usual };
             match after_closing_quote(inner, self.raw[0]) {
                 Some(rest) if rest.trim_ascii().is_empty() => {
                     text.truncate(text.len() - rest.len())
@@ -222,12 +225,11 @@ impl<'a> Records<'a> {
                 Some(_) => bail!(
                     "the quote in line {line} is stray, because text follows the quote that closes \
                      it: {}",
-                    cure()
+                    cure(INNER_QUOTE_CURE)
                 ),
-                None => bail!("the quote in line {line} is never closed: {}", cure()),
+                None => bail!("the quote in line {line} is never closed: {}", cure(QUOTE_CURE)),
             }
-        } else if self.quote == Some(b'"') && !self.options.as_sqlite3 && !self.options.stray_quotes
-        {
+        } else if self.quote == Some(b'"') && !self.options.as_sqlite3 {
             ensure!(
                 !has_stray_quote(&text[start..]),
                 "line {line} has a stray quote: use --stray-quotes if it belongs to the value"
@@ -236,8 +238,8 @@ impl<'a> Records<'a> {
         Ok((is_quoted, is_last))
     }
 
-    /// Like [`Self::field`], for `--escapes`. `csv-core` knows no escapes outside of quotes.
-    fn escaped_field(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
+    /// Like [`Self::field`], for `--escapes` and `--stray-quotes`, which `csv-core` cannot do.
+    fn unusual_field(&mut self, text: &mut Vec<u8>) -> Result<(bool, bool)> {
         let line = self.line();
         let start = text.len();
         let is_quoted = self.quote.is_some() && self.peek()? == self.quote;
@@ -247,6 +249,8 @@ impl<'a> Records<'a> {
 
         let mut is_open = is_quoted;
         let mut is_null = false;
+        // A program that leaves one quote single has doubled none.
+        let mut has_stray = false;
         let is_last = loop {
             ensure!(text.len() < ROW_BYTES_MAX, "line {line} is too long: is a quote not closed?");
             let Some(byte) = self.take()? else {
@@ -254,7 +258,7 @@ impl<'a> Records<'a> {
                 break true;
             };
             match byte {
-                b'\\' => {
+                b'\\' if self.options.escapes => {
                     let letter = self.take()?.unwrap_or(b'\\');
                     let is_alone = !is_quoted && text.len() == start && self.is_at_end()?;
                     match (letter, unescape(letter)) {
@@ -272,13 +276,23 @@ impl<'a> Records<'a> {
                     }
                 }
                 _ if is_open && Some(byte) == self.quote => {
-                    if self.peek()? == self.quote {
+                    if self.peek()? == self.quote && !has_stray {
                         self.take()?;
                         text.push(byte);
-                    } else {
-                        ensure!(self.is_at_end()?, "line {line} has a stray quote: {QUOTE_CURE}");
+                    } else if self.is_at_end()? {
                         is_open = false;
+                    } else {
+                        ensure!(
+                            self.options.stray_quotes,
+                            "line {line} has a stray quote: {INNER_QUOTE_CURE}"
+                        );
+                        has_stray = true;
+                        text.push(byte);
                     }
+                }
+                // The value could otherwise swallow the rows after it.
+                b'\r' | b'\n' if is_open && has_stray => {
+                    bail!("the quote in line {line} is not closed in its line: {QUOTE_CURE}")
                 }
                 _ if is_open => text.push(byte),
                 b'\r' | b'\n' => break true,
@@ -288,7 +302,7 @@ impl<'a> Records<'a> {
         };
 
         // The text of `\\N` must not be taken for NULL.
-        let is_like_null = !is_null && text[start..] == *b"\\N";
+        let is_like_null = self.options.escapes && !is_null && text[start..] == *b"\\N";
         Ok((is_quoted || is_like_null, is_last))
     }
 }

@@ -32,9 +32,11 @@ pub enum Remark {
     Encoding,
     NoHeader,
     Header,
+    Title,
     Ruler,
     RepeatedHeader,
     Totals,
+    Footnotes,
     MergedRows,
     UnevenRows,
     LongRows,
@@ -42,6 +44,7 @@ pub enum Remark {
     NotNumber,
     NotBoolean,
     NotBlob,
+    Bytes,
     MadeText,
     Mixed,
     LostDigits,
@@ -78,7 +81,7 @@ pub enum Remark {
 
 impl Remark {
     /// Returns what happened, and the way to another result. In the latter, `{column}` and `{text}`
-    /// stand for the column's name and the first such value.
+    /// stand for the column's name and the first such value, and `{count}` for their number.
     fn words(self) -> (&'static str, &'static str) {
         const NUMBERS: &str = "--decimal reads numbers such as 1,234.5, --booleans reads words \
                                such as yes/no, and --null names a text for a missing value";
@@ -105,6 +108,17 @@ impl Remark {
             }
             Remark::Header => {
                 ("the first row names the columns, but may be data", "use --header or --no-header")
+            }
+            Remark::Title => (
+                "a line with several fields was skipped as a title, but may be the header",
+                "--skip 0 keeps it",
+            ),
+            Remark::Footnotes => (
+                "last lines that look like notes were stored",
+                "--skip-last {count} leaves them out",
+            ),
+            Remark::Bytes => {
+                ("values such as x'00' were read as bytes", "quotes in the file keep them text")
             }
             Remark::Ruler => ("a row of dashes was stored", "--skip-first 1 leaves it out"),
             Remark::RepeatedHeader => ("repeated headers were skipped", "--all-rows keeps them"),
@@ -169,7 +183,10 @@ impl Remark {
             ),
             Remark::Padded => ("values kept the blanks around them", "--trim removes those"),
             Remark::Guarded => ("values kept a ' before a sign", "--guarded removes it"),
-            Remark::Quotes => ("values kept their quotes", "--quote \"'\" removes single ones"),
+            Remark::Quotes => (
+                "values kept their quotes",
+                "--quote \"'\" removes single ones, and --no-quotes keeps double ones",
+            ),
             Remark::Escapes => (
                 "texts kept backslashes that may be escapes of PostgreSQL or MySQL",
                 "--escapes decodes them",
@@ -294,6 +311,7 @@ impl Remarks {
             }
 
             let mut finding = Finding::new(remark, &detail);
+            finding.advice = finding.advice.replace("{count}", &count.to_string());
             if let Some(at) = column {
                 let name = &columns[at].name;
                 finding.what = format!("column {name}: {}", finding.what);

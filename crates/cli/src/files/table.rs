@@ -4,6 +4,7 @@
 //! unless the user has allowed it.
 
 use std::io::BufRead;
+use std::ops::Range;
 
 use anyhow::{Result, anyhow, bail};
 
@@ -113,6 +114,9 @@ impl CsvFile {
         let mut records = Records::new(input, layout.separator, options);
         let mut record = Record::default();
         let mut remarks = Remarks::default();
+        if layout.has_doubtful_title {
+            remarks.add(Remark::Title, None, first.line - 1, "");
+        }
         if let Some(doubt) = layout.doubt {
             remarks.add(doubt, None, first.line, &first.filled().collect::<Vec<_>>().join(", "));
         }
@@ -130,6 +134,7 @@ impl CsvFile {
         // With one column, an empty line is NULL if a row follows.
         let mut gap = None;
         let mut totals = None;
+        let mut notes: Option<Range<u64>> = None;
         let mut first_width = None;
         let mut is_uneven = false;
         while records.line() < self.end_line && records.read(&mut record)? {
@@ -165,11 +170,20 @@ impl CsvFile {
             is_uneven |= *first_width.get_or_insert(width) != width;
             self.remark_on(&record, &mut remarks);
             totals = record.texts().take(2).any(is_totals).then_some(line);
+            // A spreadsheet pads a note below the table with empty fields.
+            notes = match notes {
+                _ if self.width == 1 || record.used_width() > 1 => None,
+                Some(lines) => Some(lines.start..line + 1),
+                None => is_note(record.field(0).0).then_some(line..line + 1),
+            };
             visit(&record, &mut remarks)?;
         }
 
         for line in gap.map_or(0..0, |gap| gap..record.line + 1) {
             remarks.add(Remark::EmptyRow, None, line, "");
+        }
+        for line in notes.unwrap_or_default() {
+            remarks.add(Remark::Footnotes, None, line, "");
         }
         if let Some(line) = totals {
             remarks.add(Remark::Totals, None, line, "");
@@ -236,6 +250,8 @@ impl CsvFile {
             "if values are in single quotes, use --quote \"'\"".to_owned()
         } else if has_escape {
             "if \\ escapes a separator or a line end, use --escapes".to_owned()
+        } else if self.width == 1 && self.layout.separator == b',' {
+            "use --separator tab if the file has one column, or else --pad".to_owned()
         } else if record.width() > self.width && options.columns.is_empty() {
             "put a value with the separator in quotes, or use --pad if the row has more columns"
                 .to_owned()
@@ -336,6 +352,10 @@ fn has_all(record: &Record, other: &Record) -> bool {
 fn is_totals(text: &str) -> bool {
     let words = ["total", "totals", "total:", "grand total", "sum"];
     quire_base::sql::lexer::is_any(text.trim_ascii(), &words)
+}
+
+fn is_note(text: &str) -> bool {
+    text.contains(": ") || text.starts_with(['*', '©']) || text.split_whitespace().count() > 5
 }
 
 /// True for the line below the header of a table in Markdown, or of a database's shell.

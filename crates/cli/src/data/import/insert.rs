@@ -30,6 +30,8 @@ pub(super) struct Part<'a> {
     columns: &'a [Column],
     /// False within a transaction of the shell's user.
     is_own: bool,
+    /// True from the begin to the commit.
+    is_open: bool,
     /// The statement for one row, and what each further row adds.
     first: String,
     next: String,
@@ -50,6 +52,7 @@ impl<'a> Part<'a> {
             table,
             columns,
             is_own,
+            is_open: false,
             first: format!("INSERT INTO {}({names}) VALUES({row})", table.quoted),
             next: format!(",({row})"),
             sent: 0,
@@ -66,6 +69,7 @@ impl<'a> Part<'a> {
         self.stored = 0;
         let begin = if self.is_own { "BEGIN IMMEDIATE" } else { "SAVEPOINT quire_file" };
         session.execute(begin, params![]).await?;
+        self.is_open = true;
 
         if creates {
             let create = format!("CREATE TABLE {target}({})", definitions(self.columns, quoted));
@@ -126,12 +130,18 @@ impl<'a> Part<'a> {
         Ok(findings)
     }
 
-    pub(super) async fn commit(&self, session: &mut Session) -> Result<(), DriverError> {
+    pub(super) async fn commit(&mut self, session: &mut Session) -> Result<(), DriverError> {
         let commit = if self.is_own { "COMMIT" } else { "RELEASE quire_file" };
-        session.execute(commit, params![]).await.map(drop)
+        session.execute(commit, params![]).await?;
+        self.is_open = false;
+        Ok(())
     }
 
-    pub(super) async fn undo(&self, session: &mut Session) {
+    /// Rolls back what is not committed.
+    pub(super) async fn undo(self, session: &mut Session) {
+        if !self.is_open {
+            return;
+        }
         let undo =
             if self.is_own { "ROLLBACK" } else { "ROLLBACK TO quire_file; RELEASE quire_file" };
         // This fails only if the whole transaction is lost, which also undoes the rows.

@@ -181,10 +181,7 @@ impl Load {
     ) -> Result<()> {
         let mut part = Part::new(&self.table, &self.file.plan.columns, !session.in_transaction());
         let result = self.fill(session, &mut part, ending, progress).await;
-        let is_open = session.in_transaction() || session.is_lost();
-        if (result.is_err() || ending != Ending::Commit) && is_open {
-            part.undo(session).await;
-        }
+        part.undo(session).await;
         result
     }
 
@@ -236,7 +233,7 @@ impl Load {
     async fn finish(
         &self,
         session: &mut Session,
-        part: &Part<'_>,
+        part: &mut Part<'_>,
         mut findings: Vec<Finding>,
         ending: Ending,
         progress: &mut Progress,
