@@ -251,6 +251,7 @@ async fn a_clean_file_has_no_warning() -> Result<()> {
         (NEW, "a\tb\n1\tC:\\temp\n2\tC:\\Users\n", "1,'C:\\temp' 2,'C:\\Users'"),
         (NEW, "candidate,zip\n25000,01067\n", "25000,'01067'"),
         (NEW, "{\"a\":[{\"b\":1}]}\n{\"a\":[]}", "'[{\"b\":1}]' '[]'"),
+        (NEW, "tea,1,20\nsalt,2,30\n", "'tea',1,20 'salt',2,30"),
         (REAL, "name,qty\na,1.125\n", "'a',1.125"),
         (T, "name,qty\na,+5\nb,-3\nc,1e+05\nd,12.0\n", "'a',5 'b',-3 'c',100000 'd',12"),
         ("CREATE TABLE t(a ANY) STRICT", "a\n007\n7\n", "'007' 7"),

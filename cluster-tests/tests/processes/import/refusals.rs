@@ -127,6 +127,8 @@ INSERT INTO `t` VALUES ('a\nb'),('{\"a\":1}'),('C:\\temp\\'),('O\'Brien; -- '),(
     let schema = "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT);
         CREATE TABLE sqlite_sequence(name,seq);
         CREATE TABLE sqlite_stat1(tbl,idx,stat);
+        CREATE VIRTUAL TABLE f USING fts5(a);
+        CREATE TABLE 'f_config'(k PRIMARY KEY, v) WITHOUT ROWID;
         INSERT INTO t VALUES(7);";
     fs::write(&path, schema)?;
     run(&cluster, &["import", "--strict", "schema-only", &path])?;

@@ -128,7 +128,7 @@ async fn an_import_in_parts_can_be_resumed() -> Result<()> {
 async fn a_long_import_beside_a_writer_names_commits_in_parts() -> Result<()> {
     const COUNT: i64 = 600_000;
     let options =
-        Options::new(1).set("timeouts.idle_writer", "500ms").set("timeouts.transaction", "500ms");
+        Options::new(1).set("timeouts.idle_writer", "1s").set("timeouts.transaction", "1s");
     let cluster = Cluster::start_with(options).await?;
     run(&cluster, &["sql", "busy", "CREATE TABLE t(n INTEGER, u UNIQUE); CREATE TABLE other(n)"])?;
     let path = cluster.scratch("busy.csv");

@@ -15,7 +15,7 @@ use quire_base::sql::{self, lexer::quoted};
 use quire_client::{Options, Session, params};
 use quire_disk::directory_of;
 
-use super::import::rows::Table;
+use super::import::table::Table;
 use super::sql_dump::{self, Selection};
 use crate::files::column::Column;
 use crate::files::input::Format;

@@ -6,7 +6,7 @@
 //! | `source`, `dump` | reads an SQLite file; first turns a dump into one |
 //! | `contents` | the tables of that file, and what a replacement would lose |
 //! | `load` | the steps for the rows of a table |
-//! | `rows` | the table, and the passes over the file |
+//! | `table`, `rows` | the table in the cluster; the passes over the file |
 //! | `insert`, `references` | one transaction; the row that breaks a foreign key |
 //! | `report` | `--dry-run` and `--strict` |
 //!
@@ -20,8 +20,9 @@ mod insert;
 pub(crate) mod load;
 mod references;
 pub(crate) mod report;
-pub(crate) mod rows;
+mod rows;
 mod source;
+pub(crate) mod table;
 
 use std::path::PathBuf;
 
@@ -33,14 +34,14 @@ use quire_admin::data::database::{ClusterArgs, explain, is_missing_database};
 use quire_admin::data::erasures::RepeatArgs;
 use quire_admin::data::upload::UNCHANGED;
 use quire_admin::process::say;
-use quire_base::DatabaseName;
+use quire_base::{DatabaseName, sql};
 use quire_client::Client;
 
 use crate::files::input::Format;
 use crate::files::plan::Options;
 use load::Load;
 use report::{RunArgs, count_of_rows};
-use rows::Table;
+use table::Table;
 
 #[derive(Clone, Debug, Args)]
 pub struct ImportArgs {
@@ -99,6 +100,10 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
         !table.quoted.to_lowercase().starts_with("temp."),
         "a temporary table would end with this command"
     );
+    // The node refuses these too, but only after a missing database has been created.
+    let is_reserved =
+        sql::is_reserved(&table.name) || table.name.to_ascii_lowercase().starts_with("sqlite_");
+    ensure!(!is_missing || !is_reserved, "the name {name} is reserved: choose another one");
 
     let file = (&*args.file, args.format);
     let options = (args.options.clone(), args.run);

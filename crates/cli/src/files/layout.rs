@@ -131,11 +131,19 @@ fn ends_with_series(row: &Record, next: &Record) -> bool {
     let Some(numbers) = series.iter().map(parse).collect::<Option<Vec<f64>>>() else {
         return false;
     };
-    // Two numbers are always in order, and a quantity and a price are more usual than two sizes.
-    if numbers.len() == 2 && numbers.iter().any(|number| number.fract() != 0.0) {
-        return false;
+
+    // A few numbers of a row are often in order by chance. Those of a header have even steps, as
+    // in `0,1,2`, or else follow a label and lie close together.
+    let step = numbers[1] - numbers[0];
+    let is_even = numbers.windows(2).all(|pair| pair[1] - pair[0] == step);
+    let has_label = row.filled().count() > series.len();
+    let is_rising = numbers.is_sorted_by(|a, b| a < b);
+    match numbers[..] {
+        [first, _] if !has_label => first == 0.0 && step == 1.0,
+        [first, second] => is_rising && second <= 2.0 * first && step.fract() == 0.0,
+        _ if !has_label => is_even && is_rising,
+        _ => is_rising || numbers.is_sorted_by(|a, b| a > b),
     }
-    numbers.is_sorted_by(|a, b| a < b) || numbers.len() > 2 && numbers.is_sorted_by(|a, b| a > b)
 }
 
 /// The first rows that are not empty, as one separator splits them.

@@ -10,7 +10,7 @@ use quire_client::Session;
 
 use crate::data::import::load::Load;
 use crate::data::import::report::RunArgs;
-use crate::data::import::rows::Table;
+use crate::data::import::table::Table;
 use crate::files::input::Format;
 use crate::files::plan::{Options, parse_separator};
 

@@ -69,7 +69,7 @@ pub(super) fn report(message: &str) {
     eprintln!("Error: {}", escape::printable(message.as_bytes()));
 }
 
-/// Returns advice for two frequent mistakes, to append to the message.
+/// Returns advice for frequent mistakes, to append to the message.
 pub(super) fn advice(error: &DriverError) -> &'static str {
     match error {
         _ if is_missing_database(error) => {
@@ -77,6 +77,9 @@ pub(super) fn advice(error: &DriverError) -> &'static str {
         }
         DriverError::Sqlite { message, .. } if message.ends_with("PRAGMA writable_schema") => {
             "; load a dump with virtual tables by `quire import NAME FILE`"
+        }
+        DriverError::Sqlite { message, .. } if message.ends_with("use: sqlite_sequence") => {
+            "; SQLite makes this table itself, so remove the statement"
         }
         _ => "",
     }

@@ -11,11 +11,12 @@ use bytesize::ByteSize;
 use quire_admin::data::Functions;
 use quire_admin::data::erasures::Erasures;
 use quire_admin::data::upload::{UNCHANGED, upload};
-use quire_admin::process::{note, say, shell_word, unless_interrupted};
+use quire_admin::process::{note, say, unless_interrupted};
 use quire_client::ImportTarget;
 use quire_output::escape;
 
 use super::contents::{self, Present};
+use super::report::script_command;
 use super::source::Source;
 use super::{ImportArgs, dump, rows};
 use crate::files::input::{Format, Input, name_of};
@@ -110,16 +111,6 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
         ),
     }
     Ok(true)
-}
-
-/// Returns the advice to run a file of SQL in a database that exists.
-pub(super) fn script_command(database: &str, file: &Path) -> String {
-    let file = file.to_string_lossy();
-    let is_compressed = [".gz", ".zst"].iter().any(|end| file.to_ascii_lowercase().ends_with(end));
-    if is_compressed {
-        return format!("unpack it and run `quire sql {database} --file FILE`");
-    }
-    format!("run `quire sql {database} --file {}`", shell_word(&file))
 }
 
 /// Opens an SQLite file or a dump. Uses the path `copy` if a temporary file is needed.

@@ -13,6 +13,7 @@ use rusqlite::Connection;
 use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
+use quire_admin::data::Functions;
 use quire_client::sql::{self, Piece, Verb, lexer};
 
 use crate::files::dialects;
@@ -134,7 +135,7 @@ pub(super) fn load(
     dump: &mut dyn BufRead,
     target: &Path,
     reading: &Reading<'_>,
-    functions: super::Functions,
+    functions: Functions,
 ) -> Result<Option<Finding>> {
     let mut sqlite = Connection::open(target)?;
     sqlite.execute_batch(
@@ -223,6 +224,10 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
             }
             _ => {}
         }
+        if error.to_string().contains("already exists") && creates_shadow_table(sqlite, text) {
+            return Ok(());
+        }
+
         let is_cut = !piece.complete && !sqlite.is_autocommit() && !is_within(&error, text);
         ensure!(
             !is_cut || text.trim_end().ends_with("COMMIT;"),
@@ -237,6 +242,14 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// True when a statement creates a table that a virtual table has made for itself.
+fn creates_shadow_table(sqlite: &Connection, statement: &str) -> bool {
+    const SHADOW: &str = "SELECT 1 FROM pragma_table_list WHERE type = 'shadow' AND name = ?";
+    let words: Vec<&str> = lexer::tokens(statement).take(3).collect();
+    let ["CREATE", "TABLE", name] = words[..] else { return false };
+    sqlite.prepare(SHADOW).and_then(|mut query| query.exists([lexer::unquote(name)])) == Ok(true)
 }
 
 fn execute(sqlite: &Connection, text: &str) -> rusqlite::Result<()> {

@@ -6,19 +6,12 @@
 use anyhow::{Result, anyhow, ensure};
 
 use quire_base::sql::lexer::quoted;
-use quire_client::{DriverError, Session, Value, params};
+use quire_client::{DriverError, Session, params};
 
-use super::rows::Table;
+use super::rows::Batch;
+use super::table::Table;
 use crate::files::column::Column;
 use crate::files::remarks::{Finding, Remark};
-
-/// Rows for one INSERT.
-#[derive(Default)]
-pub(super) struct Batch {
-    pub lines: Vec<u64>,
-    pub values: Vec<Value>,
-    pub bytes: usize,
-}
 
 pub(super) fn definitions(columns: &[Column], name: fn(&str) -> String) -> String {
     let all = columns.iter().map(|it| format!("{} {}", name(&it.name), it.declared));

@@ -8,7 +8,7 @@ use anyhow::Result;
 use quire_base::sql::lexer::quoted;
 use quire_client::{Session, Value, params};
 
-use super::rows::Table;
+use super::table::Table;
 use crate::files::column::Column;
 
 /// Most missing parents that are looked for in the file, for each foreign key.

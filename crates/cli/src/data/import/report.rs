@@ -1,10 +1,11 @@
 //! Tells the user what an import does, before it is committed: `--dry-run` and `--strict`.
 
 use std::io::Write;
+use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use quire_admin::process::note;
+use quire_admin::process::{note, shell_word};
 use quire_client::Value;
 use quire_output::literal;
 use quire_output::table::{Mode, Output};
@@ -47,6 +48,16 @@ impl RunArgs {
         );
         Ok(())
     }
+}
+
+/// Returns the advice to run a file of SQL in a database that exists.
+pub(super) fn script_command(database: &str, file: &Path) -> String {
+    let file = file.to_string_lossy();
+    let is_compressed = [".gz", ".zst"].iter().any(|end| file.to_ascii_lowercase().ends_with(end));
+    if is_compressed {
+        return format!("unpack it and run `quire sql {database} --file FILE`");
+    }
+    format!("run `quire sql {database} --file {}`", shell_word(&file))
 }
 
 pub(super) fn count_of_rows(count: u64) -> String {

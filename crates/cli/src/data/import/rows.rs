@@ -1,4 +1,4 @@
-//! The two sides of an import of rows: the table, and the file with its passes.
+//! A file of rows, and the passes over it.
 
 use std::fs::File;
 use std::io::{self, BufRead, Read};
@@ -10,14 +10,12 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use tokio::sync::mpsc;
 
 use quire_admin::process::progress_bar;
-use quire_base::sql::lexer::{self, is_any, quoted};
-use quire_client::{DriverError, Session, Value, params};
+use quire_base::sql::lexer::quoted;
+use quire_client::Value;
 use quire_text::{Encoding, Reader};
 
-use super::database::script_command;
-use super::insert::Batch;
-use super::report::{SHOWN_ROWS, first_rows};
-use crate::files::column::{Column, Kind};
+use super::report::{SHOWN_ROWS, first_rows, script_command};
+use crate::files::column::Column;
 use crate::files::input::{Format, Input, name_of};
 use crate::files::plan::{Emit, Options, Plan};
 use crate::files::remarks::Finding;
@@ -27,86 +25,12 @@ use crate::files::{csv, json};
 const BATCH_VALUES: usize = 4000;
 const BATCH_BYTES: usize = 1 << 20;
 
+/// Rows for one INSERT.
 #[derive(Default)]
-pub(crate) struct Table {
-    pub name: String,
-    /// The name in SQL, with its schema if the user has named one.
-    pub quoted: String,
-    /// The columns that an INSERT can fill. Empty if there is no such table.
-    pub columns: Vec<Column>,
-    /// True when a constraint or a trigger can take a row away without an error.
-    pub may_drop_rows: bool,
-    pub replaces_rows: bool,
-    /// True when a foreign key may be checked only at the commit.
-    pub defers_keys: bool,
-}
-
-impl Table {
-    /// Describes a table that does not exist.
-    pub(crate) fn missing(name: &str) -> Table {
-        let (schema, name) = split_schema(name);
-        let schema = schema.map(|schema| format!("{schema}.")).unwrap_or_default();
-        Table { name: name.to_owned(), quoted: schema + &quoted(name), ..Table::default() }
-    }
-
-    /// `main.t` means `t`, unless a table has that whole name.
-    pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<Table, DriverError> {
-        let mut table = Table { name: name.to_owned(), quoted: quoted(name), ..Table::default() };
-        for (schema, bare) in [(None, name), split_schema(name)] {
-            let sql = "SELECT name, type, dflt_value, [notnull] FROM pragma_table_info";
-            let schema = schema.map(|schema| format!(", '{schema}'")).unwrap_or_default();
-            let found: Vec<(String, String, Option<String>, bool)> =
-                session.query_as(&format!("{sql}(?{schema})"), params![bare]).await?;
-            for (name, declared, default, is_not_null) in found {
-                table.columns.push(Column {
-                    default,
-                    is_not_null,
-                    ..Column::new(&name, &declared)
-                });
-            }
-            if !table.columns.is_empty() {
-                table.read_definition(session).await?;
-                break;
-            }
-            table = Table::missing(name);
-        }
-        Ok(table)
-    }
-
-    /// Finds what `pragma_table_info` does not show.
-    async fn read_definition(&mut self, session: &mut Session) -> Result<(), DriverError> {
-        const DEFINITIONS: &str = "SELECT type, sql FROM
-            (SELECT * FROM sqlite_temp_schema UNION ALL SELECT * FROM sqlite_schema)
-            WHERE tbl_name = ? COLLATE NOCASE AND type IN ('table', 'trigger')";
-        let found: Vec<(String, String)> =
-            session.query_as(DEFINITIONS, params![&*self.name]).await?;
-        self.may_drop_rows = found.iter().any(|(kind, _)| kind == "trigger");
-
-        let definition = found.iter().find(|(kind, _)| kind == "table");
-        let tokens: Vec<&str> = definition.iter().flat_map(|(_, sql)| lexer::tokens(sql)).collect();
-        for pair in tokens.windows(2) {
-            let is = |first, second| is_any(pair[0], &[first]) && is_any(pair[1], &[second]);
-            self.replaces_rows |= is("CONFLICT", "REPLACE");
-            self.may_drop_rows |= is("CONFLICT", "REPLACE") || is("CONFLICT", "IGNORE");
-            self.defers_keys |= is("INITIALLY", "DEFERRED")
-                || is_any(pair[0], &["REFERENCES"])
-                    && lexer::unquote(pair[1]).eq_ignore_ascii_case(&self.name);
-        }
-
-        // Outside of a STRICT table, ANY is an unknown type: SQLite turns `007` into 7.
-        let mut options = tokens.iter().rev().take_while(|token| **token != ")");
-        if !options.any(|token| is_any(token, &["STRICT"])) {
-            for column in self.columns.iter_mut().filter(|it| is_any(&it.declared, &["ANY"])) {
-                column.kind = Kind::Loose;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn split_schema(name: &str) -> (Option<&str>, &str) {
-    let parts = name.split_once('.').filter(|(schema, _)| is_any(schema, &["main", "temp"]));
-    parts.map_or((None, name), |(schema, name)| (Some(schema), name))
+pub(super) struct Batch {
+    pub lines: Vec<u64>,
+    pub values: Vec<Value>,
+    pub bytes: usize,
 }
 
 /// A CSV or JSON file that has passed the first pass.

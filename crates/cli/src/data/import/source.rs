@@ -15,10 +15,9 @@ use bytes::Bytes;
 use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 
+use quire_admin::data::Functions;
 use quire_base::limits::IMPORT_PIECE_BYTES;
 use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
-
-use super::Functions;
 
 pub(super) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
