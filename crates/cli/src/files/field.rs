@@ -40,7 +40,7 @@ impl From<Amount> for Value {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Reading {
     pub decimal: Option<Decimal>,
-    /// True when the column has a word for NULL with and without quotes. The quotes then mark a text.
+    /// True when the column has a word for NULL with and without quotes, which then mark a text.
     pub keeps_quoted_null: bool,
 }
 

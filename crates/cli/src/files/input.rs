@@ -168,7 +168,8 @@ impl Input {
         );
         ensure!(
             !starts(&["{\"", "[{\""]),
-            "{name} begins like JSON: use `quire import` with --format json, or --format csv if it is CSV"
+            "{name} begins like JSON: use `quire import` with --format json, or --format csv if \
+             it is CSV"
         );
         Ok(())
     }

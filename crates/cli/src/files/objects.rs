@@ -1,4 +1,4 @@
-//! The rows of a JSON file: objects on lines or in an array, or the other layouts that options name.
+//! The rows of a JSON file: objects on lines or in an array, or in a layout that an option names.
 //!
 //! *Invariant*: one outer object is in memory at a time, and its size has a limit.
 

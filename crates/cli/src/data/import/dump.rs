@@ -91,7 +91,8 @@ impl Reading<'_> {
         let cause = match self.origin {
             _ if message.contains("no such table") && Verb::of(statement) == Verb::Insert => {
                 format!(
-                    "the file does not create this table: {} to add its rows to a database that has it",
+                    "the file does not create this table: {} to add its rows to a database \
+                     that has it",
                     self.script_command
                 )
             }

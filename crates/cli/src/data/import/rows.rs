@@ -256,7 +256,8 @@ pub(super) fn advice(error: &anyhow::Error) -> String {
     } else if has(&["other sessions waited too long"]) {
         ": commit in parts with --commit-every ROWS, or raise the setting timeouts.transaction"
     } else if has(&["cannot store TEXT value", "cannot store REAL value", "datatype mismatch"]) {
-        ": --dry-run shows such values, with the options that read them, such as --null or --decimal"
+        ": --dry-run shows such values, with the options that read them, such as --null or \
+         --decimal"
     } else {
         ""
     };
