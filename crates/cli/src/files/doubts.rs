@@ -42,8 +42,7 @@ pub(super) struct Digits {
 
 impl Digits {
     #[inline]
-    pub(super) fn add(&mut self, text: &str, line: u64) {
-        let Some(plain) = Plain::of(text) else { return };
+    pub(super) fn add(&mut self, text: &str, plain: &Plain<'_>, line: u64) {
         self.has_negative |= text.starts_with('-');
         if plain.fraction.is_empty() {
             self.has_whole = true;

@@ -20,6 +20,7 @@ use super::doubts::{Digits, PointHints, Watch};
 use super::objects::scan;
 use super::plan::{Emit, Open, Options, Plan};
 use super::remarks::{Remark, Remarks, excerpt};
+use super::spelling::Plain;
 use super::{dates, field};
 
 /// What the first pass has seen of one column.
@@ -89,7 +90,10 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
             seen.has_list |= raw.starts_with('[');
             seen.add(&read(raw, column, options)?.0);
             if converts(column) && raw.starts_with('"') {
-                seen.digits.add(raw.trim_matches('"').trim(), line);
+                let text = raw.trim_matches('"').trim();
+                if let Some(plain) = Plain::of(text) {
+                    seen.digits.add(text, &plain, line);
+                }
             }
         }
         Ok(())

@@ -63,6 +63,13 @@ impl Plain<'_> {
         }
     }
 
+    /// True when there are neither leading zeros nor more digits than a float holds.
+    #[inline]
+    pub(super) fn loses_no_digits(&self) -> bool {
+        !matches!(self.whole, [b'0', _, ..])
+            && self.whole.len() + self.fraction.len() <= f64::DIGITS as usize
+    }
+
     /// True for `12.500`, which is also twelve thousand five hundred.
     pub(super) fn may_group_by_point(&self) -> bool {
         let is_first_group = (1..=3).contains(&self.whole.len()) && self.whole[0] != b'0';

@@ -10,7 +10,7 @@ use super::doubts::Digits;
 use super::field;
 use super::plan::Options;
 use super::remarks::excerpt;
-use super::spelling::{self, Amount, Decimal, Number};
+use super::spelling::{self, Amount, Decimal, Number, Plain};
 
 /// What the first pass has seen in one column.
 #[derive(Clone, Default)]
@@ -91,8 +91,24 @@ impl Seen {
 
         self.values += 1;
         self.in_quotes += u64::from(!is_quoted && field::has_quotes(text));
-        self.digits.add(text, line);
+        let digits = Plain::of(text);
+        if let Some(digits) = &digits {
+            self.digits.add(text, digits, line);
+        }
         if !finds.types && !finds.decimal_comma {
+            return;
+        }
+
+        // Most numbers have one reading, and show their type without being parsed.
+        let has_fixed_point = options.decimal.is_none() && !finds.decimal_comma;
+        if let Some(digits) = digits.filter(Plain::loses_no_digits)
+            && (digits.fraction.is_empty() || digits.has_point && has_fixed_point)
+            && !text.starts_with('+')
+            && options.booleans.is_empty()
+        {
+            self.like_numbers += 1;
+            self.plain.has_float |= digits.has_point;
+            self.comma.has_float |= digits.has_point;
             return;
         }
 
