@@ -4,7 +4,7 @@
 //! *Invariant*: [`write`] succeeds only after the stored bytes have matched its checksum.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io::{self, Write as _};
 use std::str::FromStr;
 use std::sync::{Arc, mpsc};
@@ -17,6 +17,7 @@ use base64::Engine as _;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
+use ring::digest::{SHA256, digest};
 
 use super::place::{Place, PlaceError, blocking};
 
@@ -26,6 +27,10 @@ pub(super) const MAGIC: &[u8] = b"age-encryption.org/v1\n";
 
 /// Tag of the stanza with the first frame. `age` ignores stanzas that it does not know.
 const TAG: &str = "quire";
+
+/// Begins the argument of that stanza, which has the fingerprint of the public keys.
+const FINGERPRINT: &str = "keys1:";
+const FINGERPRINT_BYTES: usize = 8;
 
 /// Bytes that are read at a time. A file up to this size is uploaded in one request.
 const PIECE_BYTES: usize = 4 << 20;
@@ -41,7 +46,10 @@ pub struct KeyError(String);
 
 /// Public keys. Without any, files are not encrypted.
 #[derive(Clone, Default)]
-pub struct Recipients(Vec<Arc<dyn age::Recipient + Send + Sync>>);
+pub struct Recipients {
+    keys: Vec<Arc<dyn age::Recipient + Send + Sync>>,
+    fingerprint: String,
+}
 
 impl Recipients {
     /// An error does not repeat the text, which may be a private key.
@@ -52,7 +60,8 @@ impl Recipients {
             R: FromStr + age::Recipient + Send + Sync + 'static,
         {
             let parse = |key: &String| Some(Arc::new(key.trim().parse::<R>().ok()?) as _);
-            keys.iter().map(parse).collect::<Option<_>>().map(Recipients)
+            let parsed = keys.iter().map(parse).collect::<Option<_>>()?;
+            Some(Recipients { keys: parsed, fingerprint: fingerprint(keys) })
         }
         // `age` before 1.3 has only this kind.
         #[allow(deprecated)]
@@ -63,13 +72,37 @@ impl Recipients {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.keys.is_empty()
     }
 
     /// Returns the end of the name of a file for these keys.
     pub fn suffix(&self) -> &'static str {
         if self.is_empty() { "" } else { SUFFIX }
     }
+
+    /// Tells one set of keys from another. It is empty without keys.
+    #[doc(hidden)]
+    pub fn fingerprint(&self) -> &str {
+        &self.fingerprint
+    }
+
+    /// True when the file with `size` bytes says that it is encrypted for exactly these keys. The
+    /// stanzas of `age` do not show that, and files of 0.15 do not say it.
+    pub(super) async fn are_those_of(&self, file: &Place, size: u64) -> Result<bool> {
+        let stanza = format!("-> {TAG} {FINGERPRINT}{}\n", self.fingerprint);
+        let expected = [MAGIC, stanza.as_bytes()].concat();
+        Ok(file.read(0..size.min(expected.len() as u64)).await? == expected)
+    }
+}
+
+fn fingerprint(keys: &[String]) -> String {
+    if keys.is_empty() {
+        return String::new();
+    }
+    let keys: BTreeSet<String> = keys.iter().map(|key| key.trim().to_lowercase()).collect();
+    let hash = digest(&SHA256, Vec::from_iter(keys).join(" ").as_bytes());
+    let bytes = hash.as_ref().iter().take(FINGERPRINT_BYTES);
+    bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Private keys.
@@ -103,12 +136,17 @@ impl Identities {
 }
 
 /// A recipient that puts the first frame before its own stanza.
-struct FirstFrame<'a>(&'a [u8], &'a dyn age::Recipient);
+struct FirstFrame<'a> {
+    frame: &'a [u8],
+    fingerprint: &'a str,
+    recipient: &'a dyn age::Recipient,
+}
 
 impl age::Recipient for FirstFrame<'_> {
     fn wrap_file_key(&self, key: &FileKey) -> Result<(Vec<Stanza>, HashSet<String>), EncryptError> {
-        let stanza = Stanza { tag: TAG.to_owned(), args: Vec::new(), body: self.0.to_vec() };
-        let (own, labels) = self.1.wrap_file_key(key)?;
+        let args = vec![format!("{FINGERPRINT}{}", self.fingerprint)];
+        let stanza = Stanza { tag: TAG.to_owned(), args, body: self.frame.to_vec() };
+        let (own, labels) = self.recipient.wrap_file_key(key)?;
         Ok((std::iter::once(stanza).chain(own).collect(), labels))
     }
 }
@@ -136,8 +174,9 @@ impl io::Write for Sender {
 fn encrypt<'a>(first: Vec<u8>, rest: Pieces<'a>, to: &Recipients) -> Result<Pieces<'a>> {
     let (sender, written) = mpsc::channel();
     let writer = {
-        let mut keys = to.0.iter().map(|it| &**it as &dyn age::Recipient);
-        let frame = FirstFrame(&first, keys.next().context("there is no public key")?);
+        let mut keys = to.keys.iter().map(|it| &**it as &dyn age::Recipient);
+        let recipient = keys.next().context("there is no public key")?;
+        let frame = FirstFrame { frame: &first, fingerprint: &to.fingerprint, recipient };
         let all = std::iter::once(&frame as &dyn age::Recipient).chain(keys);
         Encryptor::with_recipients(all)?.wrap_output(Sender(sender))?
     };
@@ -266,5 +305,24 @@ mod tests {
             assert_eq!(pieces.concat(), [&[7; 48][..], b"rest"].concat());
         }
         Ok(())
+    }
+
+    /// A later release must see from a stored file that no new backup is due for its keys.
+    #[tokio::test]
+    async fn the_stored_sample_names_its_keys() -> Result<()> {
+        let data =
+            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data");
+        let private = std::fs::read_to_string(data.join("history/sample.key"))?;
+        let public = private.split_whitespace().find(|word| word.starts_with("age1"));
+        let public = public.context("no public key")?.to_owned();
+        let file = Place::Local(data.join("keys/shop.db.zst.age"));
+        let size = file.size().await?.context("no sample")?;
+
+        let mut keys = vec![public];
+        assert!(Recipients::parse(&keys)?.are_those_of(&file, size).await?);
+        keys.push(Identities::generate().1);
+        assert!(!Recipients::parse(&keys)?.are_those_of(&file, size).await?);
+        let reader = crate::BackupReader::open_with(&file, &Identities::parse(&private)?).await?;
+        reader.verify().await.map(drop)
     }
 }
