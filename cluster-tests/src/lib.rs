@@ -446,6 +446,11 @@ impl Cluster {
         self.options = self.options.clone().set(key, value);
     }
 
+    /// Sets the environment of each node that starts from now on.
+    pub fn set_environment(&mut self, environment: Vec<(String, String)>) {
+        self.options.environment = environment;
+    }
+
     /// Makes all nodes run the tested program instead of `Options::program`, from their next start.
     pub fn upgrade(&mut self) {
         self.options.program = None;

@@ -45,7 +45,7 @@ pub use leader::Leadership;
 pub use options::{MemberOptions, RoleOptions};
 pub use session::Session;
 
-pub(crate) use archiving::{ArchiveKey, ArchiveState, Archiving};
+pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Parked};
 pub(crate) use concerns::{Concern, Concerns};
 pub(crate) use databases::{database, write};
 pub(crate) use health::diagnosis;

@@ -15,6 +15,7 @@ const KEPT: Rule = (
     &["keep", "retention", "seconds", "bytes"],
     "send keep_seconds and keep_bytes as JSON in the body",
 );
+const ARCHIVED: Rule = (&["keep", "except"], "send keep_seconds and except as JSON in the body");
 const POSITION: Rule = (
     &["after", "since", "from", "position", "oldest", "lasteventid"],
     "give the position as ?after=, or in the header Last-Event-ID",
@@ -86,6 +87,7 @@ pub(super) fn check(method: &Method, uri: &Uri) -> Result<(), Problem> {
         ("GET", ["db", _, "checkpoints", _]) => (&["part", "log", "kind"], &[CHECKPOINT]),
         ("GET" | "HEAD", _) => return Ok(()),
         ("PUT", ["db", _, "changes"]) => (&[], &[TRIAL, KEPT]),
+        (_, ["archives"]) => (&["keep_history"], &[TRIAL, DATABASE, ARCHIVED]),
         (_, ["db", _, "logs", _]) => (&[], &[TRIAL, EVENT_KEY, APPEND]),
         (_, ["db", _, "checkpoints", _]) => {
             (&["part", "log", "kind"], &[TRIAL, EVENT_KEY, CHECKPOINT])

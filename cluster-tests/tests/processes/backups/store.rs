@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -34,6 +35,11 @@ pub struct Bucket {
     pub busy: BTreeMap<&'static str, usize>,
     /// Requests for keys outside the prefix.
     pub strayed: Vec<String>,
+    /// Number of all requests so far.
+    pub requests: usize,
+    /// A full bucket takes no file, but still reads and deletes.
+    pub is_full: bool,
+    written: BTreeMap<String, SystemTime>,
 }
 
 pub struct Store {
@@ -109,6 +115,7 @@ impl Bucket {
         let path = head.uri.path().strip_prefix("/b/").unwrap_or_default();
         let (method, key) = (head.method.as_str(), options.get("prefix").copied().unwrap_or(path));
         let is_backup = key.ends_with(".zst");
+        self.requests += 1;
         let kind = if method == "GET" && is_backup { "read" } else { method };
         if let Some(left) = self.busy.get_mut(kind).filter(|left| **left > 0) {
             *left -= 1;
@@ -125,6 +132,12 @@ impl Bucket {
             "GET" if options.contains_key("list-type") => reply(200, self.list(key)),
             "GET" if is_backup && self.refuses_reads => refuse(403, "AccessDenied"),
             "GET" | "HEAD" => self.read(head, key),
+            "PUT" | "POST" if self.is_full => refuse(403, "QuotaExceeded"),
+            "PUT" if !options.contains_key("partNumber") => {
+                self.files.insert(key.to_owned(), body.to_vec());
+                self.written.insert(key.to_owned(), SystemTime::now());
+                reply(200, "")
+            }
             "POST" if options.contains_key("uploads") => {
                 self.parts.remove(key);
                 reply(200, "<Result><UploadId>1</UploadId></Result>")
@@ -177,8 +190,11 @@ impl Bucket {
                 }
                 None => format!(
                     "<Contents><Key>{key}</Key><Size>{}</Size>\
-                     <LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",
-                    file.len()
+                     <LastModified>{}</LastModified></Contents>",
+                    file.len(),
+                    self.written.get(key).map_or("2026-01-01T00:00:00Z".to_owned(), |time| {
+                        humantime::format_rfc3339_millis(*time).to_string()
+                    })
                 ),
             })
         };

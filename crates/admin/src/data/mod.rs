@@ -14,6 +14,7 @@ pub(super) mod projections;
 pub(super) mod replicas;
 pub(super) mod restore;
 pub(super) mod schema;
+mod statuses;
 pub mod upload;
 
 /// Adds the SQL functions of a node to a connection.

@@ -39,12 +39,17 @@ pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
 
 /// Returns false if the place has its mark already.
 pub async fn mark(archive: &Place) -> Result<bool> {
-    let mark = archive.join(ROOT).join(MARK);
-    let is_new = mark.size().await?.is_none();
+    let is_new = archive.join(ROOT).join(MARK).size().await?.is_none();
     if is_new {
-        mark.put("Quire keeps archives here.\n".into()).await?;
+        renew_mark(archive).await?;
     }
     Ok(is_new)
+}
+
+/// Writes the mark, so that a rule that removes files by their age spares it.
+#[doc(hidden)]
+pub async fn renew_mark(archive: &Place) -> Result<()> {
+    archive.join(ROOT).join(MARK).put("Quire keeps archives here.\n".into()).await
 }
 
 pub async fn check_mark(archive: &Place) -> Result<()> {
@@ -164,13 +169,19 @@ pub struct Directory {
     runs: BTreeMap<u64, Vec<Arc<File>>>,
     /// Time of the place when it got the file [`CLOCK`].
     clock_ms: Option<u64>,
+    /// Time of the place when it got the newest file of any kind.
+    newest_file_ms: Option<u64>,
 }
 
 impl Directory {
     pub fn list(place: Place) -> BoxFuture<'static, Result<Directory>> {
         Box::pin(async move {
             let (mut runs, mut clock_ms) = (BTreeMap::<u64, Vec<_>>::new(), None);
-            for entry in place.list().await? {
+            let entries = place.list().await?;
+            let times =
+                entries.iter().filter_map(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
+            let newest_file_ms = times.max().map(millis);
+            for entry in entries {
                 if let Some((name, bytes)) = Name::parse(&entry.name).zip(entry.bytes) {
                     let file = File { name, place: place.join(&entry.name), bytes };
                     runs.entry(file.name.run).or_default().push(Arc::new(file));
@@ -179,7 +190,7 @@ impl Directory {
                 }
             }
             let name = place.to_string().rsplit('/').next().unwrap_or_default().to_owned();
-            Ok(Directory { name, place, runs, clock_ms: clock_ms.map(millis) })
+            Ok(Directory { name, place, runs, clock_ms: clock_ms.map(millis), newest_file_ms })
         })
     }
 
@@ -292,6 +303,17 @@ impl Directory {
         expired
     }
 
+    /// True when [`Directory::expire`] may find work, if the kept time begins at `start_ms`.
+    #[doc(hidden)]
+    pub fn has_expired_files(&self, start_ms: u64) -> bool {
+        !self.expired(start_ms).is_empty()
+    }
+
+    #[doc(hidden)]
+    pub fn count_files(&self) -> usize {
+        self.runs.values().map(Vec::len).sum()
+    }
+
     /// Removes what is older than `keep_ms`, by this machine's clock and by that of the place.
     /// Returns the files that are left.
     pub fn expire(
@@ -304,9 +326,12 @@ impl Directory {
             if listed.expired(now_ms.saturating_sub(keep_ms)).is_empty() {
                 return Ok(listed);
             }
-            place.join(CLOCK).put(now_ms.to_string().into()).await?;
+            // A full disk takes no file, and only this removal can make room there. The time of
+            // the newest file that it has is safe too, because the true time is later.
+            let stamped = place.join(CLOCK).put(now_ms.to_string().into()).await;
             let listed = Directory::list(place.clone()).await?;
-            let now_ms = listed.clock_ms.unwrap_or(0).min(now_ms);
+            let place_ms = if stamped.is_ok() { listed.clock_ms } else { listed.newest_file_ms };
+            let now_ms = place_ms.unwrap_or(0).min(now_ms);
             for file in listed.expired(now_ms.saturating_sub(keep_ms)) {
                 file.place.remove().await?;
             }

@@ -11,6 +11,8 @@
 //! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
 //! | `writer` | adds files, and merges small ones |
 //! | `summary` | spans and notable commits, for an operator |
+//! | `condition` | what the leader finds when it looks at its own files |
+//! | `details` | replays notable commits, to find their SQL and their tables |
 //! | `choice` | finds the version that an operator means |
 //! | `rebuild` | makes an SQLite file of one version, and checks a line |
 //!
@@ -18,6 +20,8 @@
 //! after they have left the time that is kept.
 
 mod choice;
+mod condition;
+mod details;
 mod directory;
 mod name;
 mod rebuild;
@@ -34,3 +38,12 @@ pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};
 pub use summary::{Span, SpanEnd, Summary, show_time, spans, summarize};
 pub use writer::{Run, Writer};
+
+#[doc(hidden)]
+pub use {
+    condition::{Condition, Witness, check_storage},
+    details::{REPLAYED_BYTES_MAX, add_details},
+    directory::renew_mark,
+    segment::PageUse,
+    summary::{Notable, Report, report},
+};

@@ -73,7 +73,7 @@ impl Rebuilt {
         u64::from(page - 1) * u64::from(self.page_size)
     }
 
-    fn apply(&mut self, record: &Record<'_>, file: &Place) -> Result<()> {
+    pub(super) fn apply(&mut self, record: &Record<'_>, file: &Place) -> Result<()> {
         let (header, page_size) = (&record.header, self.page_size as usize);
         let wrong = || anyhow!("{file} does not fit version {}", header.base_version);
         ensure!(
@@ -110,7 +110,7 @@ impl Rebuilt {
         Ok(())
     }
 
-    fn flush(&mut self) -> io::Result<()> {
+    pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut changed: Vec<_> = self.changed.drain().collect();
         changed.sort_unstable_by_key(|(number, _)| *number);
         let file = self.file.as_file();
