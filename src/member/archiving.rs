@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: until a member has learned more, the archives need its whole log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,6 +11,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use quire_base::DatabaseId;
+
+/// An archive remembers this many of its newest gaps.
+const GAPS_MAX: usize = 1000;
 
 /// A database's id, and a destination.
 pub(crate) type ArchiveKey = (DatabaseId, String);
@@ -21,6 +24,10 @@ pub(crate) struct Archiving {
     needs: AtomicU64,
     /// On the leader: the state of each archive.
     pub states: Mutex<BTreeMap<ArchiveKey, Arc<watch::Sender<ArchiveState>>>>,
+    /// On the leader: held while the rows of the archives are changed.
+    pub settings: tokio::sync::Mutex<()>,
+    /// On the leader: held while an archive is replayed for `quire history`.
+    pub replays: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Archiving {
@@ -46,6 +53,26 @@ impl Archiving {
     }
 }
 
+/// The end of what this member has applied of its log.
+#[derive(Clone, Copy)]
+pub(crate) struct AppliedEnd {
+    /// Index after the last applied entry.
+    pub index: u64,
+    pub term: u64,
+    pub time_ms: u64,
+}
+
+/// An archiver that waits until its database changes.
+#[derive(Clone)]
+pub(crate) struct Parked {
+    /// The name and the version that the archive has.
+    pub database: String,
+    pub version: u64,
+    /// The log has nothing for the archive before this.
+    pub quiet_until: Option<AppliedEnd>,
+    pub has_changed: bool,
+}
+
 #[derive(Clone, Default)]
 pub(crate) struct ArchiveState {
     pub database: String,
@@ -59,15 +86,50 @@ pub(crate) struct ArchiveState {
     pub complete_at: Duration,
     /// Changed pages since the last backup.
     pub replay: u64,
-    /// A file was found missing, so a backup may be due.
-    pub has_hole: bool,
+    /// At the last look, the archive had a backup that leads to its last version.
+    pub has_backup: bool,
+    pub parked: Option<Parked>,
     pub is_dropped: bool,
     /// Times at which the archive began again after a gap, in milliseconds since 1970.
-    pub gaps: Vec<u64>,
+    pub gaps: BTreeSet<u64>,
+    /// Fingerprints of the keys that open the newest version, if known, and of the cluster's keys.
+    pub keys: Option<String>,
+    pub wanted_keys: String,
     /// Why commits are not written, and why backups and expiry fail.
     pub error: Option<String>,
     pub upkeep_error: Option<String>,
-    /// Numbers of the last request to write at once, and of the last one that was met.
+    /// Numbers of requests to write a segment at once: the last one, the last one before the
+    /// archiver's current attempt, and the last ones before an attempt that succeeded or failed.
     pub asked: u64,
+    pub tried: u64,
     pub answered: u64,
+    pub failed: u64,
+    /// Numbers of the last request to look for lost files, and of the last one that was met.
+    pub checks_asked: u64,
+    pub checks_done: u64,
+}
+
+impl ArchiveState {
+    /// Returns the number of the request.
+    pub(crate) fn ask_for_segment(&mut self) -> u64 {
+        self.asked += 1;
+        self.asked
+    }
+
+    /// Returns the number of the request.
+    pub(crate) fn ask_for_check(&mut self) -> u64 {
+        self.checks_asked += 1;
+        self.checks_asked
+    }
+
+    pub(crate) fn has_requests(&self) -> bool {
+        self.asked > self.answered || self.checks_asked > self.checks_done
+    }
+
+    pub(crate) fn add_gaps(&mut self, times_ms: impl IntoIterator<Item = u64>) {
+        self.gaps.extend(times_ms);
+        while self.gaps.len() > GAPS_MAX {
+            self.gaps.pop_first();
+        }
+    }
 }

@@ -1,24 +1,41 @@
 //! What the node's own database stores about continuous archives and encryption.
 //!
 //! *Invariant*: the row of a dropped or replaced database stays until its archive has expired. The
-//! next database with its name inherits the setting.
+//! next database with its name inherits the setting. Each database that a rule covers gets a row of
+//! its own, which is all that a leader of 0.15 knows.
 
+mod rules;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::member::{Failure, Member};
-use crate::sqlite::Value;
+use tokio::sync::MutexGuard;
+
+use crate::member::{Failure, Member, Session};
+use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::{read, write};
+pub(crate) use rules::{ALL, Rules, Target};
 
 const ARCHIVES: &str = "CREATE TABLE IF NOT EXISTS archives(id INTEGER, destination TEXT, \
     database TEXT, keep_ms INTEGER, since INTEGER, PRIMARY KEY(id, destination))";
+const RULES: &str = "CREATE TABLE IF NOT EXISTS archive_rules(pattern TEXT PRIMARY KEY, \
+    destination TEXT, keep_ms INTEGER)";
+const STARTS: &str = "CREATE TABLE IF NOT EXISTS archive_starts(id INTEGER, destination TEXT, \
+    since INTEGER, cluster TEXT, PRIMARY KEY(id, destination))";
+const ENCRYPTION: &str = "CREATE TABLE IF NOT EXISTS encryption(recipients TEXT)";
 
 /// The node's own database is archived to each destination, for the longest time that is kept there.
-const ADD: &str = "INSERT INTO archives VALUES(?1, ?2, ?3, ?4, ?5), (?6, ?2, '_quire', ?4, ?5) \
+const PUT: &str = "INSERT INTO archives VALUES(?1, ?2, ?3, ?4, ?5), (?6, ?2, '_quire', ?4, ?5) \
     ON CONFLICT DO UPDATE SET keep_ms = iif(id = ?6, max(keep_ms, ?4), ?4)";
+const SHORTEN_SYSTEM: &str = "UPDATE archives SET keep_ms = (SELECT max(keep_ms) FROM ( \
+        SELECT keep_ms FROM archives WHERE destination = ?1 AND id != ?2 \
+        UNION ALL SELECT keep_ms FROM archive_rules WHERE destination = ?1)) \
+    WHERE destination = ?1 AND id = ?2";
 
-const ENCRYPTION: &str = "CREATE TABLE IF NOT EXISTS encryption(recipients TEXT)";
+/// Edits in one transaction.
+const EDITS_MAX: usize = 1000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Archive {
@@ -31,12 +48,114 @@ pub(crate) struct Archive {
     pub since: u64,
 }
 
-fn integer(number: u64) -> Value {
-    Value::Integer(number.cast_signed())
+impl Archive {
+    /// True for the archive of the users and settings.
+    pub(crate) fn is_system(&self) -> bool {
+        self.database.starts_with('_')
+    }
+
+    pub(crate) fn target(&self) -> Target {
+        Target { destination: self.destination.clone(), keep_ms: self.keep_ms }
+    }
 }
 
-fn next_index(member: &Member) -> Value {
-    integer(member.core().applied_index().unwrap_or(0) + 1)
+pub(crate) enum Edit {
+    /// Adds an archive, or changes the time that it keeps.
+    Put {
+        id: DatabaseId,
+        database: String,
+        target: Target,
+    },
+    Remove {
+        id: DatabaseId,
+        destination: String,
+    },
+    Rename {
+        id: DatabaseId,
+        database: String,
+    },
+    /// Without a target, the rule is an exception.
+    PutRule {
+        pattern: String,
+        target: Option<Target>,
+    },
+    RemoveRule {
+        pattern: String,
+    },
+    /// Each archive at the destination begins with a new backup.
+    BeginAgain {
+        destination: String,
+    },
+    /// The node's own database is kept no longer than the others at the destination. A rule of the
+    /// bucket that suits those would else remove its files.
+    ShortenSystem {
+        destination: String,
+    },
+}
+
+impl Edit {
+    pub(crate) fn remove(archive: &Archive) -> Edit {
+        Edit::Remove { id: archive.id, destination: archive.destination.clone() }
+    }
+
+    /// `system` is the id of the node's own database, and `since` the next index of the log.
+    fn statements(self, system: DatabaseId, since: u64) -> Vec<BatchStatement> {
+        match self {
+            Edit::Put { id, database, target } => {
+                let row = vec![
+                    integer(id),
+                    target.destination.into(),
+                    database.into(),
+                    integer(target.keep_ms),
+                    integer(since),
+                    integer(system),
+                ];
+                vec![statement(PUT, row)]
+            }
+            Edit::Remove { id, destination } => {
+                let key = vec![integer(id), destination.into()];
+                vec![
+                    statement("DELETE FROM archives WHERE id = ? AND destination = ?", key.clone()),
+                    statement("DELETE FROM archive_starts WHERE id = ? AND destination = ?", key),
+                ]
+            }
+            Edit::Rename { id, database } => {
+                let rename = "UPDATE archives SET database = ? WHERE id = ?";
+                vec![statement(rename, vec![database.into(), integer(id)])]
+            }
+            Edit::PutRule { pattern, target } => {
+                let row = match target {
+                    Some(it) => vec![pattern.into(), it.destination.into(), integer(it.keep_ms)],
+                    None => vec![pattern.into(), Value::Null, Value::Null],
+                };
+                vec![statement("REPLACE INTO archive_rules VALUES(?, ?, ?)", row)]
+            }
+            Edit::RemoveRule { pattern } => {
+                vec![statement("DELETE FROM archive_rules WHERE pattern = ?", vec![pattern.into()])]
+            }
+            Edit::BeginAgain { destination } => {
+                let values = vec![integer(since), destination.into()];
+                vec![
+                    statement(
+                        "UPDATE archives SET since = ? WHERE destination = ?",
+                        values.clone(),
+                    ),
+                    statement("UPDATE archive_starts SET since = ? WHERE destination = ?", values),
+                ]
+            }
+            Edit::ShortenSystem { destination } => {
+                vec![statement(SHORTEN_SYSTEM, vec![destination.into(), integer(system)])]
+            }
+        }
+    }
+}
+
+fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
+    BatchStatement { sql: sql.to_owned(), params, changes: None, may_return: true }
+}
+
+fn integer(number: u64) -> Value {
+    Value::Integer(number.cast_signed())
 }
 
 /// Reads this member's copy, ordered by id.
@@ -58,69 +177,170 @@ pub(crate) async fn list(member: &Member) -> Result<Vec<Archive>, Failure> {
     Ok(rows.into_iter().filter_map(archive).collect())
 }
 
-/// On the leader: adds an archive, or changes the time that it keeps.
-pub(crate) async fn add(
-    member: &Arc<Member>,
-    (id, database): (DatabaseId, &str),
-    destination: &str,
-    keep_ms: u64,
-) -> Result<(), Failure> {
-    member.open_system_database().await?;
-    let system = member.existing(&DatabaseName::system()).await?.id();
-    let row = vec![
-        integer(id),
-        destination.into(),
-        database.into(),
-        integer(keep_ms),
-        next_index(member),
-        integer(system),
-    ];
-    write(member, ARCHIVES, ADD, row).await
+/// Reads this member's copy.
+pub(crate) async fn rules(member: &Member) -> Result<Rules, Failure> {
+    Ok(rules_in(read(member, "SELECT * FROM archive_rules".to_owned()).await?))
 }
 
-/// On the leader: each archive at `destination` begins with a new backup.
-pub(crate) async fn begin_again(member: &Arc<Member>, destination: &str) -> Result<(), Failure> {
-    let update = "UPDATE archives SET since = ? WHERE destination = ?";
-    write(member, ARCHIVES, update, vec![next_index(member), destination.into()]).await
+fn rules_in(rows: Vec<Vec<Value>>) -> Rules {
+    use Value::{Integer, Text};
+    let rule = |row: Vec<Value>| match &row[..] {
+        [Text(pattern), Text(destination), Integer(keep_ms), ..] => {
+            let destination = destination.to_string();
+            let target = Target { destination, keep_ms: keep_ms.cast_unsigned() };
+            Some((pattern.to_string(), Some(target)))
+        }
+        [Text(pattern), ..] => Some((pattern.to_string(), None)),
+        _ => None,
+    };
+    Rules(rows.into_iter().filter_map(rule).collect())
+}
+
+/// On the leader: the archives and the rules, which only the holder of this can change. Otherwise
+/// a rule that is just being removed could still add archives.
+pub(crate) struct Settings<'a> {
+    member: &'a Arc<Member>,
+    pub archives: Vec<Archive>,
+    pub rules: Rules,
+    _lock: MutexGuard<'a, ()>,
+}
+
+impl<'a> Settings<'a> {
+    /// Waits for other changes, and makes the rows follow the catalog.
+    pub(crate) async fn lock(member: &'a Arc<Member>) -> Result<Settings<'a>, Failure> {
+        let _lock = member.archiving().settings.lock().await;
+        let mut settings = Settings { member, archives: vec![], rules: Rules::default(), _lock };
+        settings.edit(Vec::new()).await?;
+        Ok(settings)
+    }
+
+    /// Stores the edits in their order, and then all that follows from them and from the catalog.
+    pub(crate) async fn edit(&mut self, mut edits: Vec<Edit>) -> Result<(), Failure> {
+        loop {
+            self.store(edits).await?;
+            self.archives = list(self.member).await?;
+            self.rules = rules(self.member).await?;
+            edits = self.corrections();
+            if edits.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn store(&self, edits: Vec<Edit>) -> Result<(), Failure> {
+        let member = self.member;
+        let mut edits = edits.into_iter();
+        while !edits.as_slice().is_empty() {
+            let mut session = Session::new(member.clone(), member.open_system_database().await?);
+            let system = member.existing(&DatabaseName::system()).await?.id();
+            let since = member.core().applied_index().unwrap_or(0) + 1;
+
+            let tables = [ARCHIVES, RULES, STARTS].map(|create| statement(create, Vec::new()));
+            let changes =
+                edits.by_ref().take(EDITS_MAX).flat_map(|it| it.statements(system, since));
+            let statements = tables.into_iter().chain(changes).collect();
+            session.batch(statements, &Cancel::default(), AllRows::default()).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the edits that renames, replacements and new databases call for.
+    fn corrections(&self) -> Vec<Edit> {
+        let catalog = self.member.catalog();
+        let mut archived: BTreeSet<DatabaseId> = self.archives.iter().map(|it| it.id).collect();
+        let mut edits = Vec::new();
+
+        // Of several dropped databases with one name, the newest passes its setting on.
+        for archive in self.archives.iter().rev() {
+            if let Some(store) = catalog.by_id(archive.id) {
+                let name = store.name();
+                if name.as_str() != archive.database {
+                    edits.push(Edit::Rename { id: archive.id, database: name.to_string() });
+                }
+            } else if let Ok(name) = DatabaseName::stored(&archive.database)
+                && let Some(next) = catalog.by_name(&name)
+                && archived.insert(next.id())
+            {
+                let database = archive.database.clone();
+                edits.push(Edit::Put { id: next.id(), database, target: archive.target() });
+            }
+        }
+
+        if self.rules.targets().next().is_some() {
+            for store in catalog.all().into_iter().filter(|it| !archived.contains(&it.id())) {
+                let name = store.name();
+                // An import has a hidden name until it is complete.
+                if !name.is_hidden()
+                    && let Some(target) = self.rules.target_of(name.as_str()).cloned()
+                {
+                    edits.push(Edit::Put { id: store.id(), database: name.to_string(), target });
+                }
+            }
+        }
+
+        edits.extend(self.system_corrections());
+        edits
+    }
+
+    /// The node's own database has an archive at each destination that is in use, and at no other.
+    fn system_corrections(&self) -> Vec<Edit> {
+        let (system, others): (Vec<&Archive>, Vec<&Archive>) =
+            self.archives.iter().partition(|it| it.is_system());
+        let mut of_rules: BTreeMap<&str, &Target> =
+            self.rules.targets().map(|it| (it.destination.as_str(), it)).collect();
+
+        let mut edits = Vec::new();
+        for archive in system {
+            let has_rule = of_rules.remove(archive.destination.as_str()).is_some();
+            if !has_rule && others.iter().all(|it| it.destination != archive.destination) {
+                edits.push(Edit::remove(archive));
+            }
+        }
+        if let Some(store) = self.member.catalog().by_name(&DatabaseName::system()) {
+            for target in of_rules.into_values().cloned() {
+                edits.push(Edit::Put {
+                    id: store.id(),
+                    database: store.name().to_string(),
+                    target,
+                });
+            }
+        }
+        edits
+    }
+}
+
+/// On the leader: makes the rows follow the catalog. Returns them afterwards.
+pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
+    Ok(Settings::lock(member).await?.archives)
+}
+
+/// True once `cluster` has made the first backup of this archive. If a leader then finds no files,
+/// they are lost.
+pub(crate) async fn has_started(
+    member: &Member,
+    archive: &Archive,
+    cluster: &str,
+) -> Result<bool, Failure> {
+    let sql = format!("SELECT * FROM archive_starts WHERE id = {}", archive.id);
+    let start = start_row(archive, cluster);
+    Ok(read(member, sql).await?.iter().any(|row| row.starts_with(&start)))
 }
 
 /// On the leader.
-pub(crate) async fn remove(member: &Arc<Member>, archive: &Archive) -> Result<(), Failure> {
-    let key = vec![integer(archive.id), archive.destination.as_str().into()];
-    write(member, ARCHIVES, "DELETE FROM archives WHERE id = ? AND destination = ?", key).await
+pub(crate) async fn note_start(
+    member: &Arc<Member>,
+    archive: &Archive,
+    cluster: &str,
+) -> Result<(), Failure> {
+    // The archive may have been turned off meanwhile.
+    let replace = "REPLACE INTO archive_starts SELECT id, destination, since, ?4 FROM archives \
+        WHERE id = ?1 AND destination = ?2 AND since = ?3";
+    write(member, STARTS, replace, start_row(archive, cluster)).await
 }
 
-/// On the leader: makes the rows follow renames and replacements. Returns them afterwards.
-pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
-    loop {
-        let all = list(member).await?;
-        if !correct_one(member, &all).await? {
-            return Ok(all);
-        }
-    }
-}
-
-async fn correct_one(member: &Arc<Member>, all: &[Archive]) -> Result<bool, Failure> {
-    for archive in all.iter().rev() {
-        let Archive { id, destination, database, keep_ms, .. } = archive;
-        let name = member.catalog().by_id(*id).map(|store| store.name());
-        let next =
-            DatabaseName::stored(database).ok().and_then(|name| member.catalog().by_name(&name));
-        let is_alone = || all.iter().filter(|it| it.destination == *destination).count() == 1;
-        match (name, next.map(|store| store.id())) {
-            (Some(name), _) if name.is_hidden() && is_alone() => remove(member, archive).await?,
-            (Some(name), _) if name.as_str() != database => {
-                let rename = "UPDATE archives SET database = ? WHERE id = ?";
-                write(member, ARCHIVES, rename, vec![name.as_str().into(), integer(*id)]).await?;
-            }
-            (None, Some(next)) if all.iter().all(|it| it.id != next) => {
-                add(member, (next, database), destination, *keep_ms).await?;
-            }
-            _ => continue,
-        }
-        return Ok(true);
-    }
-    Ok(false)
+fn start_row(archive: &Archive, cluster: &str) -> Vec<Value> {
+    let destination = archive.destination.as_str().into();
+    vec![integer(archive.id), destination, integer(archive.since), cluster.into()]
 }
 
 /// Returns the public keys for which the members encrypt backups and archives.
@@ -135,4 +355,40 @@ pub(crate) async fn recipients(member: &Member) -> Result<Vec<String>, Failure> 
 pub(crate) async fn set_recipients(member: &Arc<Member>, keys: &[String]) -> Result<(), Failure> {
     let replace = "REPLACE INTO encryption(rowid, recipients) VALUES(1, ?)";
     write(member, ENCRYPTION, replace, vec![keys.join(" ").into()]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use rusqlite::types::ValueRef;
+
+    use super::*;
+
+    fn rows(connection: &rusqlite::Connection, table: &str) -> Vec<Vec<Value>> {
+        let mut read = connection.prepare(&format!("SELECT * FROM {table}")).unwrap();
+        let columns = read.column_count();
+        let value = |value: ValueRef<'_>| match value {
+            ValueRef::Integer(number) => Value::Integer(number),
+            ValueRef::Text(_) => value.as_str().unwrap().into(),
+            _ => Value::Null,
+        };
+        let rows =
+            read.query_map([], |row| (0..columns).map(|at| row.get_ref(at).map(value)).collect());
+        rows.unwrap().map(Result::unwrap).collect()
+    }
+
+    /// A leader finds the rules and the starts that a leader of 0.16 has stored.
+    #[test]
+    fn the_stored_sample_is_read() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let sample = include_str!("../../../cluster-tests/data/archive-rules-1.sql");
+        connection.execute_batch(&format!("{sample}; {RULES}; {STARTS}")).unwrap();
+
+        let destination = "s3://bucket/quire".to_owned();
+        let keep_ms = 2_592_000_000;
+        let shop = Archive { id: 4, destination, database: "shop".to_owned(), keep_ms, since: 9 };
+        let rules = rules_in(rows(&connection, "archive_rules"));
+        assert_eq!(rules.target_of("shop"), Some(&shop.target()));
+        assert_eq!(rules.target_of("scratch"), None);
+        assert_eq!(rows(&connection, "archive_starts"), [start_row(&shop, "3af0bf3e3249e19a")]);
+    }
 }
