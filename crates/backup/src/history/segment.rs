@@ -32,7 +32,8 @@ const LARGEST_MAX: usize = 3;
 /// Time does not go back by less than this. Two leaders' clocks are never equal.
 const SKEW_MAX_MS: u64 = 1000;
 
-/// Place of the schema cookie in page 1.
+/// Places of the number of free pages and of the schema cookie in page 1.
+const FREE_PAGES: std::ops::Range<usize> = 36..40;
 const COOKIE: std::ops::Range<usize> = 40..44;
 
 /// Bits of a record.
@@ -69,8 +70,30 @@ pub struct Position {
 pub struct Commit {
     pub version: u64,
     pub time_ms: u64,
+    /// The pages that it changed, or those that it freed if they are more.
     pub pages: u32,
     pub changes_schema: bool,
+}
+
+/// The size of a database. SQLite frees pages without writing to them, so only a change of these
+/// numbers shows that a `DELETE` was large.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct PageUse {
+    all: u32,
+    free: u32,
+}
+
+impl PageUse {
+    /// `start` is the start of page 1.
+    pub fn read(page_count: u32, start: &[u8]) -> Option<PageUse> {
+        let free = u32::from_be_bytes(start.get(FREE_PAGES)?.try_into().ok()?);
+        Some(PageUse { all: page_count, free })
+    }
+
+    fn used(self) -> u32 {
+        self.all.saturating_sub(self.free)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,11 +112,14 @@ pub struct Batch {
     pub end: Position,
     /// Number of changed pages.
     pub pages: u64,
+    /// That of the last version, if the caller has set it for the first one.
+    #[doc(hidden)]
+    pub page_use: Option<PageUse>,
     pub(super) earliest_ms: u64,
     pub(super) latest_ms: u64,
     pub(super) records: Vec<u8>,
     notable: Vec<Commit>,
-    /// Room for page 1. Only its cookie is right.
+    /// Room for page 1. Only its cookie and its number of free pages are right.
     first_page: Vec<u8>,
 }
 
@@ -103,6 +129,7 @@ impl Batch {
             begin,
             end: begin,
             pages: 0,
+            page_use: None,
             earliest_ms: begin.time.ms,
             latest_ms: begin.time.ms,
             records: Vec::new(),
@@ -150,22 +177,35 @@ impl Batch {
             Some(ms) => self.pass_time(ms),
             None => self.end.time.is_known = false,
         }
-        let cookie = self.cookie_after(start).unwrap_or(self.end.cookie);
-        let (version, pages) = (header.base_version + 1, header.changed_count);
+        let cookie = self.patch_first_page(start).unwrap_or(self.end.cookie);
+        let freed = self.count_freed(header.page_count);
+        let version = header.base_version + 1;
+        let pages = header.changed_count.max(freed);
         let changes_schema = cookie != self.end.cookie;
         self.list(Commit { version, time_ms: self.end.time.ms, pages, changes_schema });
         let (digest, delta) = (header.digest_after, (header.id.term, header.id.sequence));
         self.end = Position { version, digest, delta, cookie, ..self.end };
-        self.pages += u64::from(pages);
+        self.pages += u64::from(header.changed_count);
     }
 
-    fn cookie_after(&mut self, delta: &[u8]) -> Option<[u8; 4]> {
+    /// Applies a delta to `first_page`. Returns the cookie, if the delta changes that page.
+    fn patch_first_page(&mut self, delta: &[u8]) -> Option<[u8; 4]> {
+        let free = self.page_use.map_or(0, |it| it.free);
+        self.first_page.resize(self.end.page_size, 0);
+        self.first_page.get_mut(FREE_PAGES)?.copy_from_slice(&free.to_be_bytes());
+        self.first_page.get_mut(COOKIE)?.copy_from_slice(&self.end.cookie);
+
         let page = ChangedPage::decode(&mut Reader::new(delta.get(DeltaHeader::BYTES..)?)).ok();
         let page = page.filter(|page| page.number == 1)?;
-        self.first_page.resize(self.end.page_size, 0);
-        self.first_page.get_mut(COOKIE)?.copy_from_slice(&self.end.cookie);
         page.patch(&mut self.first_page).ok()?;
         self.first_page[COOKIE].try_into().ok()
+    }
+
+    /// Returns by how many the pages in use have shrunk, now that `first_page` is patched.
+    fn count_freed(&mut self, page_count: u32) -> u32 {
+        let Some(before) = self.page_use else { return 0 };
+        self.page_use = PageUse::read(page_count, &self.first_page);
+        self.page_use.map_or(0, |after| before.used().saturating_sub(after.used()))
     }
 
     fn list(&mut self, commit: Commit) {

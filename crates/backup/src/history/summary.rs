@@ -96,42 +96,97 @@ pub struct Summary {
     pub faults: Vec<String>,
 }
 
-async fn head_of(piece: Piece) -> Result<(Head, u64)> {
-    Ok((read_head(&piece.file.place, piece.file.bytes).await?, piece.to))
+/// A commit that an operator may look for. Its details are `None` until a replay has found them.
+#[doc(hidden)]
+#[derive(Serialize, Deserialize)]
+pub struct Notable {
+    #[serde(flatten)]
+    pub commit: Commit,
+    #[serde(default)]
+    pub line: String,
+    /// Statements that lead from the schema before the commit to the one after it.
+    pub sql: Option<String>,
+    /// The tables that it wrote to, first those with the most changed pages.
+    pub tables: Option<Vec<String>>,
+}
+
+/// A [`Summary`] with room for details. Its JSON only adds keys to that of a summary.
+#[doc(hidden)]
+#[derive(Default, Serialize, Deserialize)]
+pub struct Report {
+    pub spans: Vec<Span>,
+    /// Ordered by time.
+    pub commits: Vec<Notable>,
+    /// Files that cannot be read.
+    pub faults: Vec<String>,
+    /// Why details are missing.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+impl Report {
+    pub fn note(&mut self, text: String) {
+        if self.notes.len() < FAULTS_MAX && !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+}
+
+/// Returns the name of the line, and the notable commits that one of its segments has for it.
+async fn notable_in((line, piece): (String, Piece)) -> Result<(String, Vec<Commit>)> {
+    let Head { mut notable, .. } = read_head(&piece.file.place, piece.file.bytes).await?;
+    notable.retain(|commit| commit.version <= piece.to);
+    Ok((line, notable))
 }
 
 pub fn summarize(lines: &[Line]) -> BoxFuture<'_, Result<Summary>> {
     Box::pin(async move {
-        let mut summary =
-            Summary { spans: lines.iter().flat_map(spans).collect(), ..Summary::default() };
-        let pieces: Vec<Piece> = lines.iter().flat_map(Line::segments).cloned().collect();
-        let mut heads = stream::iter(pieces).map(head_of).buffered(REQUESTS_MAX);
-        let (mut changes, mut largest) = (Vec::<Commit>::new(), Vec::<Commit>::new());
+        let Report { spans, commits, faults, .. } = report(lines).await?;
+        Ok(Summary { spans, commits: commits.into_iter().map(|it| it.commit).collect(), faults })
+    })
+}
+
+/// Reads the head of each segment.
+#[doc(hidden)]
+pub fn report(lines: &[Line]) -> BoxFuture<'_, Result<Report>> {
+    Box::pin(async move {
+        let mut report =
+            Report { spans: lines.iter().flat_map(spans).collect(), ..Report::default() };
+        let mut pieces = Vec::new();
+        for line in lines {
+            pieces.extend(line.segments().map(|piece| (line.name.clone(), piece.clone())));
+        }
+
+        let mut heads = stream::iter(pieces).map(notable_in).buffered(REQUESTS_MAX);
+        let mut changes = Vec::<Notable>::new();
+        let mut largest = Vec::<Notable>::new();
         while let Some(read) = heads.next().await {
-            let (head, to) = match read {
+            let (line, commits) = match read {
                 Ok(read) => read,
                 // It was merged or has expired meanwhile.
                 Err(error) if PlaceError::is_missing(&error) => continue,
                 Err(error) if error.is::<PlaceError>() => return Err(error),
                 Err(error) => {
-                    summary.faults.push(error.to_string());
-                    summary.faults.truncate(FAULTS_MAX);
+                    report.faults.push(error.to_string());
+                    report.faults.truncate(FAULTS_MAX);
                     continue;
                 }
             };
-            for commit in head.notable.into_iter().filter(|it| it.version <= to) {
+            for commit in commits {
                 let list = if commit.changes_schema { &mut changes } else { &mut largest };
-                if !list.contains(&commit) {
-                    list.push(commit);
+                // Two lines share the commits before their fork.
+                if list.iter().all(|known| known.commit != commit) {
+                    list.push(Notable { commit, line: line.clone(), sql: None, tables: None });
                 }
             }
-            changes.sort_by_key(|it| Reverse((it.time_ms, it.version)));
+            changes.sort_by_key(|it| Reverse((it.commit.time_ms, it.commit.version)));
             changes.truncate(SCHEMA_CHANGES_MAX);
-            largest.sort_by_key(|it| Reverse((it.pages, it.time_ms)));
+            largest.sort_by_key(|it| Reverse((it.commit.pages, it.commit.time_ms)));
             largest.truncate(LARGEST_MAX);
         }
-        summary.commits = [changes, largest].concat();
-        summary.commits.sort_by_key(|it| (it.time_ms, it.version));
-        Ok(summary)
+
+        report.commits = changes.into_iter().chain(largest).collect();
+        report.commits.sort_by_key(|it| (it.commit.time_ms, it.commit.version));
+        Ok(report)
     })
 }

@@ -1,0 +1,216 @@
+//! Finds the SQL and the tables of notable commits. It replays the archive into a temporary file,
+//! and asks SQLite about the versions before and after each commit.
+//!
+//! *Invariant*: no file of an archive stores these details. So an encrypted archive shows them only
+//! to the holder of its key, and writing an archive costs nothing for them.
+
+mod schema;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+use rusqlite::{Connection, OpenFlags};
+
+use quire_base::codec::Reader;
+use quire_store::pages::{ChangedPage, PageNo};
+
+use super::directory::{Line, Piece};
+use super::rebuild::{Rebuilt, rebuild};
+use super::segment::{self, Record};
+use super::summary::{Notable, Report};
+use crate::encryption::{Identities, KeyError};
+use crate::file::read_header;
+use schema::Schema;
+
+/// The size of backups and segments up to which a caller should replay without being asked to.
+pub const REPLAYED_BYTES_MAX: u64 = 256 << 20;
+
+/// Finding the tables reads the whole database. A smaller change of the schema does without.
+const LARGE_PAGES_MIN: u32 = 16;
+
+const TABLES_MAX: usize = 20;
+
+/// The notable commits that one backup leads to.
+struct Replay<'a> {
+    line: &'a Line,
+    backup: &'a Piece,
+    /// For each version, its index in the report.
+    wanted: BTreeMap<u64, usize>,
+}
+
+/// Adds details to the commits of `lines`, the newest first, until `bytes_max` are replayed. The
+/// report gets a note for what is left out. This blocks its thread while it uses the file.
+pub async fn add_details(
+    report: &mut Report,
+    lines: &[Line],
+    keys: &Identities,
+    directory: &Path,
+    bytes_max: u64,
+) {
+    let mut bytes_left = bytes_max;
+    for replay in plan(report, lines) {
+        let Err(error) = replay.run(&mut report.commits, keys, directory, &mut bytes_left).await
+        else {
+            continue;
+        };
+        let why = if !error.is::<KeyError>() {
+            format!("{error:#}")
+        } else if keys.is_empty() {
+            "the archive is encrypted, so give its key to `quire history --identity`".to_owned()
+        } else {
+            "they are encrypted for another key".to_owned()
+        };
+        report.note(format!("SQL and tables of some commits are not shown: {why}"));
+    }
+}
+
+/// Groups the commits by the last backup before them. The group of the newest commit comes first.
+fn plan<'a>(report: &mut Report, lines: &'a [Line]) -> Vec<Replay<'a>> {
+    let mut replays: Vec<Replay<'a>> = Vec::new();
+    let mut lacks_backup = false;
+    for (index, notable) in report.commits.iter().enumerate().rev() {
+        let version = notable.commit.version;
+        let Some(line) = lines.iter().find(|line| line.name == notable.line) else { continue };
+        let backup = line.backups().rev().find(|it| it.to < version);
+        let Some(backup) = backup.filter(|it| line.chain(it.to, version).1 == version) else {
+            lacks_backup = true;
+            continue;
+        };
+        if let Some(replay) = replays.iter_mut().find(|it| std::ptr::eq(it.backup, backup)) {
+            replay.wanted.insert(version, index);
+        } else {
+            replays.push(Replay { line, backup, wanted: BTreeMap::from([(version, index)]) });
+        }
+    }
+    if lacks_backup {
+        let why = "the versions before them have expired or are missing";
+        report.note(format!("SQL and tables of some commits are not shown: {why}"));
+    }
+    replays
+}
+
+impl Replay<'_> {
+    async fn run(
+        &self,
+        commits: &mut [Notable],
+        keys: &Identities,
+        directory: &Path,
+        bytes_left: &mut u64,
+    ) -> Result<()> {
+        let last = self.wanted.keys().next_back().copied().unwrap_or(0);
+        let (segments, _) = self.line.chain(self.backup.to, last);
+
+        let (header, _) = read_header(&self.backup.file.place, self.backup.file.bytes).await?;
+        let database_bytes = u64::from(header.pages) * u64::from(header.page_size);
+        let bytes = database_bytes + segments.iter().map(|it| it.file.bytes).sum::<u64>();
+        *bytes_left = bytes_left.checked_sub(bytes).ok_or_else(|| {
+            anyhow!("that takes a long replay, which `quire history --full` makes")
+        })?;
+
+        let mut rebuilt = rebuild(self.line, self.backup.to, keys, directory).await?;
+        let mut open: Option<OpenCommit> = None;
+        for Piece { file, to } in segments {
+            let mut each = |_: &segment::Head, record: Record<'_>| {
+                let version = record.header.base_version + 1;
+                // A segment may begin before the backup, and go on in another line.
+                if version <= rebuilt.version || version > last.min(*to) {
+                    return Ok(());
+                }
+                let Some(notable) = self.wanted.get(&version).and_then(|at| commits.get_mut(*at))
+                else {
+                    return rebuilt.apply(&record, &file.place);
+                };
+
+                let mut commit = match open.take() {
+                    Some(commit) => commit,
+                    None => OpenCommit::begin(notable, &mut rebuilt)?,
+                };
+                rebuilt.apply(&record, &file.place)?;
+                commit.add_pages(&record)?;
+                if record.is_last {
+                    commit.describe(notable, &mut rebuilt)?;
+                } else {
+                    open = Some(commit);
+                }
+                Ok(())
+            };
+            segment::read(&file.place, file.bytes, keys, &mut each).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A notable commit of which some records are applied.
+struct OpenCommit {
+    /// Only for a change of the schema.
+    schema_before: Option<Schema>,
+    pages: BTreeSet<PageNo>,
+}
+
+impl OpenCommit {
+    fn begin(notable: &Notable, rebuilt: &mut Rebuilt) -> Result<OpenCommit> {
+        let mut schema_before = None;
+        if notable.commit.changes_schema {
+            schema_before = Some(Schema::read(&connect(rebuilt)?)?);
+        }
+        Ok(OpenCommit { schema_before, pages: BTreeSet::new() })
+    }
+
+    fn add_pages(&mut self, record: &Record<'_>) -> Result<()> {
+        let mut reader = Reader::new(record.pages);
+        while !reader.is_empty() {
+            self.pages.insert(ChangedPage::decode(&mut reader)?.number);
+        }
+        Ok(())
+    }
+
+    fn describe(self, notable: &mut Notable, rebuilt: &mut Rebuilt) -> Result<()> {
+        let connection = connect(rebuilt)?;
+        if let Some(before) = &self.schema_before {
+            let statements = before.statements_to(&Schema::read(&connection)?, &self.pages);
+            notable.sql = Some(schema::join(&statements));
+            if !statements.is_empty() && notable.commit.pages < LARGE_PAGES_MIN {
+                return Ok(());
+            }
+        }
+        notable.tables = Some(tables_with(&connection, &self.pages)?);
+        Ok(())
+    }
+}
+
+/// Opens the version that the replay has reached.
+fn connect(rebuilt: &mut Rebuilt) -> Result<Connection> {
+    rebuilt.flush()?;
+    rebuilt.file.as_file().set_len(u64::from(rebuilt.pages) * u64::from(rebuilt.page_size))?;
+    Ok(Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?)
+}
+
+/// Returns the tables that own any of `pages`, themselves or by an index. A table that has lost all
+/// its rows is among them, because its root page has changed.
+fn tables_with(connection: &Connection, pages: &BTreeSet<PageNo>) -> Result<Vec<String>> {
+    // The database may have a table of its own with the name `dbstat`.
+    connection.execute_batch("CREATE VIRTUAL TABLE temp.pages USING dbstat(main)")?;
+    let mut owners = connection.prepare(
+        "SELECT page.pageno, object.tbl_name
+         FROM temp.pages page CROSS JOIN main.sqlite_schema object ON object.name = page.name
+         WHERE object.type IN ('table', 'index')",
+    )?;
+
+    let mut counts = BTreeMap::<String, usize>::new();
+    let mut rows = owners.query([])?;
+    while let Some(row) = rows.next()? {
+        if pages.contains(&row.get(0)?) {
+            *counts.entry(row.get(1)?).or_default() += 1;
+        }
+    }
+
+    let mut tables = Vec::from_iter(counts);
+    // SQLite and Quire keep their own records in the same commit.
+    tables.retain(|(name, _)| !name.starts_with("sqlite_") && !name.starts_with("_quire_"));
+    tables.sort_by_key(|(_, count)| Reverse(*count));
+    let more = tables.len().saturating_sub(TABLES_MAX);
+    let names = tables.into_iter().take(TABLES_MAX).map(|(name, _)| name);
+    Ok(names.chain((more > 0).then(|| format!("and {more} more"))).collect())
+}

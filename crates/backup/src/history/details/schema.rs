@@ -1,0 +1,259 @@
+//! Turns the difference between two schemas into SQL. A commit has only pages, so the text that a
+//! client sent is gone. SQLite keeps that of each CREATE, and the rest follows from a comparison.
+//!
+//! *Invariant*: a table that has lost all its rows with its definition is never shown as altered.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use rusqlite::Connection;
+
+use quire_store::pages::PageNo;
+
+/// Limit of the SQL of one commit.
+const SQL_BYTES_MAX: usize = 16 << 10;
+
+/// A rename of a column changes page 1, and may change a page of the schema.
+const RENAME_PAGES_MAX: usize = 2;
+
+/// A row of `sqlite_schema`.
+struct Object {
+    rowid: i64,
+    kind: String,
+    name: String,
+    table: String,
+    /// 0 for all that has no pages: a view, a trigger, a virtual table.
+    root: PageNo,
+    sql: String,
+    columns: Vec<String>,
+    has_rows: bool,
+}
+
+/// The objects by kind and name.
+pub(super) struct Schema(BTreeMap<(String, String), Object>);
+
+fn quoted(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// Quotes a name only if a reader could not tell where it ends.
+fn shown(name: &str) -> String {
+    let is_plain = name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(|letter| letter.is_alphanumeric() || letter == '_');
+    if is_plain { name.to_owned() } else { quoted(name) }
+}
+
+impl Object {
+    fn is_table(&self) -> bool {
+        self.kind == "table"
+    }
+
+    /// True when `after` looks like this table after an ALTER TABLE. A table that is dropped and
+    /// created in one commit may get the same row and root page, but then that page is emptied.
+    fn lives_on_in(&self, after: &Object, changed: &BTreeSet<PageNo>) -> bool {
+        let is_same_place = (self.rowid, self.root) == (after.rowid, after.root);
+        let has_kept_rows = after.has_rows || !changed.contains(&self.root);
+        self.is_table() && after.is_table() && is_same_place && has_kept_rows
+    }
+
+    /// Returns the ALTER TABLE that changes one column, if that explains `after`.
+    fn alteration(&self, after: &Object, changed: &BTreeSet<PageNo>) -> Option<String> {
+        let gone: Vec<_> = self.columns.iter().filter(|it| !after.columns.contains(it)).collect();
+        let new: Vec<_> = after.columns.iter().filter(|it| !self.columns.contains(it)).collect();
+        let is_rename = |from: &str, to: &str| {
+            let has_written = changed.contains(&self.root) || changed.len() > RENAME_PAGES_MAX;
+            !has_written && differs_only_in(&self.sql, from, &after.sql, to)
+        };
+        let action = match (&gone[..], &new[..]) {
+            ([], [_]) => format!("ADD COLUMN {}", added_definition(&self.sql, &after.sql)?),
+            ([column], []) => format!("DROP COLUMN {}", shown(column)),
+            // Dropping the last column and adding another gives the same columns, but loses data.
+            // Unlike a rename, it writes to more than the one or two pages of the schema.
+            ([from], [to]) if is_rename(from, to) => {
+                format!("RENAME COLUMN {} TO {}", shown(from), shown(to))
+            }
+            _ => return None,
+        };
+        Some(format!("ALTER TABLE {} {action}", shown(&after.name)))
+    }
+}
+
+/// ADD COLUMN puts a comma and the column's definition into the stored SQL.
+fn added_definition<'a>(before: &str, after: &'a str) -> Option<&'a str> {
+    let length = after.len().checked_sub(before.len())?;
+    let same = before.bytes().zip(after.bytes()).take_while(|(a, b)| a == b).count();
+    (0..=same).rev().find_map(|at| {
+        let definition = after.get(at..at + length)?.strip_prefix(", ")?;
+        (after.get(at + length..)? == before.get(at..)?).then_some(definition)
+    })
+}
+
+/// True when two statements have the same words, except that `to` stands for `from`.
+fn differs_only_in(before: &str, from: &str, after: &str, to: &str) -> bool {
+    let words = |sql: &str| -> Vec<String> {
+        let words = sql.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    };
+    let (before, after) = (words(before), words(after));
+    let is_same = |(old, new): (&String, &String)| old == new || (old == from && new == to);
+    before.len() == after.len() && before.iter().zip(&after).all(is_same)
+}
+
+impl Schema {
+    pub(super) fn read(connection: &Connection) -> Result<Schema> {
+        let mut list = connection.prepare(
+            "SELECT rowid, type, name, tbl_name, coalesce(rootpage, 0), sql FROM sqlite_schema
+             WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'",
+        )?;
+        let mut columns = connection.prepare("SELECT name FROM pragma_table_xinfo(?)")?;
+
+        let mut objects = BTreeMap::new();
+        let mut rows = list.query([])?;
+        while let Some(row) = rows.next()? {
+            let mut object = Object {
+                rowid: row.get(0)?,
+                kind: row.get(1)?,
+                name: row.get(2)?,
+                table: row.get(3)?,
+                root: row.get(4)?,
+                sql: String::from_utf8_lossy(row.get_ref(5)?.as_bytes()?).into_owned(),
+                columns: Vec::new(),
+                has_rows: false,
+            };
+            // A virtual table may need a module that this connection lacks.
+            if object.is_table() && object.root > 0 {
+                let names = columns.query_map([&object.name], |row| row.get(0))?;
+                object.columns = names.collect::<Result<_, _>>()?;
+                let any_row = format!("SELECT 1 FROM {} NOT INDEXED", quoted(&object.name));
+                // If SQLite cannot tell, the table is shown as dropped and created.
+                let found = connection.prepare(&any_row).and_then(|mut it| it.exists([]));
+                object.has_rows = found.unwrap_or(false);
+            }
+            objects.insert((object.kind.clone(), object.name.clone()), object);
+        }
+        Ok(Schema(objects))
+    }
+
+    fn find(&self, like: &Object) -> Option<&Object> {
+        self.0.get(&(like.kind.clone(), like.name.clone()))
+    }
+
+    fn in_order(&self) -> Vec<&Object> {
+        let mut objects: Vec<&Object> = self.0.values().collect();
+        objects.sort_by_key(|it| it.rowid);
+        objects
+    }
+
+    /// Returns statements that lead to the schema `after`. The commit wrote the pages `changed`.
+    pub(super) fn statements_to(&self, after: &Schema, changed: &BTreeSet<PageNo>) -> Vec<String> {
+        let by_rowid: BTreeMap<i64, &Object> = after.0.values().map(|it| (it.rowid, it)).collect();
+
+        // First the tables that have stayed in their place, with another name or definition.
+        let mut alterations = Vec::new();
+        let mut altered_rowids = BTreeSet::new();
+        for old in self.in_order() {
+            let Some(new) = by_rowid.get(&old.rowid) else { continue };
+            if old.sql == new.sql || !old.lives_on_in(new, changed) {
+                continue;
+            }
+            let statement = if old.name == new.name {
+                old.alteration(new, changed)
+            } else if old.columns == new.columns {
+                Some(format!("ALTER TABLE {} RENAME TO {}", shown(&old.name), shown(&new.name)))
+            } else {
+                continue;
+            };
+            alterations.push(statement.unwrap_or_else(|| format!("/* changed to */ {}", new.sql)));
+            altered_rowids.insert(old.rowid);
+        }
+
+        // SQLite rewrites the indexes, views and triggers of what is renamed.
+        let has_renamed = alterations.iter().any(|it| it.contains(" RENAME "));
+        let is_explained = |object: &Object, other: Option<&Object>| {
+            let is_rewritten = other.is_some_and(|it| it.rowid == object.rowid);
+            altered_rowids.contains(&object.rowid)
+                || other.is_some_and(|it| it.sql == object.sql)
+                || (has_renamed && is_rewritten && !object.is_table())
+        };
+        let mut dropped = self.in_order();
+        dropped.retain(|old| !is_explained(old, after.find(old)));
+        let mut created = after.in_order();
+        created.retain(|new| !is_explained(new, self.find(new)));
+
+        // Indexes and triggers go with their table.
+        let dropped_tables: BTreeSet<&str> =
+            dropped.iter().filter(|it| it.name == it.table).map(|it| it.name.as_str()).collect();
+        dropped.retain(|it| it.name == it.table || !dropped_tables.contains(it.table.as_str()));
+
+        let drop = |it: &&Object| format!("DROP {} {}", it.kind.to_uppercase(), shown(&it.name));
+        let creations = created.iter().map(|it| it.sql.clone());
+        dropped.iter().map(drop).chain(alterations).chain(creations).collect()
+    }
+}
+
+/// Returns the statements of one commit as one text of limited size.
+pub(super) fn join(statements: &[String]) -> String {
+    if statements.is_empty() {
+        return "/* the same schema as before: a VACUUM, or a DROP with the same CREATE */".into();
+    }
+    let mut sql = statements.join(";\n");
+    if let Some((cut, _)) = sql.char_indices().find(|(at, _)| *at >= SQL_BYTES_MAX) {
+        sql.replace_range(cut.., " /* and more */");
+    }
+    sql
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An operator looks for the migration that went wrong. Each kind of change must read as what
+    /// was done, and a table that lost its rows must not look renamed or altered.
+    #[test]
+    fn a_change_of_the_schema_reads_as_its_statements() -> Result<()> {
+        let start = "CREATE TABLE \"a b\"(x); CREATE TABLE t(id INTEGER PRIMARY KEY, a, b);
+            CREATE INDEX i ON t(a); INSERT INTO t VALUES(1, 2, 3)";
+        let same = |sql: &'static str| (sql, sql);
+        for (sql, expected) in [
+            same("CREATE TABLE u(x UNIQUE)"),
+            same("CREATE VIEW v AS SELECT 1"),
+            same("DROP TABLE t"),
+            same("DROP TABLE \"a b\""),
+            same("DROP INDEX i"),
+            same("ALTER TABLE t RENAME TO u"),
+            same("ALTER TABLE t ADD COLUMN é TEXT DEFAULT ', '"),
+            same("ALTER TABLE t DROP COLUMN b"),
+            same("ALTER TABLE t RENAME COLUMN a TO c"),
+            same("DROP TABLE t;\nCREATE TABLE u(id INTEGER PRIMARY KEY, a, b)"),
+            same("DROP TABLE t;\nCREATE TABLE t(id INTEGER PRIMARY KEY, a, b, c)"),
+            same("DROP INDEX i;\nCREATE INDEX i ON t(b)"),
+            (
+                "ALTER TABLE t ADD c; ALTER TABLE t ADD d",
+                "/* changed to */ CREATE TABLE t(id INTEGER PRIMARY KEY, a, b, c, d)",
+            ),
+            (
+                "ALTER TABLE t DROP b; ALTER TABLE t ADD c",
+                "/* changed to */ CREATE TABLE t(id INTEGER PRIMARY KEY, a, c)",
+            ),
+            (
+                "CREATE TABLE n(id); INSERT INTO n SELECT id FROM t; DROP TABLE t;
+                 ALTER TABLE n RENAME TO t",
+                "DROP TABLE t;\nCREATE TABLE \"t\"(id)",
+            ),
+        ] {
+            let file = tempfile::NamedTempFile::new()?;
+            let connection = Connection::open(file.path())?;
+            connection.execute_batch(&format!("PRAGMA synchronous = OFF; {start}"))?;
+            let before = Schema::read(&connection)?;
+            let old = std::fs::read(file.path())?;
+
+            connection.execute_batch(sql)?;
+            let new = std::fs::read(file.path())?;
+            let pages = old.chunks(4096).zip(new.chunks(4096)).zip(1..);
+            let changed = pages.filter(|((old, new), _)| old != new).map(|(_, at)| at).collect();
+            let statements = before.statements_to(&Schema::read(&connection)?, &changed);
+            assert_eq!(join(&statements), expected, "{sql}");
+        }
+        Ok(())
+    }
+}
