@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use quire_store::pages::Snapshot;
 
 use quire_backup::archive::{self, Found};
 use quire_backup::encryption::Recipients;
+use quire_backup::history::Witness;
 use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
 use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
@@ -31,6 +32,9 @@ pub(super) const ALL: &str = "*";
 pub(super) enum Job {
     Probe {
         destination: String,
+        /// The number of a [`Witness`] that the member must find, instead of the usual test. A
+        /// member of 0.15 ignores it.
+        witness: Option<u64>,
     },
     /// An earlier build refuses this name, so the leader asks another member. That build would
     /// remove the backups of other clusters.
@@ -69,7 +73,16 @@ pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
 
 async fn carry_out(member: &Member, job: Job) -> Result<()> {
     let (database, destination, keep, recent_ms) = match job {
-        Job::Probe { destination } => {
+        Job::Probe { destination, witness: Some(number) } => {
+            let witness = Witness::at(&Place::parse(&destination).await?, number);
+            ensure!(
+                witness.is_there().await?,
+                "it does not see a file that the leader has just written there. An archive needs \
+                 the same storage on all members, such as a bucket or a network file system"
+            );
+            return Ok(());
+        }
+        Job::Probe { destination, witness: None } => {
             let name = format!(".quire-probe-{}-{:x}", member.id(), member.env().random.next_u64());
             return archive::probe(&Place::parse(&destination).await?, &name).await;
         }

@@ -18,7 +18,8 @@ use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
 use super::job::{self, ALL, Job};
-use quire_backup::destination;
+use quire_backup::history::Witness;
+use quire_backup::{Place, destination};
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS backup_schedules(database TEXT, destination TEXT, \
     every_ms INTEGER, keep INTEGER, succeeded_ms INTEGER DEFAULT 0, member INTEGER DEFAULT 0, \
@@ -160,8 +161,25 @@ pub(super) fn check_destination(to: &str) -> Result<(), Failure> {
 
 /// Fails if a member that answers cannot use the destination `to`.
 pub(super) async fn test_destination(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
-    let (members, probe) = (member.core().view().members, Job::Probe { destination: to.into() });
-    let probes = members.iter().map(|runner| give(member, runner, &probe, PROBE_MAX));
+    probe_everywhere(member, &Job::Probe { destination: to.into(), witness: None }).await
+}
+
+/// Fails if a member that answers has other storage at `to` than this one.
+pub(super) async fn test_sharing(member: &Arc<Member>, to: &str) -> Result<(), Failure> {
+    let refused = |error: anyhow::Error| Failure::Refused(format!("{error:#}"));
+    let number = member.env().random.next_u64();
+    let witness = Witness::at(&Place::parse(to).await.map_err(refused)?, number);
+    witness.write().await.map_err(refused)?;
+
+    let probe = Job::Probe { destination: to.into(), witness: Some(number) };
+    let seen = probe_everywhere(member, &probe).await;
+    let removed = witness.remove().await.map_err(refused);
+    seen.and(removed)
+}
+
+async fn probe_everywhere(member: &Arc<Member>, probe: &Job) -> Result<(), Failure> {
+    let members = member.core().view().members;
+    let probes = members.iter().map(|runner| give(member, runner, probe, PROBE_MAX));
     for (runner, probed) in members.iter().zip(futures::future::join_all(probes).await) {
         match probed {
             Err(JobError::Failed(why)) => {

@@ -206,6 +206,14 @@ impl Place {
         }
     }
 
+    /// True when this directory exists. In a bucket it does only while it has files.
+    pub(super) async fn is_directory(&self) -> Result<bool> {
+        match self {
+            Place::Local(path) => self.on_disk(path, |path| Ok(path.is_dir())).await,
+            Place::Bucket { .. } => Ok(!self.list().await?.is_empty()),
+        }
+    }
+
     pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes> {
         match self {
             _ if range.is_empty() => Ok(Bytes::new()),

@@ -1,46 +1,35 @@
-//! On the leader: writes the archive of one database. After any error it begins again from what
-//! the destination has.
+//! On the leader: writes the commits of one database to its archive. After any error it begins again
+//! from what the destination has.
 //!
-//! *Invariant*: the log is released only up to commits that were read back. An idle database makes
-//! no request.
+//! *Invariant*: the log is released only up to commits that were read back. A line that has lost
+//! files is followed by a new one, and the names of that one say that there is a gap.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::cursor::{Cursor, Moment, Pause, Stage, read_part};
-use crate::backup::job::{header_of, pieces, recipients};
-use crate::member::archives::{self, Archive};
-use crate::member::{ArchiveState, Member};
+use super::upkeep::Upkeep;
+use crate::backup::job::recipients;
+use crate::member::{ArchiveState, Parked, archives};
 use quire_backup::Place;
-use quire_backup::history::{Batch, Directory, Link, Position, Run, Time, Writer};
-use quire_backup::history::{began_ms, check_mark, directory_of};
-use quire_backup::owner::cluster_name;
-use quire_base::{DatabaseName, millis};
+use quire_backup::history::{Batch, Condition, Directory, End, Link, PageUse, Position, Run};
+use quire_backup::history::{Time, Writer};
 use quire_store::pages::{Point, Snapshot};
 
 /// Time between two segments, and the pause after an error.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Longest time between two looks for expired files, while the database changes.
-const UPKEEP_EVERY: Duration = Duration::from_secs(600);
-const UPKEEP_RETRY: Duration = Duration::from_secs(10);
+/// While an archive fails: time between two attempts to remove expired files, and their limit.
+const EXPIRY_EVERY: Duration = Duration::from_secs(10);
 
-/// A new backup is due when a restore would replay this many changed pages, and this many for each
-/// page of the database.
-const REPLAY_MIN: u64 = 4 << 20;
-const REPLAY_PER_PAGE: u64 = 16;
-
-/// Place of the schema cookie in page 1.
-const COOKIE_AT: usize = 40;
+/// The start of page 1, which ends with the schema cookie.
+type PageStart = [u8; 44];
 
 pub(super) struct Archiver {
-    pub member: Arc<Member>,
-    pub archive: Archive,
-    pub state: Arc<watch::Sender<ArchiveState>>,
+    pub files: Upkeep,
 }
 
 /// A run that is being written.
@@ -48,14 +37,24 @@ struct Open {
     writer: Writer,
     cursor: Cursor,
     position: Position,
+    /// Unknown from the start of a run until it has caught up.
+    page_use: Option<PageUse>,
+}
+
+impl Open {
+    fn next_batch(&self) -> Batch {
+        let mut batch = Batch::after(self.position);
+        batch.page_use = self.page_use;
+        batch
+    }
 }
 
 enum Ending {
     Dropped,
-    /// The log does not lead from the archive to the database.
-    Broken {
-        has_skipped: bool,
-    },
+    /// Commits or files are missing.
+    Gap,
+    /// The log is whole, and does not lead from the archive to the database.
+    OtherHistory,
 }
 
 fn is_at(position: &Position, point: Point) -> bool {
@@ -65,151 +64,201 @@ fn is_at(position: &Position, point: Point) -> bool {
 
 impl Archiver {
     pub(super) async fn run(self) {
+        let Upkeep { archive, state, .. } = &self.files;
+        let mut expired_at: Option<Instant> = None;
         while let Err(error) = self.follow().boxed().await {
             let error = Some(format!("{error:#}"));
-            if self.state.borrow().error != error {
-                tracing::warn!(database = self.archive.database, error, "an archive fails");
+            if state.borrow().error != error {
+                tracing::warn!(database = archive.database, error, "an archive fails");
             }
-            self.state.send_modify(|state| state.error = error);
-            tokio::time::sleep(EVERY).await;
+            state.send_modify(|state| {
+                state.error = error;
+                state.failed = state.tried;
+            });
+
+            let pause = async {
+                // If the place is full, only this makes room. Its error would be the same one.
+                if expired_at.is_none_or(|at| at.elapsed() >= EXPIRY_EVERY) {
+                    let _ = tokio::time::timeout(EXPIRY_EVERY, self.files.expire()).await;
+                    expired_at = Some(Instant::now());
+                }
+                tokio::time::sleep(EVERY).await;
+            };
+            let asked = async { drop(state.subscribe().wait_for(|it| it.asked > it.failed).await) };
+            tokio::select! {
+                biased;
+                () = asked => {}
+                () = pause.boxed() => {}
+            }
         }
-    }
-
-    fn now_ms(&self) -> u64 {
-        millis(self.member.env().clock.unix())
-    }
-
-    /// Fails for a place without its mark. Commits that went there would be lost with it.
-    async fn destination(&self) -> Result<Place> {
-        let place = Place::parse(&self.archive.destination).await?;
-        check_mark(&place).await.map(|()| place)
-    }
-
-    /// Comes before each segment. Returns true if the file before it is lost.
-    async fn has_lost_file(&self, open: &Open) -> Result<bool> {
-        let Some(file) = open.writer.missing_file().await? else { return Ok(false) };
-        self.destination().await?;
-        tracing::warn!(database = self.archive.database, file, "an archive has lost a file");
-        Ok(true)
     }
 
     async fn follow(&self) -> Result<()> {
-        let (member, id) = (&self.member, self.archive.id);
-        let cluster = cluster_name(member.network().cluster()).context("there is no cluster")?;
-        let place = directory_of(&self.destination().await?, &cluster, id);
+        let Upkeep { member, archive, state, storage } = &self.files;
+        state.send_modify(|state| state.tried = state.asked);
+        let directory = self.files.checked_directory().await?;
         let mut gap = None;
         loop {
-            let listed = Directory::list(place.clone()).await?;
+            let listed = storage.list(&directory).await?;
             let end = listed.end().await?;
-            let link = match (gap, &end) {
-                (Some(link), _) => link,
-                (None, Some(end)) if end.is_dropped && member.catalog().by_id(id).is_none() => {
-                    break;
-                }
-                (None, Some(end)) if end.position.index > self.archive.since => {
-                    Link::Continues(end.run)
-                }
-                // The last segment is damaged.
-                (None, None) if listed.has_segments() => Link::Gap(listed.last_run()),
-                (None, _) => Link::Follows(listed.last_run()),
+            let has_ended = end.as_ref().is_some_and(|end| end.is_dropped);
+            if gap.is_none() && has_ended && member.catalog().by_id(archive.id).is_none() {
+                break;
+            }
+            let link = match gap {
+                Some(link) => link,
+                None => self.link_to(&listed, end.as_ref()).await?,
             };
-            let run = Run::begin(&listed, link, self.now_ms(), member.env().random.next_u64());
-            let gaps = listed
-                .gaps()
-                .into_iter()
-                .chain(matches!(link, Link::Gap(_)).then_some(run.id))
-                .map(began_ms)
-                .collect();
-            self.state.send_modify(|state| (state.gaps, state.version) = (gaps, None));
+            let run =
+                Run::begin(&listed, link, self.files.now_ms(), member.env().random.next_u64());
+            self.files.note_gaps(listed.gaps());
+            state.send_modify(|state| state.version = None);
+
             let open = match end.filter(|_| matches!(link, Link::Continues(_))) {
-                Some(end) => {
-                    self.state.send_modify(|state| state.replay = end.position.replay);
-                    let cursor = Cursor::new(id, end.position.index);
-                    let writer = Writer::new(run.clone(), end.database, end.file);
-                    Some(Open { writer, cursor, position: end.position })
-                }
+                Some(end) => Some(self.resume(&run, &listed, end)),
                 None => self.begin(&run).await?,
             };
+            if matches!(link, Link::Gap(_)) {
+                self.files.note_gaps(vec![run.id]);
+            }
             let Some(open) = open else { break };
+            self.files.note_start().await?;
+
             let ending = tokio::select! {
                 biased;
-                ending = self.copy(open).boxed() => ending?,
-                () = self.keep_up(&run).boxed() => continue,
+                ending = self.copy(&run, open).boxed() => ending?,
+                () = self.files.keep_up(&run).boxed() => continue,
             };
-            let Ending::Broken { has_skipped } = ending else { break };
-            tracing::error!(
-                database = self.archive.database,
-                "an archive has a gap, and begins again"
-            );
-            let last_run = Directory::list(place.clone()).await?.last_run();
-            // If the log was whole, the archive has another history. Its files must stay.
-            gap = Some(Link::Gap(if has_skipped { last_run } else { 0 }));
+            gap = Some(match ending {
+                Ending::Dropped => break,
+                Ending::Gap => Link::Gap(self.last_run(&directory, &run).await?),
+                // A gap that names no run leaves the files of the other history where they are.
+                Ending::OtherHistory => Link::Gap(0),
+            });
+            tracing::error!(database = archive.database, "an archive has a gap, and begins again");
         }
-        self.wait_for_expiry(place).await
+        self.files.wait_for_expiry().await
     }
 
-    async fn back_up(
-        &self,
-        run: &Run,
-        (snapshot, name): (Snapshot, DatabaseName),
-        time_ms: u64,
-    ) -> Result<String> {
-        let (header, to) =
-            (header_of(&self.member, &snapshot, &name), recipients(&self.member).await?);
-        // The listing that showed no backup may have been of an empty mount point.
-        self.destination().await?;
-        let replay = self.state.borrow().replay;
-        let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &to).await?;
-        self.state.send_modify(|state| state.replay -= replay);
-        tracing::info!(database = %name, version = header.version, "an archive has a new backup");
-        Ok(file)
+    /// Decides how a new run joins the files that are there.
+    async fn link_to(&self, listed: &Directory, end: Option<&End>) -> Result<Link> {
+        let Upkeep { member, archive, .. } = &self.files;
+        if let Some(end) = end.filter(|end| end.position.index > archive.since) {
+            return Ok(Link::Continues(end.run));
+        }
+        let has_damaged_end = end.is_none() && listed.has_segments();
+        let has_lost_end = archives::has_started(member, archive, &self.files.cluster()?).await?;
+        if has_damaged_end || has_lost_end {
+            Ok(Link::Gap(listed.last_run()))
+        } else {
+            Ok(Link::Follows(listed.last_run()))
+        }
+    }
+
+    /// Returns the run that the line after `run` replaces. Later runs are another cluster's.
+    async fn last_run(&self, directory: &Place, run: &Run) -> Result<u64> {
+        Ok(match self.files.storage.list(directory).await?.last_run() {
+            0 => run.id,
+            last => last.min(run.id),
+        })
+    }
+
+    /// Goes on after the last segment of an earlier run.
+    fn resume(&self, run: &Run, listed: &Directory, end: End) -> Open {
+        let End { position, database, file, .. } = end;
+        let condition = Condition::of(run, listed);
+        self.files.state.send_modify(|state| {
+            state.replay = position.replay;
+            state.has_backup = condition.can_restore(position.version);
+            if condition.has_lost_history(position.version, self.files.start_ms()) {
+                state.ask_for_check();
+            }
+        });
+        let cursor = Cursor::new(self.files.archive.id, position.index);
+        Open { writer: Writer::new(run.clone(), database, file), cursor, position, page_use: None }
+    }
+
+    async fn read_page_start(&self, snapshot: Snapshot) -> Result<(PageStart, Snapshot)> {
+        let read = move || {
+            let mut start = [0; size_of::<PageStart>()];
+            snapshot.read(1, 0, &mut start).map(|_| (start, snapshot))
+        };
+        let executor = self.files.member.env().executor;
+        Ok(executor.blocking(read).await.context("the node is stopping")??)
     }
 
     /// Begins a line with a backup. `None` if the database is gone.
     async fn begin(&self, run: &Run) -> Result<Option<Open>> {
-        let moment = Moment::now(&self.member, self.archive.id).await?;
-        let cursor = Cursor::at(self.archive.id, &moment);
+        let Upkeep { member, archive, state, storage } = &self.files;
+        state.send_modify(|state| state.has_backup = false);
+        let turn = storage.wait_for_turn_to_back_up().await?;
+        let moment = Moment::now(member, archive.id).await?;
+        let cursor = Cursor::at(archive.id, &moment);
         let Some((snapshot, name)) = moment.database else { return Ok(None) };
-        let (Point { version, digest, delta, .. }, page_size) =
-            (snapshot.point(), snapshot.store().page_size());
-        let read = move || {
-            let mut cookie = [0; 4];
-            snapshot.read(1, COOKIE_AT, &mut cookie).map(|_| (cookie, snapshot))
-        };
-        let (cookie, snapshot) =
-            self.member.env().executor.blocking(read).await.context("the node is stopping")??;
-        let (delta, time) =
-            ((delta.term, delta.sequence), Time { ms: moment.time_ms, is_known: true });
+
+        let (start, snapshot) = self.read_page_start(snapshot).await?;
+        let Point { version, digest, delta, page_count, .. } = snapshot.point();
         let position = Position {
             version,
             digest,
-            delta,
-            page_size,
-            cookie,
-            time,
+            delta: (delta.term, delta.sequence),
+            page_size: snapshot.store().page_size(),
+            cookie: start.last_chunk().copied().unwrap_or_default(),
+            time: Time { ms: moment.time_ms, is_known: true },
             index: cursor.needs(),
             replay: 0,
         };
-        let file = self.back_up(run, (snapshot, name.clone()), time.ms).await?;
-        let mut open =
-            Open { writer: Writer::new(run.clone(), name.to_string(), file), cursor, position };
-        self.append(&mut open, Batch::after(position)).await?;
+        let file = self.files.back_up(run, (snapshot, name.clone()), moment.time_ms).await?;
+        drop(turn);
+
+        let writer = Writer::new(run.clone(), name.to_string(), file);
+        let page_use = PageUse::read(page_count, &start);
+        let mut open = Open { writer, cursor, position, page_use };
+        let batch = open.next_batch();
+        self.append(&mut open, batch).await?;
+        // Without this segment, the next leader could not go on from the backup.
+        state.send_modify(|state| state.has_backup = true);
         Ok(Some(open))
     }
 
-    /// Completes the end of a batch. Returns that end.
-    fn close(&self, cursor_needs: u64, batch: &mut Batch) -> Position {
-        self.state.send_modify(|state| state.replay += batch.pages);
-        (batch.end.index, batch.end.replay) = (cursor_needs, self.state.borrow().replay);
-        batch.end
+    /// Checks that the last file that we wrote still exists. Without it, a restore cannot reach the
+    /// next segment.
+    async fn check_last_file(&self, open: &Open) -> Result<()> {
+        let Some(file) = open.writer.missing_file().await? else { return Ok(()) };
+        self.files.checked_directory().await?;
+        tracing::warn!(database = self.files.archive.database, file, "an archive has lost a file");
+        self.files.state.send_modify(|state| {
+            state.ask_for_check();
+        });
+        Ok(())
     }
 
-    fn note_written(&self, open: &mut Open, end: Position, has_hole: bool) {
+    /// Lists the files, while no merge changes them. Returns true if some are lost.
+    async fn has_lost_history(&self, run: &Run, open: &Open) -> Result<bool> {
+        let condition = Condition::of(run, &self.files.storage.list(&run.directory).await?);
+        let version = open.position.version;
+        // The time is read after the listing, so what has expired meanwhile is not missed.
+        let has_lost = condition.has_lost_history(version, self.files.start_ms());
+        if has_lost {
+            // An empty mount point has lost nothing.
+            self.files.checked_directory().await?;
+        }
+        self.files.state.send_modify(|state| state.has_backup = !has_lost);
+        Ok(has_lost)
+    }
+
+    /// Completes the end of a batch.
+    fn close(&self, cursor_needs: u64, batch: &mut Batch) {
+        let state = &self.files.state;
+        state.send_modify(|state| state.replay += batch.pages);
+        batch.end.index = cursor_needs;
+        batch.end.replay = state.borrow().replay;
+    }
+
+    fn note_written(&self, open: &mut Open, end: Position, page_use: Option<PageUse>) {
         open.position = end;
-        self.state.send_modify(|state| {
-            state.needs = state.needs.max(end.index);
-            state.has_hole |= has_hole;
-        });
+        open.page_use = page_use;
+        self.files.state.send_modify(|state| state.needs = state.needs.max(end.index));
     }
 
     async fn append(&self, open: &mut Open, batch: Batch) -> Result<()> {
@@ -217,12 +266,18 @@ impl Archiver {
     }
 
     async fn append_before(&self, open: &mut Open, index: u64, mut batch: Batch) -> Result<()> {
-        let (end, to) = (self.close(index, &mut batch), recipients(&self.member).await?);
-        let has_hole = self.has_lost_file(open).await?;
+        self.close(index, &mut batch);
+        let to = recipients(&self.files.member).await?;
+        self.check_last_file(open).await?;
+
+        let (end, page_use) = (batch.end, batch.page_use);
         open.writer.append(batch, &to).await?;
-        self.note_written(open, end, has_hole);
+        self.note_written(open, end, page_use);
+
+        open.writer.merge_nothing_before(self.files.start_ms());
         if let Err(error) = open.writer.merge(&to).await {
-            tracing::warn!(database = self.archive.database, %error, "cannot merge an archive's files");
+            let database = &self.files.archive.database;
+            tracing::warn!(database, %error, "cannot merge an archive's files");
         }
         Ok(())
     }
@@ -234,57 +289,108 @@ impl Archiver {
         stage: Stage,
         time: Option<u64>,
     ) -> Result<()> {
-        let (member, first) = (self.member.clone(), stage.parts[0]);
+        let (member, first) = (self.files.member.clone(), stage.parts[0]);
         if !before.is_empty() {
             self.append_before(open, first, before).await?;
         }
-        let mut batch = Batch::after(open.position);
+        let mut batch = open.next_batch();
         batch.note(&stage.header, &read_part(member.clone(), first).await?, time);
-        let (end, to) = (self.close(open.cursor.needs(), &mut batch), recipients(&member).await?);
+        self.close(open.cursor.needs(), &mut batch);
+        let to = recipients(&member).await?;
+        self.check_last_file(open).await?;
+
         let count = stage.parts.len();
         let parts =
             futures::stream::iter(stage.parts).then(move |index| read_part(member.clone(), index));
-        let has_hole = self.has_lost_file(open).await?;
         open.writer.append_parts(&batch, (count, parts.boxed()), &to).await?;
-        self.note_written(open, end, has_hole);
+        self.note_written(open, batch.end, batch.page_use);
         Ok(())
     }
 
-    /// Writes the new commits once a second, and when an operator asks.
-    async fn copy(&self, mut open: Open) -> Result<Ending> {
-        let (clock, mut changes) = (&self.member.env().clock, self.state.subscribe());
+    /// Writes the new commits once a second, and when it is asked to.
+    async fn copy(&self, run: &Run, mut open: Open) -> Result<Ending> {
+        let Upkeep { member, state, .. } = &self.files;
+        let mut changes = state.subscribe();
         loop {
-            let (began, next) = (clock.monotonic(), tokio::time::Instant::now() + EVERY);
-            let (asked, answered) = (self.state.borrow().asked, self.state.borrow().answered);
-            if let Some(ending) = self.catch_up(&mut open, asked > answered).await? {
+            let began = member.env().clock.monotonic();
+            let next = Instant::now() + EVERY;
+            let version_before = open.position.version;
+            let asked = state.borrow().asked;
+            state.send_modify(|state| state.tried = asked);
+
+            let marks = asked > state.borrow().answered;
+            if let Some(ending) = self.catch_up(&mut open, marks).await? {
                 return Ok(ending);
             }
-            self.state.send_modify(|state| {
-                (state.needs, state.version) = (open.cursor.needs(), Some(open.position.version));
-                (state.complete_at, state.answered, state.error) = (began, asked, None);
+            let checks_asked = state.borrow().checks_asked;
+            let checks = checks_asked > state.borrow().checks_done;
+            if checks && self.has_lost_history(run, &open).await? {
+                return Ok(Ending::Gap);
+            }
+            state.send_modify(|state| {
+                state.needs = open.cursor.needs();
+                state.version = Some(open.position.version);
+                state.complete_at = began;
+                state.answered = asked;
+                state.checks_done = checks_asked;
+                state.error = None;
             });
-            let is_asked = changes.wait_for(|state| state.asked > asked).map(drop);
-            let _ = tokio::time::timeout_at(next, is_asked).await;
+
+            let is_asked = changes.wait_for(ArchiveState::has_requests).map(drop);
+            let is_asked = tokio::time::timeout_at(next, is_asked).await.is_ok();
+            if !is_asked && open.position.version == version_before {
+                self.park(&mut open).await;
+            }
+        }
+    }
+
+    /// Waits until the database changes, or a request comes. One task watches all idle databases,
+    /// and releases the log for them.
+    async fn park(&self, open: &mut Open) {
+        let Upkeep { archive, state, .. } = &self.files;
+        let database = open.writer.database().to_owned();
+        let version = open.position.version;
+        let parked = Parked { database, version, quiet_until: None, has_changed: false };
+        state.send_modify(|state| state.parked = Some(parked));
+
+        let is_woken = |state: &ArchiveState| {
+            state.has_requests() || state.parked.as_ref().is_none_or(|it| it.has_changed)
+        };
+        drop(state.subscribe().wait_for(is_woken).await);
+
+        let mut quiet_until = None;
+        state.send_modify(|state| quiet_until = state.parked.take().and_then(|it| it.quiet_until));
+        if let Some(end) = quiet_until.filter(|end| end.index > open.cursor.needs()) {
+            open.cursor = Cursor::after(archive.id, end);
         }
     }
 
     /// Writes all applied commits. With `marks`, the archive also learns that there are no others.
     async fn catch_up(&self, open: &mut Open, marks: bool) -> Result<Option<Ending>> {
-        let asked_ms = self.now_ms();
+        let Upkeep { member, archive, state, .. } = &self.files;
+        let asked_ms = self.files.now_ms();
         if marks {
-            self.member.confirm_by_quorum().await?;
+            member.confirm_by_quorum().await?;
         }
-        let mut moment = Moment::now(&self.member, self.archive.id).await?;
-        let database = moment.database.take().map(|(snapshot, name)| (snapshot.point(), name));
-        if database.as_ref().is_some_and(|(point, _)| is_at(&open.position, *point))
-            && moment.staged_from.is_none()
-        {
-            open.cursor = Cursor::at(self.archive.id, &moment);
+        let mut moment = Moment::now(member, archive.id).await?;
+        let mut database = None;
+        let mut page_use = None;
+        if let Some((snapshot, name)) = moment.database.take() {
+            let point = snapshot.point();
+            if open.page_use.is_none() {
+                page_use =
+                    PageUse::read(point.page_count, &self.read_page_start(snapshot).await?.0);
+            }
+            if is_at(&open.position, point) && moment.staged_from.is_none() {
+                open.cursor = Cursor::at(archive.id, &moment);
+            }
+            database = Some((point, name));
         }
+
         let (mut batch, dropped_ms) = loop {
-            let (mut batch, range) =
-                (Batch::after(open.position), (self.state.borrow().needs, moment.end));
-            match open.cursor.read(&self.member, &mut batch, range, database.is_none()).await? {
+            let mut batch = open.next_batch();
+            let range = (state.borrow().needs, moment.end);
+            match open.cursor.read(member, &mut batch, range, database.is_none()).await? {
                 Pause::Full => self.append(open, batch).await?,
                 Pause::Large(stage, time) => self.append_large(open, batch, stage, time).await?,
                 Pause::End => break (batch, None),
@@ -292,24 +398,12 @@ impl Archiver {
             }
         };
         let Some((point, name)) = database else {
-            if open.cursor.has_skipped {
-                tracing::error!(
-                    database = self.archive.database,
-                    "an archive may lack the last commits before a drop"
-                );
-                self.state.send_modify(|state| state.gaps.push(asked_ms));
-            } else if let Some(ms) = dropped_ms {
-                batch.pass_time(ms);
-            }
-            if let Some(name) = &open.cursor.renamed {
-                open.writer.rename(name.to_string());
-            }
-            self.destination().await?;
-            open.writer.append_last(&batch, &recipients(&self.member).await?).await?;
+            self.append_last(open, batch, dropped_ms).await?;
             return Ok(Some(Ending::Dropped));
         };
-        let (is_whole, is_renamed) =
-            (is_at(&batch.end, point), name.as_str() != open.writer.database());
+
+        let is_whole = is_at(&batch.end, point);
+        let is_renamed = name.as_str() != open.writer.database();
         let marks = is_whole && (marks || is_renamed);
         if marks {
             batch.pass_time(asked_ms);
@@ -318,86 +412,40 @@ impl Archiver {
             self.append(open, batch).await?;
         }
         if !is_whole {
-            return Ok(Some(Ending::Broken { has_skipped: open.cursor.has_skipped }));
+            let has_skipped = open.cursor.has_skipped;
+            return Ok(Some(if has_skipped { Ending::Gap } else { Ending::OtherHistory }));
         }
+
         open.cursor.has_skipped = false;
+        open.page_use = open.page_use.or(page_use);
         if is_renamed {
             open.writer.rename(name.to_string());
-            let mut batch = Batch::after(open.position);
+            let mut batch = open.next_batch();
             batch.pass_time(asked_ms + 1);
             self.append(open, batch).await?;
         }
         Ok(None)
     }
 
-    /// Makes backups and removes old files, at the start and then while the database changes.
-    async fn keep_up(&self, run: &Run) {
-        let every = UPKEEP_EVERY.min(Duration::from_millis(self.archive.keep_ms / 4));
-        let (clock, mut seen, mut last) = (&self.member.env().clock, None, None);
-        loop {
-            tokio::time::sleep(EVERY).await;
-            let ArchiveState { version, replay, has_hole, upkeep_error, .. } =
-                self.state.borrow().clone();
-            let pages = self
-                .member
-                .catalog()
-                .by_id(self.archive.id)
-                .map_or(0, |it| it.applied().page_count);
-            let is_long = replay > REPLAY_MIN.max(REPLAY_PER_PAGE * u64::from(pages));
-            let paused = last.map_or(Duration::MAX, |at| clock.monotonic().saturating_sub(at));
-            let is_due = match upkeep_error {
-                Some(_) => paused >= UPKEEP_RETRY,
-                None => has_hole || version != seen && (paused >= every || is_long),
-            };
-            seen = version;
-            if version.is_some() && is_due {
-                self.state.send_modify(|state| state.has_hole = false);
-                let error = self.tidy(run, is_long).await.err().map(|error| format!("{error:#}"));
-                self.state.send_modify(|state| state.upkeep_error = error);
-                last = Some(clock.monotonic());
-            }
+    /// Ends the line of a database that was dropped or replaced at `dropped_ms`.
+    async fn append_last(
+        &self,
+        open: &mut Open,
+        mut batch: Batch,
+        dropped_ms: Option<u64>,
+    ) -> Result<()> {
+        let Upkeep { member, archive, state, .. } = &self.files;
+        if open.cursor.has_skipped {
+            let database = &archive.database;
+            tracing::error!(database, "an archive may lack the last commits before a drop");
+            state.send_modify(|state| state.add_gaps([self.files.now_ms()]));
+        } else if let Some(ms) = dropped_ms {
+            batch.pass_time(ms);
         }
-    }
-
-    async fn tidy(&self, run: &Run, is_replay_long: bool) -> Result<()> {
-        self.destination().await?;
-        let (now_ms, keep_ms) = (self.now_ms(), self.archive.keep_ms);
-        let line = Directory::list(run.directory.clone()).await?.lines().pop();
-        let last = line.as_ref().map(|line| line.last_version());
-        let is_old =
-            |(version, ms): (u64, u64)| Some(version) < last && now_ms.abs_diff(ms) > keep_ms / 4;
-        // A backup also cures a missing file.
-        if is_replay_long || line.and_then(|line| line.useful_backup()).is_none_or(is_old) {
-            let Moment { database, time_ms, .. } =
-                Moment::now(&self.member, self.archive.id).await?;
-            let Some(database) = database else { return Ok(()) };
-            self.back_up(run, database, time_ms).await?;
+        if let Some(name) = &open.cursor.renamed {
+            open.writer.rename(name.to_string());
         }
-        let gaps = Directory::expire(run.directory.clone(), now_ms, keep_ms).await?.gaps();
-        self.state.send_modify(|state| state.gaps = gaps.into_iter().map(began_ms).collect());
-        Ok(())
-    }
-
-    /// After a drop: waits until the kept time is over, and removes the files and the setting.
-    async fn wait_for_expiry(&self, place: Place) -> Result<()> {
-        let keep_ms = self.archive.keep_ms;
-        loop {
-            let left = Directory::expire(place.clone(), self.now_ms(), keep_ms).await?;
-            let line = left.lines().pop();
-            self.state.send_modify(|state| {
-                state.version = line.as_ref().map(|line| line.last_version());
-                (state.is_dropped, state.error, state.upkeep_error) = (true, None, None);
-                (state.needs, state.answered) = (u64::MAX, u64::MAX);
-            });
-            // A line that lacks its end may be another cluster's, so it stays.
-            let Some(line) = line.filter(|line| line.is_dropped()) else { break };
-            let left_ms = line.latest_ms().saturating_add(keep_ms).saturating_sub(self.now_ms());
-            let pause =
-                Duration::from_millis(if left_ms > 0 { left_ms } else { keep_ms.min(60_000) });
-            tokio::time::sleep(pause + EVERY).await;
-        }
-        // The next database with this name must inherit the setting first.
-        archives::follow_catalog(&self.member).await?;
-        Ok(archives::remove(&self.member, &self.archive).await?)
+        self.files.checked_directory().await?;
+        open.writer.append_last(&batch, &recipients(member).await?).await.map(drop)
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 
-use crate::member::{Member, STAMP_LEAD_MAX_MS};
+use crate::member::{AppliedEnd, Member, STAMP_LEAD_MAX_MS};
 use crate::raft::calls::CallError;
 use crate::raft::command::{Decoded, STAMP, decode};
 use crate::raft::messages::{Question, decode_entries, encode_entries_wanted};
@@ -146,9 +146,14 @@ impl Cursor {
     /// can say.
     pub(super) fn at(id: DatabaseId, moment: &Moment) -> Cursor {
         let index = moment.staged_from.unwrap_or(moment.end);
-        let ms = moment.time_ms + STAMP_LEAD_MAX_MS;
-        let stamp = Some(Stamp { term: moment.term, index, ms });
-        Cursor { stamp, ..Cursor::new(id, index) }
+        Cursor::after(id, AppliedEnd { index, term: moment.term, time_ms: moment.time_ms })
+    }
+
+    /// Like [`Cursor::at`], for a database without a large delta on its way.
+    pub(super) fn after(id: DatabaseId, end: AppliedEnd) -> Cursor {
+        let ms = end.time_ms + STAMP_LEAD_MAX_MS;
+        let stamp = Some(Stamp { term: end.term, index: end.index, ms });
+        Cursor { stamp, ..Cursor::new(id, end.index) }
     }
 
     /// Returns the index at which another cursor would have to begin.

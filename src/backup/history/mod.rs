@@ -3,15 +3,23 @@
 //! | file | content |
 //! |---|---|
 //! | `cursor` | finds the commits of one database in the log |
-//! | `archiver` | writes one archive: its commits, its backups, and their expiry |
+//! | `storage` | what the archives at one destination share |
+//! | `archiver` | writes the commits of one archive, and begins a new line after a gap |
+//! | `upkeep` | checks one archive, renews its files, and removes the expired ones |
 //! | `status` | lag, gaps and errors, for operators |
-//! | `watch` | each member's task: starts archivers, or asks the leader what they need of the log |
-//! | `requests` | what an operator asks for |
+//! | `watch` | each member's task: starts and wakes archivers, or asks the leader what they need of the log |
+//! | `waiting` | how a request waits for an archiver |
+//! | `settings` | turns archives and encryption on and off |
+//! | `requests` | what else an operator asks for |
 //!
 //! *Invariant*: no write waits for an archive. An archive that lacks commits says so.
 
 mod archiver;
 mod cursor;
 pub(crate) mod requests;
+pub(crate) mod settings;
 pub(crate) mod status;
+mod storage;
+mod upkeep;
+mod waiting;
 pub(crate) mod watch;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::member::{ArchiveState, Member};
+use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;
-use quire_base::millis;
+use quire_base::{DatabaseId, millis};
 
 /// Lag at which an archive is a concern.
 const LAG_MAX: Duration = Duration::from_secs(10);
@@ -16,6 +16,8 @@ const GAP_TOLD_FOR: Duration = Duration::from_secs(24 * 3600);
 
 #[derive(Serialize)]
 pub(crate) struct Status {
+    #[serde(skip)]
+    pub id: DatabaseId,
     pub database: String,
     pub destination: String,
     pub keep_seconds: u64,
@@ -27,55 +29,95 @@ pub(crate) struct Status {
     /// Milliseconds since 1970.
     pub gaps: Vec<u64>,
     pub error: Option<String>,
+    /// What `quire health` says about this archive.
+    pub concern: Option<String>,
+    /// True when the cluster's keys of today suffice to restore the newest version.
+    pub has_current_keys: bool,
+    #[serde(skip)]
+    pub keys: Option<String>,
+}
+
+/// What is wrong with an archive.
+enum Trouble {
+    Late { seconds: u64 },
+    Failing,
+    Gap { ms: u64 },
+}
+
+impl Trouble {
+    /// The worst has the lowest rank.
+    fn rank(&self) -> u8 {
+        match self {
+            Trouble::Late { .. } => 0,
+            Trouble::Failing => 1,
+            Trouble::Gap { .. } => 2,
+        }
+    }
+
+    fn describe(&self, database: &str) -> String {
+        let what = match self {
+            Trouble::Late { seconds } => format!("is {seconds} s behind"),
+            Trouble::Failing => "fails".to_owned(),
+            Trouble::Gap { ms } => format!("has a gap before {}", show_time(*ms)),
+        };
+        format!("the archive of {database} {what}")
+    }
+}
+
+fn lag(member: &Member, id: DatabaseId, state: &ArchiveState) -> Duration {
+    let applied = member.catalog().by_id(id).map(|store| store.applied().version);
+    if state.is_dropped || (state.version.is_some() && state.version == applied) {
+        return Duration::ZERO;
+    }
+    member.env().clock.monotonic().saturating_sub(state.complete_at)
+}
+
+fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trouble> {
+    let recent_ms = millis(member.env().clock.unix().saturating_sub(GAP_TOLD_FOR));
+    let lag = lag(member, id, state);
+    if lag > LAG_MAX {
+        Some(Trouble::Late { seconds: lag.as_secs() })
+    } else if state.error.is_some() || state.upkeep_error.is_some() {
+        Some(Trouble::Failing)
+    } else {
+        state.gaps.last().filter(|ms| **ms > recent_ms).map(|ms| Trouble::Gap { ms: *ms })
+    }
+}
+
+fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> Status {
+    // A run carries the mark of its gap for as long as its leader leads.
+    let since = member.env().clock.unix().saturating_sub(state.keep.max(GAP_TOLD_FOR));
+    Status {
+        id,
+        database: state.database.clone(),
+        destination,
+        keep_seconds: state.keep.as_secs(),
+        version: state.version,
+        lag_seconds: lag(member, id, state).as_secs_f64(),
+        is_dropped: state.is_dropped,
+        gaps: state.gaps.iter().copied().filter(|ms| *ms > millis(since)).collect(),
+        error: state.error.clone().or_else(|| state.upkeep_error.clone()),
+        concern: trouble(member, id, state).map(|it| it.describe(&state.database)),
+        has_current_keys: state.keys.as_ref() == Some(&state.wanted_keys),
+        keys: state.keys.clone(),
+    }
 }
 
 /// Returns none on a follower.
 pub(crate) fn all(member: &Member) -> Vec<Status> {
-    let (states, now) = (member.archiving().states.lock().clone(), member.env().clock.monotonic());
-    let mut all = Vec::new();
-    for ((id, destination), state) in states {
-        let ArchiveState {
-            database,
-            keep,
-            version,
-            complete_at,
-            is_dropped,
-            gaps,
-            error,
-            upkeep_error,
-            ..
-        } = state.borrow().clone();
-        let applied = member.catalog().by_id(id).map(|store| store.applied().version);
-        let is_complete = is_dropped || version.is_some() && version == applied;
-        let lag = if is_complete { Duration::ZERO } else { now.saturating_sub(complete_at) };
-        let (keep_seconds, lag_seconds, error) =
-            (keep.as_secs(), lag.as_secs_f64(), error.or(upkeep_error));
-        all.push(Status {
-            database,
-            destination,
-            keep_seconds,
-            version,
-            lag_seconds,
-            is_dropped,
-            gaps,
-            error,
-        });
-    }
-    all
+    let states = member.archiving().states.lock().clone();
+    states.into_iter().map(|(key, state)| status(member, key, &state.borrow())).collect()
 }
 
 /// Any user may read a concern, so it has neither the destination nor the error.
 pub(super) fn concern(member: &Member) -> Option<String> {
-    let recent = millis(member.env().clock.unix().saturating_sub(GAP_TOLD_FOR));
-    let mut all = all(member);
-    all.sort_by_key(|it| it.database.starts_with('_'));
-    let late = all.iter().find(|it| it.lag_seconds > LAG_MAX.as_secs_f64());
-    let late = late.map(|it| (it, format!("is {:.0} s behind", it.lag_seconds)));
-    let failing = || all.iter().find(|it| it.error.is_some()).map(|it| (it, "fails".to_owned()));
-    let has_gap = |it: &Status| {
-        Some(format!("has a gap before {}", show_time(*it.gaps.last().filter(|ms| **ms > recent)?)))
-    };
-    let (status, what) =
-        late.or_else(failing).or_else(|| all.iter().find_map(|it| Some((it, has_gap(it)?))))?;
-    Some(format!("the archive of {} {what}: see `quire archive status`", status.database))
+    let states = member.archiving().states.lock();
+    let troubles = states.iter().filter_map(|((id, _), state)| {
+        let state = state.borrow();
+        Some((trouble(member, *id, &state)?, state.database.clone()))
+    });
+    // Of equal troubles, that of a user's database says more than that of `_quire`.
+    let (trouble, database) =
+        troubles.min_by_key(|(trouble, database)| (trouble.rank(), database.starts_with('_')))?;
+    Some(format!("{}: see `quire archive status`", trouble.describe(&database)))
 }

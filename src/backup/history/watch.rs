@@ -1,5 +1,6 @@
-//! Each member's task for the archives. On the leader it runs an archiver for each. A follower asks
-//! the leader what they still need of the log, because it may be the next to lead.
+//! Each member's task for the archives. On the leader it runs an archiver for each, and wakes
+//! those of idle databases. A follower asks the leader what they still need of the log, because it
+//! may be the next to lead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +13,19 @@ use tokio::sync::watch;
 
 use super::archiver::Archiver;
 use super::status;
+use super::storage::Storage;
+use super::upkeep::Upkeep;
+use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive};
-use crate::member::{ArchiveKey, ArchiveState, Concern, Member};
+use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
-use quire_base::DatabaseName;
+use quire_base::{DatabaseId, DatabaseName, millis};
 
 const LOOK: Duration = Duration::from_millis(250);
+
+/// Databases that are looked at while the state machine waits.
+const WATCHED_AT_ONCE: usize = 256;
 
 /// Time limit of a member's answer.
 pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -28,34 +35,42 @@ struct Running {
     term: u64,
     keep_ms: u64,
     since: u64,
+    storage: Arc<Storage>,
     _task: RemoteHandle<()>,
 }
 
 /// Runs until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
-    let (mut all, mut seen, mut running) = (Vec::new(), None, BTreeMap::new());
+    let mut all = Vec::new();
+    let mut keys = String::new();
+    let mut seen = None;
+    let mut running = BTreeMap::new();
     loop {
         let (catalog, term) = (member.catalog(), member.leading_term().ok());
         let system =
             catalog.by_name(&DatabaseName::system()).map(|it| (it.id(), it.applied().version));
         let now = Some((system, catalog.last_change(), catalog.count(), term));
-        if seen != now
-            && let Ok(listed) = archives::list(&member).await
-        {
-            member.archiving().turn(!listed.is_empty());
-            all = listed;
-            if all.is_empty() || term.is_none() || archives::follow_catalog(&member).await.is_ok() {
-                seen = now;
+        if seen != now {
+            if let Ok(listed) = archives::list(&member).await {
+                member.archiving().turn(!listed.is_empty());
+                all = listed;
+                if term.is_none() || archives::follow_catalog(&member).await.is_ok() {
+                    seen = now;
+                }
             }
+            match recipients(&member).await {
+                Ok(recipients) => keys = recipients.fingerprint().to_owned(),
+                Err(_) => seen = None,
+            }
+            run_archivers(&member, &mut running, &all, &keys, term);
         }
-        run_archivers(&member, &mut running, &all, term);
+
         match term {
             _ if all.is_empty() => member.concerns().report(Concern::Archive, None),
             Some(_) => {
-                let states = member.archiving().states.lock().clone();
-                member
-                    .archiving()
-                    .set_needs(states.values().map(|it| it.borrow().needs).min().unwrap_or(0));
+                let of = member.clone();
+                // It waits for the lock of the state machine.
+                member.env().executor.blocking(move || watch_idle_databases(&of)).await;
                 member.concerns().report(Concern::Archive, status::concern(&member));
             }
             None => ask_leader(&member).await,
@@ -64,10 +79,12 @@ pub(crate) async fn keep(member: Arc<Member>) {
     }
 }
 
+/// `keys` is the fingerprint of the cluster's public keys.
 fn run_archivers(
     member: &Arc<Member>,
     running: &mut BTreeMap<ArchiveKey, Running>,
     all: &[Archive],
+    keys: &str,
     term: Option<u64>,
 ) {
     let wanted: BTreeMap<_, _> =
@@ -79,6 +96,9 @@ fn run_archivers(
     let mut states = member.archiving().states.lock();
     states.retain(|key, _| running.contains_key(key));
     let Some(term) = term else { return };
+
+    let mut storages: BTreeMap<String, Arc<Storage>> =
+        running.iter().map(|((_, to), it)| (to.clone(), it.storage.clone())).collect();
     for (key, archive) in wanted {
         let state = states.entry(key.clone()).or_insert_with(|| {
             let (needs, complete_at) = (member.archiving().needs(), member.env().clock.monotonic());
@@ -95,16 +115,66 @@ fn run_archivers(
         });
         state.send_if_modified(|state| {
             state.database.clone_from(&archive.database);
-            false
+            let has_new_keys = state.wanted_keys != keys;
+            keys.clone_into(&mut state.wanted_keys);
+            has_new_keys
         });
+
         running.entry(key).or_insert_with(|| {
-            let archiver =
-                Archiver { member: member.clone(), archive: archive.clone(), state: state.clone() };
-            let (task, _task) = archiver.run().remote_handle();
+            let storage = storages.entry(archive.destination.clone());
+            let storage = storage.or_insert_with_key(|to| Arc::new(Storage::new(to.clone())));
+            let files = Upkeep {
+                member: member.clone(),
+                archive: archive.clone(),
+                state: state.clone(),
+                storage: storage.clone(),
+            };
+            let (task, _task) = Archiver { files }.run().remote_handle();
             quire_base::spawn(task);
-            Running { term, keep_ms: archive.keep_ms, since: archive.since, _task }
+            let Archive { keep_ms, since, .. } = *archive;
+            Running { term, keep_ms, since, storage: storage.clone(), _task }
         });
     }
+}
+
+/// Wakes the parked archivers of databases that have changed. For the others, it notes that the log
+/// has nothing for them. Then it releases the log that no archive needs.
+fn watch_idle_databases(member: &Member) {
+    let states = member.archiving().states.lock();
+    let all: Vec<_> = states.iter().map(|((id, _), state)| (*id, state.clone())).collect();
+    drop(states);
+
+    for some in all.chunks(WATCHED_AT_ONCE) {
+        // Nothing is applied meanwhile.
+        let applied = member.catalog().applied();
+        let (index, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
+        let end = AppliedEnd { index, term, time_ms: millis(member.env().clock.unix()) };
+        let now = member.env().clock.monotonic();
+
+        for (id, state) in some {
+            state.send_if_modified(|state| {
+                let Some(parked) = state.parked.as_mut().filter(|it| !it.has_changed) else {
+                    return false;
+                };
+                parked.has_changed = has_changed(member, *id, parked);
+                if !parked.has_changed {
+                    parked.quiet_until = Some(end);
+                    state.needs = state.needs.max(end.index);
+                    state.complete_at = now;
+                }
+                parked.has_changed
+            });
+        }
+    }
+    let needs = all.iter().map(|(_, state)| state.borrow().needs).min();
+    member.archiving().set_needs(needs.unwrap_or(0));
+}
+
+fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
+    let Some(store) = member.catalog().by_id(id) else { return true };
+    store.stage().is_some()
+        || store.applied().version != parked.version
+        || store.name().as_str() != parked.database
 }
 
 /// Answers [`Inquiry::Archive`].

@@ -90,7 +90,15 @@ fn own() -> Vec<(&'static str, Vec<Operation>)> {
                 delete(archives::turn_off),
             ],
         ),
-        ("/archives", vec![get(archives::list)]),
+        (
+            "/archives",
+            vec![
+                get(archives::list),
+                put(archives::turn_all_on),
+                post(archives::flush_all),
+                delete(archives::turn_all_off),
+            ],
+        ),
         ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),
         ("/schedules", vec![get(admin::list_schedules)]),
         ("/caller", vec![get(admin::describe_caller)]),

@@ -25,7 +25,7 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 pub struct Run {
     pub directory: Place,
     pub id: u64,
-    link: Link,
+    pub(super) link: Link,
 }
 
 impl Run {
@@ -101,6 +101,14 @@ impl Writer {
     pub fn rename(&mut self, database: String) {
         self.database = database;
         self.kept.clear();
+    }
+
+    /// Keeps commits from before `start_ms` out of later merges. A merged file is a new one, so it
+    /// would bring back commits that have expired.
+    #[doc(hidden)]
+    pub fn merge_nothing_before(&mut self, start_ms: u64) {
+        let old = self.kept.iter().take_while(|it| it.batch.earliest_ms < start_ms).count();
+        self.kept.drain(..old);
     }
 
     /// Returns the name of the last file if that is gone, as after a change of the mounted storage.

@@ -5,19 +5,36 @@ use serde_json::json;
 
 use super::admin::act;
 use crate::access::Need;
-use crate::backup::history::requests;
+use crate::backup::history::requests::{self, Details};
+use crate::backup::history::settings::{self, Wish};
 use crate::member::archives;
-use crate::server::http::problem::{Answer, json};
+use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_backup::owner::cluster_name;
-use quire_base::Permission;
+use quire_base::{DatabaseName, Permission};
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
+    let (member, only) = (call.member(), call.option("database"));
     call.at_leader(|| async {
-        Ok(json(&json!({ "archives": requests::statuses(call.member()).await? })))
+        let statuses = requests::statuses(member, only).await?;
+        let mut rules = Vec::new();
+        for (pattern, target) in archives::rules(member).await?.0 {
+            let (destination, keep_seconds) =
+                target.map(|it| (it.destination, it.keep_ms / 1000)).unzip();
+            rules.push(
+                json!({ "pattern": pattern, "destination": destination, "keep_seconds": keep_seconds }),
+            );
+        }
+        let cluster = cluster_name(member.network().cluster());
+        Ok(json(&json!({ "archives": statuses, "rules": rules, "cluster": cluster })))
     })
     .await
+}
+
+fn audit_line(what: &str, wish: &Wish) -> String {
+    let keep = wish.keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
+    format!("archive {what} to {}{keep}", wish.destination)
 }
 
 pub(super) async fn turn_on(call: HttpRequest) -> Answer {
@@ -29,38 +46,84 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     }
     call.client.require(Need::ADMIN).await?;
     let (name, Setting { destination, keep_seconds }) = (call.database()?, call.read_json().await?);
-    let add = || async {
-        Ok(
-            json!({ "warning": requests::turn_on(call.member(), &name, &destination, keep_seconds).await? }),
-        )
-    };
-    let keep = keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
-    act(&call, format!("archive {name} to {destination}{keep}"), add).await
+    let wish = Wish { destination, keep_seconds, keeps_history: call.flag("keep_history")? };
+    let add = || settings::turn_on(call.member(), &name, &wish);
+    act(&call, audit_line(name.as_str(), &wish), add).await
+}
+
+pub(super) async fn turn_all_on(call: HttpRequest) -> Answer {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Rule {
+        destination: String,
+        keep_seconds: Option<u64>,
+        #[serde(default)]
+        except: Vec<String>,
+    }
+    call.client.require(Need::ADMIN).await?;
+    let Rule { destination, keep_seconds, except } = call.read_json().await?;
+    let except = except.iter().map(|name| DatabaseName::new(name)).collect::<Result<Vec<_>, _>>();
+    let except = except.map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+
+    let wish = Wish { destination, keep_seconds, keeps_history: call.flag("keep_history")? };
+    let add = || settings::turn_all_on(call.member(), &wish, &except);
+    act(&call, audit_line("all databases", &wish), add).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
     let name = call.database()?;
     let remove =
-        || async { Ok(json!({ "warning": requests::turn_off(call.member(), &name).await? })) };
+        || async { Ok(json!({ "warning": settings::turn_off(call.member(), &name).await? })) };
     act(&call, format!("end the archive of {name}"), remove).await
 }
 
-pub(super) async fn flush(call: HttpRequest) -> Answer {
+pub(super) async fn turn_all_off(call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
+    let remove =
+        || async { Ok(json!({ "warning": settings::turn_all_off(call.member()).await? })) };
+    act(&call, "end all archives".to_owned(), remove).await
+}
+
+/// Returns the database of the path, if the client may read its history.
+async fn admit_reader(call: &HttpRequest) -> Result<DatabaseName, Problem> {
+    let system = DatabaseName::system();
+    if call.database_text() == system.as_str() {
+        call.client.require(Need::ADMIN).await?;
+        return Ok(system);
+    }
     call.client.require(Need::On(call.database_text(), Permission::Admin)).await?;
-    let (name, member) = (call.database()?, call.member());
-    call.at_leader(|| async {
-        let destinations = requests::flush(member, &name).await?;
-        Ok(json(&json!({ "destinations": destinations, "cluster": cluster_name(member.network().cluster()) })))
-    })
-    .await
+    call.database()
+}
+
+fn flushed(call: &HttpRequest, destinations: &[String]) -> Answer {
+    let cluster = cluster_name(call.member().network().cluster());
+    Ok(json(&json!({ "destinations": destinations, "cluster": cluster })))
+}
+
+pub(super) async fn flush(call: HttpRequest) -> Answer {
+    let name = admit_reader(&call).await?;
+    call.at_leader(|| async { flushed(&call, &requests::flush(call.member(), &name).await?) }).await
+}
+
+pub(super) async fn flush_all(call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
+    call.at_leader(|| async { flushed(&call, &requests::flush_every(call.member()).await?) }).await
 }
 
 pub(super) async fn describe(call: HttpRequest) -> Answer {
-    call.client.require(Need::On(call.database_text(), Permission::Admin)).await?;
-    let name = call.database()?;
-    call.at_leader(|| async { Ok(json(&json!(requests::summary(call.member(), &name).await?))) })
-        .await
+    let name = admit_reader(&call).await?;
+    let details = if !call.flag("details")? {
+        Details::None
+    } else if call.client.has(Need::ADMIN) {
+        Details::All
+    } else {
+        Details::OfCurrentDatabase
+    };
+    call.at_leader(|| async {
+        Ok(json(&json!(requests::describe(call.member(), &name, details).await?)))
+    })
+    .await
 }
 
 pub(super) async fn list_keys(call: HttpRequest) -> Answer {
@@ -82,5 +145,5 @@ pub(super) async fn set_keys(call: HttpRequest) -> Answer {
     let Keys { recipients } = call.read_json().await?;
     // A wrong key may be a private one, so the log gets none.
     let line = format!("encrypt backups and archives for {} keys", recipients.len());
-    act(&call, line, || requests::encrypt(call.member(), &recipients)).await
+    act(&call, line, || settings::encrypt(call.member(), &recipients)).await
 }

@@ -1,0 +1,162 @@
+//! What the leader finds when it looks at the files of its own run, and at the place around them.
+//!
+//! *Invariant*: a [`Condition`] comes from one listing, and reads no file.
+
+use anyhow::Result;
+use futures::future::BoxFuture;
+
+use super::directory::{Directory, Line, Piece, check_mark, renew_mark};
+use super::name::Link;
+use super::summary::spans;
+use super::writer::Run;
+use crate::encryption::Recipients;
+use crate::place::{Place, PlaceError};
+
+/// The line that a run writes, as a listing shows it.
+pub struct Condition {
+    /// `None` if no file of it is left.
+    line: Option<Line>,
+}
+
+fn run_of(piece: &Piece) -> u64 {
+    piece.file.name.run
+}
+
+fn time_of(piece: &Piece) -> u64 {
+    piece.file.name.latest_ms
+}
+
+/// Returns the line that leads to the last file of the run `id`, without later runs.
+fn line_of(lines: &[Line], id: u64) -> Option<Line> {
+    let with_run = lines.iter().filter(|line| line.pieces.iter().any(|it| run_of(it) == id));
+    // After a fork, the other line has only the start of the run.
+    let mut line = with_run.min_by_key(|line| line.pieces.iter().map(run_of).max())?.clone();
+    line.pieces.retain(|it| run_of(it) <= id);
+    Some(line)
+}
+
+impl Condition {
+    pub fn of(run: &Run, listed: &Directory) -> Condition {
+        let lines = listed.lines();
+        let line = line_of(&lines, run.id).or_else(|| match run.link {
+            // A run of an idle database has no file yet.
+            Link::Continues(before) => line_of(&lines, before),
+            Link::Follows(_) | Link::Gap(_) => None,
+        });
+
+        Condition { line }
+    }
+
+    /// True when a backup and the segments after it lead to `version`.
+    pub fn can_restore(&self, version: u64) -> bool {
+        let spans = self.line.as_ref().map(spans).unwrap_or_default();
+        spans.iter().any(|span| (span.first_version..=span.last_version).contains(&version))
+    }
+
+    /// True when files are missing that a restore to a time from `start_ms` on needs. The run has
+    /// written all commits up to `version`.
+    pub fn has_lost_history(&self, version: u64, start_ms: u64) -> bool {
+        let Some(line) = self.line.as_ref().filter(|_| self.can_restore(version)) else {
+            return true;
+        };
+
+        // Each span but the first begins after a hole. A backup may be ahead of the segments.
+        let mut later_spans = spans(line).into_iter().skip(1);
+        let has_hole = later_spans.any(|it| it.first_version <= version && it.first_ms > start_ms);
+
+        // Expiry leaves no commit of the kept time without a backup before it.
+        let lacks_first_backup = line.backups().next().is_some_and(|first| {
+            let kept_time = start_ms..time_of(first);
+            let mut commits = line.segments().filter(|it| it.file.name.from < it.to);
+            commits.any(|it| it.to <= first.to && kept_time.contains(&time_of(it)))
+        });
+        has_hole || lacks_first_backup
+    }
+
+    /// Returns the version and the time of the backup from which a restore of the end would begin.
+    pub fn newest_backup(&self) -> Option<(u64, u64)> {
+        self.backup().map(|backup| (backup.to, time_of(backup)))
+    }
+
+    fn backup(&self) -> Option<&Piece> {
+        self.line.as_ref()?.backups().next_back()
+    }
+
+    fn segment(&self) -> Option<&Piece> {
+        self.line.as_ref()?.segments().max_by_key(|it| (it.to, time_of(it)))
+    }
+
+    /// Returns the age of the newest version's backup. A clock may have been set back, so this is
+    /// the distance to the nearest one.
+    pub fn backup_age_ms(&self, now_ms: u64) -> Option<u64> {
+        let version = self.backup()?.to;
+        let backups = self.line.as_ref()?.backups().filter(|it| it.to == version);
+        backups.map(|it| now_ms.abs_diff(time_of(it))).min()
+    }
+
+    /// Like [`Condition::backup_age_ms`], for the segments that end with the newest version.
+    pub fn segment_age_ms(&self, now_ms: u64) -> Option<u64> {
+        let version = self.segment()?.to;
+        let segments = self.line.as_ref()?.segments().filter(|it| it.to == version);
+        segments.map(|it| now_ms.abs_diff(time_of(it))).min()
+    }
+
+    /// True when the newest backup was written for these keys. This reads its first bytes.
+    pub fn is_backup_for<'a>(&'a self, keys: &'a Recipients) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(is_for(self.backup(), keys))
+    }
+
+    /// The same for the newest segment.
+    pub fn is_segment_for<'a>(&'a self, keys: &'a Recipients) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(is_for(self.segment(), keys))
+    }
+}
+
+async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
+    let Some(Piece { file, .. }) = piece else { return Ok(false) };
+    if keys.is_empty() || !file.name.is_encrypted {
+        return Ok(keys.is_empty() && !file.name.is_encrypted);
+    }
+    match keys.are_those_of(&file.place, file.bytes).await {
+        Err(error) if PlaceError::is_missing(&error) => Ok(false),
+        checked => checked,
+    }
+}
+
+/// Fails if `place` may be a mount point without its storage. If only the mark is gone, and the
+/// archive's `directory` is there, this writes the mark again.
+pub fn check_storage<'a>(place: &'a Place, directory: &'a Place) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        match check_mark(place).await {
+            Err(error) if !error.is::<PlaceError>() && directory.is_directory().await? => {
+                renew_mark(place).await
+            }
+            checked => checked,
+        }
+    })
+}
+
+/// A file that one member writes, so that the others can show that they have the same storage.
+pub struct Witness(Place);
+
+impl Witness {
+    pub fn at(place: &Place, number: u64) -> Witness {
+        Witness(place.join(&format!(".quire-probe-{number:x}")))
+    }
+
+    pub fn write(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let mut upload = self.0.create().await?;
+            upload.write("A test of `quire archive on`.\n".into()).await?;
+            upload.finish().await
+        })
+    }
+
+    pub fn is_there(&self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move { Ok(self.0.size().await?.is_some()) })
+    }
+
+    pub fn remove(&self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(self.0.remove())
+    }
+}

@@ -1,0 +1,381 @@
+//! On the leader: turns archives and encryption on and off.
+//!
+//! *Invariant*: an archive begins only at a destination that the members share. A shorter kept time
+//! needs no write to the destination, because it is the cure for a full one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::waiting::{LOOK, flush_all, listed, named, refuse, running, while_leading};
+use super::watch::ANSWER_MAX;
+use crate::backup::schedule::{check_destination, test_destination, test_sharing};
+use crate::member::archives::{self, ALL, Archive, Edit, Rules, Settings, Target};
+use crate::member::{Failure, Member};
+use crate::raft::calls::CallError;
+use crate::raft::messages::Inquiry;
+use quire_backup::encryption::Recipients;
+use quire_backup::history::{Directory, directory_of, mark, spans};
+use quire_backup::owner::cluster_name;
+use quire_backup::{Place, destination};
+use quire_base::{DatabaseId, DatabaseName, NodeId, limits, millis};
+
+/// The time that an archive keeps, in seconds: from one to that of a hundred years.
+const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
+const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
+
+/// Databases that a warning names.
+const NAMED_MAX: usize = 5;
+
+/// What an operator asks for.
+pub(crate) struct Wish {
+    pub destination: String,
+    /// Without it, an archive that is on keeps its time.
+    pub keep_seconds: Option<u64>,
+    /// If history would be removed, nothing is changed.
+    pub keeps_history: bool,
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Outcome {
+    warning: Option<String>,
+    /// Only with [`Wish::keeps_history`]: nothing was changed, because the archive has a history of
+    /// this length, and would keep less.
+    kept_seconds: Option<u64>,
+}
+
+impl Outcome {
+    fn unchanged(kept_ms: u64) -> Outcome {
+        Outcome { warning: None, kept_seconds: Some(kept_ms.div_ceil(1000)) }
+    }
+}
+
+/// A wish that is valid.
+struct Setting {
+    /// In the spelling that the cluster knows already, if it does.
+    destination: String,
+    keep_ms: Option<u64>,
+}
+
+impl Setting {
+    async fn check(wish: &Wish, all: &[Archive]) -> Result<Setting, Failure> {
+        let Wish { destination: to, keep_seconds, .. } = wish;
+        check_destination(to)?;
+        if keep_seconds.is_some_and(|seconds| !KEEP.contains(&seconds)) {
+            return refuse("an archive keeps from one second to 100 years");
+        }
+        let known: BTreeSet<&String> = all.iter().map(|it| &it.destination).collect();
+        let texts = known.iter().map(|it| it.to_string()).collect();
+        let same = destination::find_same(to, texts).await;
+        let found = known.into_iter().zip(same).find(|(_, is_same)| *is_same);
+        let destination = found.map_or_else(|| destination::plain(to), |(known, _)| known.clone());
+        Ok(Setting { destination, keep_ms: keep_seconds.map(|seconds| seconds * 1000) })
+    }
+
+    /// `kept_ms` is the time that is kept now.
+    fn target(&self, kept_ms: Option<u64>) -> Target {
+        let keep_ms = self.keep_ms.or(kept_ms).unwrap_or(KEEP_DEFAULT_MS);
+        Target { destination: self.destination.clone(), keep_ms }
+    }
+
+    /// Returns the longest time that one of `archives` keeps, if this setting shortens it.
+    fn shortened_ms<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Option<u64> {
+        let here = archives.filter(|it| it.destination == self.destination);
+        let longest_ms = here.map(|it| it.keep_ms).max()?;
+        (self.keep_ms? < longest_ms).then_some(longest_ms)
+    }
+
+    /// Returns the age of the files that the database `id` has left at the destination, if that is
+    /// above `keep_ms`. They have stayed since its archive was turned off, and would expire now.
+    async fn age_of_old_files(
+        &self,
+        member: &Member,
+        id: DatabaseId,
+        keep_ms: u64,
+    ) -> Result<Option<u64>, Failure> {
+        let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+        let list = async {
+            let place = Place::parse(&self.destination).await?;
+            Directory::list(directory_of(&place, &cluster, id)).await
+        };
+        let lines = list.await.or_else(|error| refuse(format!("{error:#}")))?.lines();
+        let oldest_ms = lines.iter().flat_map(spans).map(|span| span.first_ms).min();
+        let now_ms = millis(member.env().clock.unix());
+        Ok(oldest_ms.map(|ms| now_ms.saturating_sub(ms)).filter(|age_ms| *age_ms > keep_ms))
+    }
+
+    /// Returns the edits that give the kept time to those of `archives` at this destination.
+    fn change_times<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<Edit> {
+        let Some(keep_ms) = self.keep_ms else { return Vec::new() };
+        let mut edits = Vec::new();
+        let mut is_shorter = false;
+        for archive in archives.filter(|it| it.destination == self.destination) {
+            is_shorter |= keep_ms < archive.keep_ms;
+            if archive.keep_ms != keep_ms && !archive.is_system() {
+                let database = archive.database.clone();
+                edits.push(Edit::Put { id: archive.id, database, target: self.target(None) });
+            }
+        }
+        if is_shorter {
+            edits.push(Edit::ShortenSystem { destination: self.destination.clone() });
+        }
+        edits
+    }
+
+    /// Fails unless the members can use the destination, and see each other's files there. Gives it
+    /// its mark. Returns the edit that a missing mark calls for.
+    async fn prepare(&self, member: &Arc<Member>) -> Result<Option<Edit>, Failure> {
+        test_destination(member, &self.destination).await?;
+        test_sharing(member, &self.destination).await?;
+        let marked = async { mark(&Place::parse(&self.destination).await?).await };
+        let is_new = marked.await.or_else(|error| refuse(format!("{error:#}")))?;
+        Ok(is_new.then(|| Edit::BeginAgain { destination: self.destination.clone() }))
+    }
+}
+
+/// Returns the other members that do not say that they know archives, with the reason.
+async fn doubtful_members(member: &Member) -> Vec<(NodeId, CallError)> {
+    let mut found = Vec::new();
+    for other in member.core().view().members.into_iter().filter(|it| it.id != member.id()) {
+        let asked =
+            member.network().inquire(other.id, &other.address, Inquiry::Archive, ANSWER_MAX);
+        found.extend(asked.await.err().map(|error| (other.id, error)));
+    }
+    found
+}
+
+/// Returns a warning about the members that may not go on with an archive when they lead.
+async fn warn_of_members(member: &Member) -> Option<String> {
+    let doubtful = doubtful_members(member).await;
+    let earlier = doubtful.iter().find(|(_, why)| matches!(why, CallError::Refused(_)));
+    if let Some((id, _)) = earlier {
+        return Some(format!(
+            "node {id} runs an earlier version of quire: while it leads, the archive waits for its \
+             upgrade"
+        ));
+    }
+    let (id, _) = doubtful.first()?;
+    Some(format!(
+        "node {id} does not answer, so it may not see the place: repeat this command when it is back"
+    ))
+}
+
+fn exists(member: &Member, archive: &Archive) -> bool {
+    member.catalog().by_id(archive.id).is_some()
+}
+
+pub(crate) async fn turn_on(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+    wish: &Wish,
+) -> Result<Outcome, Failure> {
+    let all = listed(member).await?;
+    let setting = Setting::check(wish, &all).await?;
+    let id = member.existing(name).await?.id();
+    // The databases that this one has replaced are part of its history.
+    let has_name = |it: &&Archive| it.database == name.as_str();
+    let is_on = is_on_at(&all, id, &setting.destination)?;
+
+    let shortened_ms = setting.shortened_ms(all.iter().filter(has_name));
+    if let Some(kept_ms) = shortened_ms.filter(|_| wish.keeps_history) {
+        return Ok(Outcome::unchanged(kept_ms));
+    }
+    let only_shortens = is_on && shortened_ms.is_some();
+    let restart = if only_shortens { None } else { setting.prepare(member).await? };
+
+    let rules = archives::rules(member).await?;
+    let of_rule = rules.targets().find(|it| it.destination == setting.destination);
+    let target = setting.target(of_rule.map(|it| it.keep_ms));
+    if wish.keeps_history
+        && !is_on
+        && let Some(age_ms) = setting.age_of_old_files(member, id, target.keep_ms).await?
+    {
+        return Ok(Outcome::unchanged(age_ms));
+    }
+
+    let mut settings = Settings::lock(member).await?;
+    let mut edits = Vec::from_iter(restart);
+    // Another request may have come first.
+    if !is_on_at(&settings.archives, id, &setting.destination)? {
+        check_room(member, &settings, name)?;
+        edits.push(Edit::Put { id, database: name.to_string(), target });
+        edits.push(Edit::RemoveRule { pattern: name.to_string() });
+    }
+    edits.extend(setting.change_times(settings.archives.iter().filter(has_name)));
+    settings.edit(edits).await?;
+    drop(settings);
+    Ok(Outcome { warning: warn_of_members(member).await, ..Outcome::default() })
+}
+
+/// Fails if the database `id` has an archive at another destination.
+fn is_on_at(all: &[Archive], id: DatabaseId, destination: &str) -> Result<bool, Failure> {
+    match all.iter().find(|it| it.id == id) {
+        Some(Archive { database, destination: other, .. }) if other != destination => {
+            refuse(format!("{database} is archived to {other}: turn that off first"))
+        }
+        own => Ok(own.is_some()),
+    }
+}
+
+/// Limits the archives that are turned on one by one. Those of dropped databases expire by
+/// themselves, and `limits.databases` limits those of a rule.
+fn check_room(
+    member: &Member,
+    settings: &Settings<'_>,
+    name: &DatabaseName,
+) -> Result<(), Failure> {
+    if settings.rules.targets().next().is_some() {
+        return Ok(());
+    }
+    let own = settings.archives.iter().filter(|it| !it.is_system() && exists(member, it));
+    if own.count() < limits::ARCHIVES_MAX {
+        return Ok(());
+    }
+    refuse(format!(
+        "there are too many archives to add one for {name}: use `quire archive on --all`"
+    ))
+}
+
+/// Archives each database, also later ones, but none with a name in `except`.
+pub(crate) async fn turn_all_on(
+    member: &Arc<Member>,
+    wish: &Wish,
+    except: &[DatabaseName],
+) -> Result<Outcome, Failure> {
+    let all = listed(member).await?;
+    let setting = Setting::check(wish, &all).await?;
+    let kept_ms = kept_for_all(&archives::rules(member).await?, &setting.destination)?;
+    let target = setting.target(kept_ms);
+
+    let shortened_ms = setting.shortened_ms(all.iter());
+    if let Some(kept_ms) = shortened_ms.filter(|_| wish.keeps_history) {
+        return Ok(Outcome::unchanged(kept_ms));
+    }
+    let only_shortens = kept_ms.is_some() && shortened_ms.is_some();
+    let restart = if only_shortens { None } else { setting.prepare(member).await? };
+
+    // The history of the node's own database is as long as that of any other at its place.
+    let system = member.catalog().by_name(&DatabaseName::system());
+    let is_unused = all.iter().all(|it| it.destination != setting.destination);
+    if let Some(system) = system.as_ref().filter(|_| wish.keeps_history && is_unused)
+        && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
+    {
+        return Ok(Outcome::unchanged(age_ms));
+    }
+
+    let mut settings = Settings::lock(member).await?;
+    // Another request may have come first.
+    kept_for_all(&settings.rules, &setting.destination)?;
+    // The exceptions are stored before the rule, which would else cover their databases.
+    let mut edits = Vec::from_iter(restart);
+    let exceptions = settings.rules.0.iter().filter(|(_, target)| target.is_none());
+    edits.extend(exceptions.map(|(pattern, _)| Edit::RemoveRule { pattern: pattern.clone() }));
+    edits.extend(except.iter().map(|it| Edit::PutRule { pattern: it.to_string(), target: None }));
+    edits.push(Edit::PutRule { pattern: ALL.to_owned(), target: Some(target.clone()) });
+    if let Some(system) = system {
+        edits.push(Edit::Put { id: system.id(), database: system.name().to_string(), target });
+    }
+    edits.extend(setting.change_times(settings.archives.iter()));
+    settings.edit(edits).await?;
+
+    let elsewhere = warn_of_other_places(member, &settings.archives, &setting.destination);
+    drop(settings);
+    let warnings: Vec<String> =
+        elsewhere.into_iter().chain(warn_of_members(member).await).collect();
+    Ok(Outcome { warning: (!warnings.is_empty()).then(|| warnings.join("; ")), kept_seconds: None })
+}
+
+/// Returns the time that the rule for all databases keeps. Fails if it has another destination.
+fn kept_for_all(rules: &Rules, destination: &str) -> Result<Option<u64>, Failure> {
+    match rules.0.get(ALL).and_then(Option::as_ref) {
+        Some(Target { destination: other, .. }) if other != destination => refuse(format!(
+            "all databases are archived to {other}: run `quire archive off --all` first"
+        )),
+        target => Ok(target.map(|it| it.keep_ms)),
+    }
+}
+
+fn warn_of_other_places(member: &Member, all: &[Archive], destination: &str) -> Option<String> {
+    let is_elsewhere =
+        |it: &&Archive| !it.is_system() && it.destination != destination && exists(member, it);
+    let names: Vec<&str> = all.iter().filter(is_elsewhere).map(|it| &*it.database).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
+    Some(format!(
+        "these databases keep their archives at other places: {}{more}. To move one, turn it off, \
+         and repeat this command",
+        names[..names.len().min(NAMED_MAX)].join(", ")
+    ))
+}
+
+/// The files stay. Under a rule, the name becomes an exception. Returns a warning if the files may
+/// lack the last commits.
+pub(crate) async fn turn_off(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+) -> Result<Option<String>, Failure> {
+    let flushed = flush_all(member, &named(member, name).await?).await;
+
+    let mut settings = Settings::lock(member).await?;
+    let mut ended = settings.archives.clone();
+    ended.retain(|it| it.database == name.as_str());
+    let mut edits = Vec::new();
+    if settings.rules.target_of(name.as_str()).is_some() {
+        edits.push(Edit::PutRule { pattern: name.to_string(), target: None });
+    }
+    edits.extend(ended.iter().map(Edit::remove));
+    settings.edit(edits).await?;
+    drop(settings);
+
+    wait_until_stopped(member, &ended).await;
+    Ok(flushed.err().map(|why| format!("the archive may lack the last commits: {why}")))
+}
+
+/// Like [`turn_off`], for all archives and rules.
+pub(crate) async fn turn_all_off(member: &Arc<Member>) -> Result<Option<String>, Failure> {
+    let flushed = flush_all(member, &listed(member).await?).await;
+
+    let mut settings = Settings::lock(member).await?;
+    let ended = settings.archives.clone();
+    // The rules go first, or the next leader would begin the archives again.
+    let patterns = settings.rules.0.keys().cloned();
+    let mut edits: Vec<Edit> = patterns.map(|pattern| Edit::RemoveRule { pattern }).collect();
+    // The archive of the node's own database ends with the last other one.
+    edits.extend(ended.iter().filter(|it| !it.is_system()).map(Edit::remove));
+    settings.edit(edits).await?;
+    drop(settings);
+
+    wait_until_stopped(member, &ended).await;
+    Ok(flushed.err().map(|why| format!("an archive may lack the last commits: {why}")))
+}
+
+/// The next `turn_on` must find no file that is newer than itself.
+async fn wait_until_stopped(member: &Member, ended: &[Archive]) {
+    let stopped = async {
+        while ended.iter().any(|archive| running(member, archive).is_some()) {
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(())
+    };
+    // The end of the term stops them too.
+    let _ = while_leading(member, stopped).await;
+}
+
+/// Sets the public keys of all schedules and archives. No keys turn encryption off.
+pub(crate) async fn encrypt(member: &Arc<Member>, keys: &[String]) -> Result<(), Failure> {
+    Recipients::parse(keys).or_else(|error| refuse(error.to_string()))?;
+    member.confirm_by_quorum().await?;
+    // As the leader, an earlier build would write plain backups.
+    match doubtful_members(member).await.first().filter(|_| !keys.is_empty()) {
+        Some((id, CallError::Refused(_))) => {
+            refuse(format!("node {id} runs an earlier version of quire: upgrade all members first"))
+        }
+        Some((id, _)) => {
+            refuse(format!("node {id} does not answer, and may run an earlier version of quire"))
+        }
+        None => archives::set_recipients(member, keys).await,
+    }
+}

@@ -1,0 +1,290 @@
+//! On the leader: checks one archive, renews its files, and removes those that have expired. An
+//! idle database needs that too, because a bucket may remove files by their age.
+//!
+//! *Invariant*: no restore within the kept time needs a file that is older than twice that time. A
+//! look at an idle archive is one listing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use futures::StreamExt as _;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use super::cursor::Moment;
+use super::storage::Storage;
+use crate::backup::job::{header_of, pieces, recipients};
+use crate::member::archives::{self, Archive, Edit, Settings};
+use crate::member::{ArchiveState, Member};
+use quire_backup::Place;
+use quire_backup::history::{Condition, Directory, Run};
+use quire_backup::history::{began_ms, check_storage, directory_of, renew_mark};
+use quire_backup::owner::cluster_name;
+use quire_base::{DatabaseName, millis};
+use quire_store::pages::Snapshot;
+
+/// Time between two looks: the shortest, after an error, while the database changes, and while it
+/// is idle. None is longer than a quarter of the kept time.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
+const PAUSE_WHILE_BUSY: Duration = Duration::from_secs(600);
+const PAUSE_WHILE_IDLE: Duration = Duration::from_secs(3600);
+
+/// A bucket answers a listing with one request for this many files. An idle archive with more gets
+/// a longer pause, and so no more requests.
+const FILES_PER_REQUEST: usize = 1000;
+
+/// A new backup is due when a restore would replay this many changed pages, and this many for each
+/// page of the database.
+const REPLAY_MIN: u64 = 4 << 20;
+const REPLAY_PER_PAGE: u64 = 16;
+
+/// Returns the time between two looks at an idle archive.
+fn idle_pause(keep: Duration, files: usize) -> Duration {
+    let requests = u32::try_from(files / FILES_PER_REQUEST + 1).unwrap_or(u32::MAX);
+    PAUSE_WHILE_IDLE.saturating_mul(requests).min(keep / 4)
+}
+
+/// The files of one archive.
+pub(super) struct Upkeep {
+    pub member: Arc<Member>,
+    pub archive: Archive,
+    pub state: Arc<watch::Sender<ArchiveState>>,
+    pub storage: Arc<Storage>,
+}
+
+impl Upkeep {
+    pub(super) fn now_ms(&self) -> u64 {
+        millis(self.member.env().clock.unix())
+    }
+
+    /// Returns the start of the kept time.
+    pub(super) fn start_ms(&self) -> u64 {
+        self.now_ms().saturating_sub(self.archive.keep_ms)
+    }
+
+    pub(super) fn cluster(&self) -> Result<String> {
+        cluster_name(self.member.network().cluster()).context("there is no cluster")
+    }
+
+    /// Returns the archive's directory. Fails for a place without its mark: commits that went there
+    /// would be lost with it.
+    pub(super) async fn checked_directory(&self) -> Result<Place> {
+        let place = self.storage.place().await?;
+        let directory = directory_of(place, &self.cluster()?, self.archive.id);
+        check_storage(place, &directory).await?;
+        Ok(directory)
+    }
+
+    /// Returns the name of the file.
+    pub(super) async fn back_up(
+        &self,
+        run: &Run,
+        (snapshot, name): (Snapshot, DatabaseName),
+        time_ms: u64,
+    ) -> Result<String> {
+        let header = header_of(&self.member, &snapshot, &name);
+        let to = recipients(&self.member).await?;
+        // The listing that showed no backup may have been of an empty mount point.
+        self.checked_directory().await?;
+
+        let replay = self.state.borrow().replay;
+        let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &to).await?;
+        self.state.send_modify(|state| state.replay -= replay);
+        tracing::info!(database = %name, version = header.version, "an archive has a new backup");
+        Ok(file)
+    }
+
+    /// Looks at the archive at the start of `run`, and then from time to time. Never returns.
+    pub(super) async fn keep_up(&self, run: &Run) {
+        let keep = Duration::from_millis(self.archive.keep_ms);
+        let mut changes = self.state.subscribe();
+        let mut marked_at = None;
+        // Until then, the files may be those of another history.
+        drop(changes.wait_for(|state| state.version.is_some()).await);
+
+        loop {
+            let began = Instant::now();
+            let after = |pause: Duration| began + pause.min(keep / 4);
+            let seen = self.state.borrow().version;
+
+            let looked = self.look(run, &mut marked_at).await;
+            let error = looked.as_ref().err().map(|error| format!("{error:#}"));
+            self.state.send_modify(|state| state.upkeep_error = error);
+            let Ok(files) = looked else {
+                tokio::time::sleep(PAUSE_AFTER_ERROR.min(keep / 4)).await;
+                continue;
+            };
+
+            tokio::time::sleep_until(after(PAUSE_MIN)).await;
+            let is_urgent = |state: &ArchiveState| {
+                state.keys.as_ref() != Some(&state.wanted_keys) || self.is_replay_long(state)
+            };
+            let urgent = async { drop(changes.wait_for(is_urgent).await) };
+            if timeout_at(after(PAUSE_WHILE_BUSY), urgent).await.is_err() {
+                let is_due = |state: &ArchiveState| is_urgent(state) || state.version != seen;
+                let due = async { drop(changes.wait_for(is_due).await) };
+                let _ = timeout_at(after(idle_pause(keep, files)), due).await;
+            }
+        }
+    }
+
+    fn is_replay_long(&self, state: &ArchiveState) -> bool {
+        let store = self.member.catalog().by_id(self.archive.id);
+        let pages = store.map_or(0, |it| it.applied().page_count);
+        state.replay > REPLAY_MIN.max(REPLAY_PER_PAGE * u64::from(pages))
+    }
+
+    /// Returns the number of the archive's files.
+    async fn look(&self, run: &Run, marked_at: &mut Option<Instant>) -> Result<usize> {
+        if self.archive.is_system() {
+            self.keep_place(marked_at).await?;
+        }
+
+        let version = self.state.borrow().version.unwrap_or(0);
+        let listed = self.storage.list(&run.directory).await?;
+        let mut condition = Condition::of(run, &listed);
+        if condition.has_lost_history(version, self.start_ms()) {
+            // A merge during the listing looks the same, so the task that merges must decide. If
+            // files are lost, it ends this run.
+            self.wait_for_check().await;
+            condition = Condition::of(run, &self.storage.list(&run.directory).await?);
+        }
+
+        // On a full disk no backup succeeds until old files have gone.
+        let renewed = self.renew(run, &condition, version).await;
+        if listed.has_expired_files(self.start_ms()) {
+            self.expire().await?;
+        }
+        renewed.map(|()| listed.count_files())
+    }
+
+    /// Each destination has one archive of the node's own database, which keeps the files that
+    /// belong to the place as a whole.
+    async fn keep_place(&self, marked_at: &mut Option<Instant>) -> Result<()> {
+        self.checked_directory().await?;
+        let every = Duration::from_millis(self.archive.keep_ms / 2);
+        if marked_at.is_none_or(|at| at.elapsed() >= every) {
+            renew_mark(self.storage.place().await?).await?;
+            *marked_at = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Writes the backup and the segment that are due. The archive has the commits up to `version`.
+    async fn renew(&self, run: &Run, condition: &Condition, version: u64) -> Result<()> {
+        let keys = recipients(&self.member).await?;
+        let is_checked = self.state.borrow().keys.as_deref() == Some(keys.fingerprint());
+        let backup_has_other_keys = !is_checked && !condition.is_backup_for(&keys).await?;
+        let segment_has_other_keys = !is_checked && !condition.is_segment_for(&keys).await?;
+
+        // The next look may be a quarter of the kept time away.
+        let idle_age_max = self.archive.keep_ms / 4 * 3;
+        let (backup_version, backup_ms) = condition.newest_backup().unwrap_or_default();
+        let age_max =
+            if backup_version < version { self.archive.keep_ms / 4 } else { idle_age_max };
+        let is_old = condition.backup_age_ms(self.now_ms()).is_none_or(|age| age > age_max);
+        let is_replay_long = self.is_replay_long(&self.state.borrow());
+
+        if is_old || is_replay_long || backup_has_other_keys {
+            let _turn = self.storage.wait_for_turn_to_back_up().await?;
+            let moment = Moment::now(&self.member, self.archive.id).await?;
+            let Some(database) = moment.database else { return Ok(()) };
+            // A late file of a leader that was frozen and deposed would look like a fork.
+            self.member.confirm_by_quorum().await?;
+
+            // Of two backups of a version, a restore takes that with the later time. After the
+            // clock was set back, that must still be the one for the new keys.
+            let earliest_ms = if backup_has_other_keys { backup_ms + 1 } else { 0 };
+            self.back_up(run, database, moment.time_ms.max(earliest_ms)).await?;
+        }
+
+        // The next leader goes on from the newest segment, and a restore to a time needs it too.
+        let is_old = condition.segment_age_ms(self.now_ms()).is_none_or(|age| age > idle_age_max);
+        if is_old || segment_has_other_keys {
+            self.wait_for_segment().await;
+        }
+        self.state.send_modify(|state| state.keys = Some(keys.fingerprint().to_owned()));
+        Ok(())
+    }
+
+    /// Has the archiver write a segment. If that fails, the run ends, and this wait with it.
+    async fn wait_for_segment(&self) {
+        let mut asked = 0;
+        self.state.send_modify(|state| asked = state.ask_for_segment());
+        drop(self.state.subscribe().wait_for(|state| state.answered >= asked).await);
+    }
+
+    async fn wait_for_check(&self) {
+        let mut asked = 0;
+        self.state.send_modify(|state| asked = state.ask_for_check());
+        drop(self.state.subscribe().wait_for(|state| state.checks_done >= asked).await);
+    }
+
+    /// Removes the expired files. Returns those that are left.
+    pub(super) async fn expire(&self) -> Result<Directory> {
+        let directory = self.checked_directory().await?;
+        let left = Directory::expire(directory, self.now_ms(), self.archive.keep_ms).await?;
+        self.note_gaps(left.gaps());
+        Ok(left)
+    }
+
+    /// `runs` are those that began after a gap.
+    pub(super) fn note_gaps(&self, runs: Vec<u64>) {
+        self.state.send_modify(|state| state.add_gaps(runs.into_iter().map(began_ms)));
+    }
+
+    /// After a drop: waits until the kept time is over, and removes the files and the setting.
+    pub(super) async fn wait_for_expiry(&self) -> Result<()> {
+        let keep_ms = self.archive.keep_ms;
+        loop {
+            let line = self.expire().await?.lines().pop();
+            self.state.send_modify(|state| {
+                state.version = line.as_ref().map(|line| line.last_version());
+                state.is_dropped = true;
+                state.error = None;
+                state.upkeep_error = None;
+                state.needs = u64::MAX;
+                state.answered = u64::MAX;
+            });
+            // A line that lacks its end may be another cluster's, so it stays.
+            let Some(line) = line.filter(|line| line.is_dropped()) else { break };
+            let left_ms = line.latest_ms().saturating_add(keep_ms).saturating_sub(self.now_ms());
+            let pause_ms = if left_ms > 0 { left_ms } else { keep_ms.min(60_000) };
+            tokio::time::sleep(Duration::from_millis(pause_ms) + PAUSE_MIN).await;
+        }
+
+        // Taking the lock lets the next database with this name inherit the setting first.
+        let mut settings = Settings::lock(&self.member).await?;
+        Ok(settings.edit(vec![Edit::remove(&self.archive)]).await?)
+    }
+
+    /// Notes in the cluster that the archive has files, so that each later leader would miss them.
+    pub(super) async fn note_start(&self) -> Result<()> {
+        let cluster = self.cluster()?;
+        if !archives::has_started(&self.member, &self.archive, &cluster).await?
+            && let Err(error) = archives::note_start(&self.member, &self.archive, &cluster).await
+        {
+            // A cluster that takes no writes needs its archive all the more.
+            tracing::warn!(database = self.archive.database, %error, "cannot note an archive's start");
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A process test counts the requests of one look. This one holds how often a look is made.
+    #[test]
+    fn an_idle_archive_of_any_size_is_listed_with_one_request_an_hour() {
+        let keep = Duration::from_secs(30 * 86_400);
+        for files in [0, 999, 1000, 100_000] {
+            let hours = idle_pause(keep, files).as_secs() / 3600;
+            assert_eq!(hours, files as u64 / 1000 + 1);
+        }
+        assert_eq!(idle_pause(Duration::from_secs(8), 5000), Duration::from_secs(2));
+    }
+}

@@ -1,0 +1,117 @@
+//! On the leader: how a request waits for an archiver.
+//!
+//! *Invariant*: each wait ends with the leader's term, and after [`WAIT_MAX`].
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::member::archives::{self, Archive};
+use crate::member::{ArchiveState, Failure, Member};
+use quire_base::DatabaseName;
+
+/// Longest wait for an archiver.
+const WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// Pause between two looks at the archivers.
+pub(super) const LOOK: Duration = Duration::from_millis(20);
+
+pub(super) type State = Arc<watch::Sender<ArchiveState>>;
+
+pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
+    Err(Failure::Refused(why.into()))
+}
+
+pub(super) async fn listed(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
+    member.confirm_by_quorum().await?;
+    archives::follow_catalog(member).await
+}
+
+/// Returns the archives of the databases that have or last had this name. Fails if there is none.
+pub(super) async fn named(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+) -> Result<Vec<Archive>, Failure> {
+    let mut all = listed(member).await?;
+    all.retain(|it| it.database == name.as_str());
+    if all.is_empty() {
+        refuse(format!(
+            "{name} has no archive now: see `quire archive on`. `quire history` and `restore` read \
+             an earlier one if you name the place"
+        ))
+    } else {
+        Ok(all)
+    }
+}
+
+pub(super) fn running(member: &Member, archive: &Archive) -> Option<State> {
+    member.archiving().states.lock().get(&(archive.id, archive.destination.clone())).cloned()
+}
+
+/// Waits until this leader runs the archiver of `archive`. Returns its state.
+pub(super) async fn state_of(member: &Member, archive: &Archive) -> Result<State, Failure> {
+    loop {
+        member.leading_term()?;
+        let state = running(member, archive);
+        let is_current = |it: &ArchiveState| {
+            (quire_base::millis(it.keep), it.since, &it.database)
+                == (archive.keep_ms, archive.since, &archive.database)
+        };
+        if let Some(state) = state.filter(|it| is_current(&it.borrow())) {
+            return Ok(state);
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Runs `work` while this node leads, at most for [`WAIT_MAX`]. `None` if that time has passed.
+pub(super) async fn while_leading(
+    member: &Member,
+    work: impl Future<Output = Result<(), Failure>>,
+) -> Result<Option<()>, Failure> {
+    let (term, mut leadership) = (member.leading_term()?, member.watch_leadership());
+    tokio::select! {
+        biased;
+        _ = leadership.wait_for(|now| now.open_term != Some(term)) => Err(Failure::NotLeader),
+        done = tokio::time::timeout(WAIT_MAX, work) => done.ok().transpose(),
+    }
+}
+
+/// Waits until each archive has checked its files, has all acknowledged commits, and knows that
+/// there are no others. An archive that fails is not waited for.
+pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Failure> {
+    let mut last_error = None;
+    let mut has_failed = false;
+    let flush = async {
+        let mut requests = Vec::new();
+        for archive in all {
+            let state = state_of(member, archive).await?;
+            let mut asked = 0;
+            state.send_modify(|state| {
+                state.ask_for_check();
+                asked = state.ask_for_segment();
+            });
+            requests.push((state, asked));
+        }
+
+        for (state, asked) in requests {
+            let is_settled = |state: &ArchiveState| {
+                let is_answered = state.answered >= asked;
+                if !is_answered && state.error.is_some() {
+                    last_error.clone_from(&state.error);
+                }
+                has_failed |= !is_answered && state.failed >= asked;
+                is_answered || state.failed >= asked
+            };
+            drop(state.subscribe().wait_for(is_settled).await);
+        }
+        Ok(())
+    };
+
+    if while_leading(member, flush).await?.is_some() && !has_failed {
+        return Ok(());
+    }
+    let why = last_error.as_deref().unwrap_or("its destination is slow or away");
+    refuse(format!("the archive cannot be brought up to date: {why}"))
+}
