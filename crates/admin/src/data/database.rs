@@ -14,7 +14,8 @@ use quire_output::table::{Mode, Output};
 
 use crate::api::{Api, text};
 use crate::args::{ServerArgs, parse_wait};
-use crate::process::note;
+use crate::data::statuses::Archives;
+use crate::process::{note, shell_word};
 
 /// Time limit and number of the attempts of [`look_up`].
 const LOOK_UP_MAX: Duration = Duration::from_secs(10);
@@ -121,8 +122,33 @@ pub async fn execute(
     done.map_err(explain)?;
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
+    if let DatabaseCommand::Rename { name, to } = command {
+        notes.extend(archive_after_rename(client, name, to).await);
+    }
     notes.iter().for_each(|it| note(format_args!("warning: {it}")));
     Ok(())
+}
+
+/// An archive follows its database, and not the name. That surprises an operator who swaps a
+/// restored copy in by two renames.
+async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<String> {
+    let listed = look_up(client, None, &format!("/archives?database={new}")).await.ok()?;
+    let archives: Archives = serde_json::from_value(listed).ok()?;
+    let own = archives.archives.iter().rfind(|it| it.database == new && !it.is_dropped);
+
+    let Some(own) = own else {
+        // In a cluster without archives, that is no news.
+        let place = shell_word(&archives.archives.first()?.destination);
+        return Some(format!("{new} has no archive: see `quire archive on {new} {place}`"));
+    };
+    if archives.rule_covers(old) {
+        return None;
+    }
+    Some(format!(
+        "its archive is for {new} now: a database that takes the name {old} needs its own, or \
+         `quire archive on --all {}`",
+        shell_word(&own.destination)
+    ))
 }
 
 async fn has_schedule(client: &Client, name: &str) -> Result<bool> {

@@ -1,250 +1,120 @@
-//! `quire archive` and `quire history`. `past` reads an archive for the other commands, and
-//! `settings` brings back those of a cluster.
+//! `quire archive` and `quire history`.
+//!
+//! | file | content |
+//! |---|---|
+//! | `switch` | `quire archive on` and `off` |
+//! | `verify` | `quire archive verify` |
+//! | `listing` | `quire history` |
+//! | `past` | reads an archive for the other commands |
+//! | `time` | reads the times of `--as-of` |
+//! | `settings` | brings back the settings of a cluster |
 
+mod listing;
 pub mod past;
 pub(super) mod settings;
+mod switch;
 pub mod time;
+mod verify;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use clap::{Args, Subcommand};
-use hyper::Method;
-use serde::Deserialize;
-use serde_json::{Value as Json, json};
+use anyhow::{Context as _, Result};
+use clap::Subcommand;
 
-use quire_backup::Place;
-use quire_backup::history::{self, Line, Span, Summary, show_time};
 use quire_base::DatabaseName;
-use quire_client::Value;
-use quire_output::table::{Mode, Output};
+use quire_output::table::Mode;
 
 use crate::api::Api;
-use crate::data::database::ClusterArgs;
 use crate::data::keys::IdentityArgs;
-use crate::process::{note, say, unless_interrupted};
+use crate::data::statuses;
+use crate::process::unless_interrupted;
+pub use listing::HistoryArgs;
+pub(crate) use listing::history;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ArchiveCommand {
     /// Archive each commit of a database from now on; waits for the first backup
+    #[command(override_usage = "quire archive on [OPTIONS] <DATABASE> <PLACE>\n       \
+        quire archive on [OPTIONS] --all <PLACE>")]
     On {
         /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        #[arg(value_parser = name_or_place)]
+        database: String,
         /// Directory that all members share, or s3://bucket/prefix
-        place: String,
+        #[arg(required_unless_present = "all", conflicts_with = "all")]
+        place: Option<String>,
+        /// Archive all databases, also those that are created later
+        #[arg(long)]
+        all: bool,
         /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
         #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
         keep: Option<Duration>,
+        /// Do not ask before a shorter time removes history
+        #[arg(long, short)]
+        yes: bool,
     },
     /// End the archive of a database; its files stay
     Off {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database; `on --all` then leaves this name out
+        #[arg(value_parser = DatabaseName::new, required_unless_present = "all")]
+        database: Option<DatabaseName>,
+        /// End all archives, and begin none for new databases
+        #[arg(long, conflicts_with = "database")]
+        all: bool,
     },
     /// List the archives with their lags and gaps; exits with 1 if one fails
     Status {
         /// Output format
         #[arg(long, value_enum, default_value_t)]
         mode: Mode,
+        /// Also exit with 1 if an archive has a gap, or is more than 10 s behind
+        #[arg(long)]
+        strict: bool,
     },
     /// Read and replay all files of an archive
+    #[command(override_usage = "quire archive verify [OPTIONS] <DATABASE> [PLACE]\n       \
+        quire archive verify [OPTIONS] --all [PLACE]")]
     Verify {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::stored)]
-        database: DatabaseName,
+        /// Name of the database, or _quire for the users and settings
+        #[arg(value_parser = name_or_place, required_unless_present = "all")]
+        database: Option<String>,
         /// Directory or s3://bucket/prefix; with it, no cluster is needed
+        #[arg(conflicts_with = "all")]
         place: Option<String>,
+        /// Check all archives of the place, with the users and settings
+        #[arg(long)]
+        all: bool,
         #[command(flatten)]
         identity: IdentityArgs,
     },
 }
 
-#[derive(Deserialize)]
-struct Status {
-    database: String,
-    destination: String,
-    keep_seconds: u64,
-    version: Option<u64>,
-    lag_seconds: f64,
-    is_dropped: bool,
-    gaps: Vec<u64>,
-    error: Option<String>,
-}
-
-impl Status {
-    fn keep(&self) -> String {
-        match self.keep_seconds {
-            seconds if seconds % 86_400 == 0 => format!("{}d", seconds / 86_400),
-            seconds => humantime::format_duration(Duration::from_secs(seconds)).to_string(),
-        }
+/// Checks the first word of a command, which after `--all` is a place.
+fn name_or_place(text: &str) -> Result<String> {
+    if !text.contains('/') && text != "." {
+        DatabaseName::stored(text)?;
     }
-}
-
-async fn statuses(api: &Api) -> Result<Vec<Status>> {
-    Ok(serde_json::from_value(api.get("/archives").await?["archives"].take())?)
-}
-
-fn warn(answer: &Json) {
-    answer["warning"].as_str().inspect(|warning| note(format_args!("warning: {warning}")));
-}
-
-fn number(number: u64) -> Value {
-    number.cast_signed().into()
-}
-
-fn time(ms: u64) -> Value {
-    show_time(ms).to_string().into()
+    Ok(text.to_owned())
 }
 
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
-        ArchiveCommand::On { database, place, keep } => {
-            let body = json!({ "destination": place, "keep_seconds": keep.map(|it| it.as_secs()) });
-            warn(&api.call(Method::PUT, &format!("/db/{database}/archive"), body).await?);
-            let backup = unless_interrupted(wait_for_backup(api, database)).await;
-            let (version, keep) = backup.context("the archive is on, but has no backup yet")?;
-            say(format_args!(
-                "{database}: archived up to version {version}, and from now on, for {keep}"
-            ));
+        ArchiveCommand::On { database: first, place, keep, yes, .. } => {
+            let (database, place) = match place {
+                Some(place) => (Some(DatabaseName::new(first)?), place),
+                None => (None, first),
+            };
+            switch::turn_on(api, database.as_ref(), place, *keep, *yes).await
         }
-        ArchiveCommand::Off { database } => {
-            warn(&api.call(Method::DELETE, &format!("/db/{database}/archive"), Json::Null).await?);
-            say(format_args!("{database}: the archive is off; its files stay"));
+        ArchiveCommand::Off { database, .. } => switch::turn_off(api, database.as_ref()).await,
+        ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
+        ArchiveCommand::Verify { database: place, all: true, identity, .. } => {
+            unless_interrupted(verify::all(api, place.as_deref(), &identity.read()?)).await
         }
-        ArchiveCommand::Status { mode } => show_statuses(&statuses(api).await?, *mode)?,
-        ArchiveCommand::Verify { database, place, identity } => {
-            unless_interrupted(verify(api, database, place.as_deref(), identity)).await?;
+        ArchiveCommand::Verify { database, place, identity, .. } => {
+            let name = DatabaseName::stored(database.as_deref().unwrap_or_default())
+                .context("write the name of a database first, or --all before a place")?;
+            unless_interrupted(verify::one(api, &name, place.as_deref(), &identity.read()?)).await
         }
     }
-    Ok(())
-}
-
-/// Waits for the database's first backup, and for that of the users and settings. Returns its
-/// version, and the kept time.
-async fn wait_for_backup(api: &Api, database: &DatabaseName) -> Result<(u64, String)> {
-    loop {
-        let all = statuses(api).await?;
-        let own =
-            all.iter().rfind(|it| it.database == database.as_str()).context("it was turned off")?;
-        let system = all
-            .iter()
-            .filter(|it| it.database.starts_with('_') && it.destination == own.destination);
-        let both: Vec<&Status> = system.chain([own]).collect();
-        if let Some(error) = both.iter().find_map(|it| it.error.as_ref()) {
-            bail!("{error}");
-        }
-        if let Some(version) = own.version.filter(|_| both.iter().all(|it| it.version.is_some())) {
-            return Ok((version, own.keep()));
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
-fn show_statuses(all: &[Status], mode: Mode) -> Result<()> {
-    let row = |it: &Status| -> [Value; 7] {
-        let lag =
-            if it.is_dropped { "dropped".to_owned() } else { format!("{:.1}s", it.lag_seconds) };
-        let (version, gaps) =
-            (it.version.map_or(Value::Null, number), number(it.gaps.len() as u64));
-        let error = it.error.clone().unwrap_or_default();
-        [
-            it.database.clone().into(),
-            it.destination.clone().into(),
-            it.keep().into(),
-            version,
-            lag.into(),
-            gaps,
-            error.into(),
-        ]
-    };
-    let columns = ["database", "destination", "keep", "version", "lag", "gaps", "error"];
-    Output::stdout(mode).table(&columns, &all.iter().map(row).collect::<Vec<_>>())?;
-    match all.iter().find_map(|it| Some((&it.database, it.error.as_ref()?))) {
-        Some((database, error)) => bail!("the archive of {database} fails: {error}"),
-        None => Ok(()),
-    }
-}
-
-async fn verify(
-    api: &Api,
-    database: &DatabaseName,
-    place: Option<&str>,
-    identity: &IdentityArgs,
-) -> Result<()> {
-    let (keys, source) = (identity.read()?, past::Source::find(api, database, place).await?);
-    let (mut lines, mut faults) = (source.lines(database, None).await?, Vec::new());
-    let mut is_all_read = true;
-    for line in &mut lines {
-        let (found, is_read) = history::verify(line, &keys, &std::env::temp_dir()).await?;
-        let how = if is_read { "can restore" } else { "has the files of" };
-        history::spans(line).iter().for_each(|span| say(format_args!("{how} {span}")));
-        is_all_read &= is_read;
-        faults.extend(found);
-    }
-    source.note_end(&lines);
-    faults.iter().for_each(|fault| note(format_args!("error: {fault}")));
-    ensure!(faults.is_empty(), "the archive of {database} has faults: {}", faults.len());
-    ensure!(is_all_read, "the archive is encrypted: give --identity to check its content");
-    Ok(())
-}
-
-#[derive(Clone, Debug, Args)]
-pub struct HistoryArgs {
-    #[command(flatten)]
-    cluster: ClusterArgs,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    mode: Mode,
-    /// Name of the database
-    #[arg(value_parser = DatabaseName::new)]
-    database: DatabaseName,
-    /// Directory or s3://bucket/prefix of the archive; with it, no cluster is needed
-    place: Option<String>,
-}
-
-pub(crate) async fn history(args: &HistoryArgs) -> Result<()> {
-    let HistoryArgs { cluster, mode, database, place } = args;
-    let Summary { spans, commits, faults } = match place {
-        Some(place) => {
-            let lines: Vec<Line> =
-                history::lines_of(&Place::parse(place).await?, Some(database.as_str())).await?;
-            ensure!(!lines.is_empty(), "{place} has no archive of {database}");
-            history::summarize(&lines).await?
-        }
-        None => {
-            let (api, path) = (cluster.api(), format!("/db/{database}/archive"));
-            // An archive that is behind still has a history.
-            let _ = api.call(Method::POST, &path, Json::Null).await;
-            serde_json::from_value(api.get(&path).await?)?
-        }
-    };
-    let span_row = |it: &Span| -> [Value; 6] {
-        let end = json!(it.end).as_str().unwrap_or_default().replace('_', " ");
-        [
-            number(it.first_version),
-            time(it.first_ms),
-            number(it.last_version),
-            time(it.last_ms),
-            end.into(),
-            it.line.clone().into(),
-        ]
-    };
-    let commit_row = |it: &history::Commit| -> [Value; 4] {
-        let changes = if it.changes_schema { "schema" } else { "rows" };
-        [time(it.time_ms), number(it.version), number(it.pages.into()), changes.into()]
-    };
-    let mut output = Output::stdout(*mode);
-    output.table(
-        &["from", "from_time", "to", "to_time", "end", "line"],
-        &spans.iter().map(span_row).collect::<Vec<_>>(),
-    )?;
-    output.table(
-        &["time", "version", "pages", "changes"],
-        &commits.iter().map(commit_row).collect::<Vec<_>>(),
-    )?;
-    time::note_utc();
-    ensure!(faults.is_empty(), "{}", faults.join("; "));
-    Ok(())
 }

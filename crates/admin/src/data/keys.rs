@@ -14,8 +14,9 @@ use serde_json::json;
 use quire_backup::encryption::{Identities, Recipients};
 use quire_disk::directory_of;
 
-use crate::api::Api;
-use crate::process::say;
+use crate::api::{Api, text};
+use crate::data::statuses;
+use crate::process::{note, say};
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct IdentityArgs {
@@ -64,7 +65,18 @@ pub(super) fn generate(path: &Path) -> Result<()> {
 /// Sets the cluster's public keys, if there are any or `is_off`. Shows them.
 pub(super) async fn encrypt(api: &Api, keys: &[String], is_off: bool) -> Result<()> {
     if is_off || !Recipients::parse(keys)?.is_empty() {
+        let before = api.get("/encryption").await?["recipients"].take();
         api.call(Method::PUT, "/encryption", json!({ "recipients": keys })).await?;
+        let has_replaced_key = before.as_array().is_some_and(|all| {
+            all.iter().any(|old| keys.iter().all(|new| new.trim() != text(old).trim()))
+        });
+        statuses::wait_for_new_keys(api).await;
+        if has_replaced_key {
+            note(
+                "note: keep the replaced private key while older backups and archived times \
+                 matter: only it opens their files",
+            );
+        }
     }
     let keys: Vec<String> =
         serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
