@@ -150,7 +150,7 @@ async function history() {
   await sql("CREATE TABLE later(x)");
   await call("POST", "/db/shop/archive");
   await page.reload();
-  for (const name of ["open", "schema"]) await page.getByRole("cell", { name, exact: true }).waitFor();
+  for (const name of ["open", "schema", "CREATE TABLE later(x)"]) await page.getByRole("cell", { name, exact: true }).waitFor();
   await picture("history");
 }
 

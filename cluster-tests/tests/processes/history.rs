@@ -1,5 +1,9 @@
 //! Continuous archives, as an operator uses them. `quire-backup` tests their files.
 
+mod commits;
+mod renewal;
+mod settings;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
@@ -190,7 +194,7 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
     run(&cluster, &["sql", "shop", "INSERT INTO t VALUES(1, 'a'), (2, 'b')"])?;
     run(&cluster, &["sql", "shop", "DROP TABLE t"])?;
     let listed = run(&cluster, &["history", "shop", "--mode", "csv"])?;
-    ensure!(listed.lines().any(|it| it.contains(",3,") && it.ends_with(",schema")), "{listed}");
+    ensure!(listed.lines().any(|it| it.contains(",3,") && it.contains(",schema,")), "{listed}");
     let past = ["sql", "--as-of", "2", "--mode", "csv", "shop"];
     let read = run(&cluster, &[&past[..], &["SELECT reverse(group_concat(x)) x FROM t"]].concat())?;
     ensure!(read.contains("b,a"), "{read}");
@@ -580,24 +584,51 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     Ok(())
 }
 
+/// MinIO on a free port, with the bucket `bucket`.
+struct Minio {
+    dir: tempfile::TempDir,
+    home: tempfile::TempDir,
+    address: String,
+}
+
+impl Minio {
+    fn prepare() -> Result<Minio> {
+        let dir = tempfile::tempdir()?;
+        fs::create_dir(dir.path().join("bucket"))?;
+        Ok(Minio { dir, home: tempfile::tempdir()?, address: free_address()? })
+    }
+
+    fn environment(&self) -> Vec<(String, String)> {
+        let mut environment = environment(&self.address);
+        environment.push(("AWS_SECRET_ACCESS_KEY".to_owned(), "top-secret".to_owned()));
+        environment
+    }
+
+    /// The server ends when the result is dropped.
+    async fn start(&self) -> Result<tokio::process::Child> {
+        let mut server = tokio::process::Command::new(cluster_tests::tools::minio()?);
+        server.args(["server", "--quiet", "--address", &self.address]).arg(self.dir.path());
+        server.env("HOME", self.home.path());
+        server.envs([("MINIO_ROOT_USER", "key"), ("MINIO_ROOT_PASSWORD", "top-secret")]);
+        server.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
+        let child = server.stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true).spawn()?;
+
+        let mut http = Http::plain(&self.address);
+        let is_ready = async || {
+            let reply = http.send("GET /minio/health/cluster", "").await;
+            Ok(reply.ok().filter(|reply| reply.status == 200))
+        };
+        wait_for("minio to be ready", is_ready).await?;
+        Ok(child)
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long, needs MinIO"]
 async fn two_clusters_outlast_a_bucket_that_is_away_for_a_minute() -> Result<()> {
-    let (dir, home, address) = (tempfile::tempdir()?, tempfile::tempdir()?, free_address()?);
-    fs::create_dir(dir.path().join("bucket"))?;
-    let start_minio = || {
-        let mut server = tokio::process::Command::new(cluster_tests::tools::minio()?);
-        server
-            .args(["server", "--quiet", "--address", &address])
-            .arg(dir.path())
-            .env("HOME", home.path());
-        server.envs([("MINIO_ROOT_USER", "key"), ("MINIO_ROOT_PASSWORD", "top-secret")]);
-        server.envs([("MINIO_BROWSER", "off"), ("MINIO_UPDATE", "off")]);
-        anyhow::Ok(server.stdin(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true).spawn()?)
-    };
-    let (mut minio, mut environment) = (start_minio()?, environment(&address));
-    environment.push(("AWS_SECRET_ACCESS_KEY".to_owned(), "top-secret".to_owned()));
-    wait_for("minio to listen", async || Ok(std::net::TcpStream::connect(&address).ok())).await?;
+    let server = Minio::prepare()?;
+    let mut minio = server.start().await?;
+    let environment = server.environment();
     let mut all = Vec::new();
     for nodes in [3, 1] {
         let options = Options { environment: environment.clone(), ..Options::new(nodes) };
@@ -617,7 +648,7 @@ async fn two_clusters_outlast_a_bucket_that_is_away_for_a_minute() -> Result<()>
         match until {
             20 => minio.kill().await?,
             50 => kill_leader(&mut all[0].1).await?,
-            80 => minio = start_minio()?,
+            80 => minio = server.start().await?,
             _ => {}
         }
     }
