@@ -50,7 +50,8 @@ pub(crate) async fn keep(member: Arc<Member>) {
         let system =
             catalog.by_name(&DatabaseName::system()).map(|it| (it.id(), it.applied().version));
         let now = Some((system, catalog.last_change(), catalog.count(), term));
-        if seen != now {
+        let has_changed = seen != now;
+        if has_changed {
             if let Ok(listed) = archives::list(&member).await {
                 member.archiving().turn(!listed.is_empty());
                 all = listed;
@@ -62,6 +63,9 @@ pub(crate) async fn keep(member: Arc<Member>) {
                 Ok(recipients) => keys = recipients.fingerprint().to_owned(),
                 Err(_) => seen = None,
             }
+        }
+
+        if has_changed {
             run_archivers(&member, &mut running, &all, &keys, term);
         }
 

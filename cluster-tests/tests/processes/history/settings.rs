@@ -83,8 +83,7 @@ async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {
     run(&cluster, &["database", "create", "later"])?;
     assert_eq!(archived(&cluster).await?, [""; 0]);
 
-    let rule = json!({ "destination": archive, "keep_seconds": 600, "except": ["later"] });
-    leader(&cluster).await?.ok("PUT /archives", &rule.to_string()).await?;
+    run(&cluster, &["archive", "on", "--all", &archive, "--keep", "10m", "--except", "later"])?;
     assert_eq!(archived(&cluster).await?, ["_quire 600", "copy 600", "scratch 600"]);
     Ok(())
 }

@@ -46,6 +46,10 @@ pub enum ArchiveCommand {
         /// Archive all databases, also those that are created later
         #[arg(long)]
         all: bool,
+        /// With --all: begin no archive for this name; may be repeated
+        #[arg(long, value_name = "DATABASE", value_parser = DatabaseName::new)]
+        #[arg(conflicts_with = "place")]
+        except: Vec<DatabaseName>,
         /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
         #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
         keep: Option<Duration>,
@@ -99,12 +103,12 @@ fn name_or_place(text: &str) -> Result<String> {
 
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
-        ArchiveCommand::On { database: first, place, keep, yes, .. } => {
+        ArchiveCommand::On { database: first, place, except, keep, yes, .. } => {
             let (database, place) = match place {
                 Some(place) => (Some(DatabaseName::new(first)?), place),
                 None => (None, first),
             };
-            switch::turn_on(api, database.as_ref(), place, *keep, *yes).await
+            switch::turn_on(api, database.as_ref(), except, place, *keep, *yes).await
         }
         ArchiveCommand::Off { database, .. } => switch::turn_off(api, database.as_ref()).await,
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,

@@ -44,17 +44,21 @@ fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
     Ok(())
 }
 
-/// Without `database`, it turns all archives on.
+/// Without `database`, it turns all archives on, but none for the names in `except`.
 pub(super) async fn turn_on(
     api: &Api,
     database: Option<&DatabaseName>,
+    except: &[DatabaseName],
     place: &str,
     keep: Option<Duration>,
     is_confirmed: bool,
 ) -> Result<()> {
     let name = database.map(DatabaseName::as_str);
     let keep_seconds = keep.map(|it| it.as_secs());
-    let body = json!({ "destination": place, "keep_seconds": keep_seconds });
+    let mut body = json!({ "destination": place, "keep_seconds": keep_seconds });
+    if database.is_none() {
+        body["except"] = except.iter().map(DatabaseName::as_str).collect();
+    }
     let careful_route = format!("{}?keep_history", route(database));
     let mut answer = api.call(Method::PUT, &careful_route, body.clone()).await?;
 
@@ -82,6 +86,11 @@ pub(super) async fn turn_on(
     let mut own = covered(&listed, name);
     let failure = own.iter().find_map(|it| it.error.clone());
     own.retain(|it| it.database != SYSTEM);
+
+    let is_excepted = |it: &&&Status| except.iter().any(|name| name.as_str() == it.database);
+    for Status { database, .. } in own.iter().filter(is_excepted) {
+        note(format_args!("warning: {database} keeps its archive: see `quire archive off`"));
+    }
 
     let seconds = match name {
         Some(_) => own.first().map(|it| it.keep_seconds),
