@@ -179,6 +179,7 @@ impl Run {
             return Ok(None);
         }
         header.schedule = Some(self.schedule.clone());
+        header.cluster_name = crate::member::naming::name(member).await?;
         let (file, bytes) = archive::add_after(
             &self.archive,
             &earlier,
@@ -227,6 +228,7 @@ pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseNam
     let now = member.env().clock.unix();
     let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
     header.cluster = cluster_name(member.network().cluster());
+    header.database_id = Some(snapshot.store().id());
     header
 }
 

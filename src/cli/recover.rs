@@ -23,6 +23,7 @@ use quire_base::{Env, NodeId};
 use crate::raft::connection::NodeDial;
 use quire_admin::cluster::members::RecoverArgs;
 use quire_admin::process::{CommandError, block_on, say, say_json};
+use quire_backup::owner::cluster_name;
 use quire_client::Dial;
 use quire_output::table::with_header;
 
@@ -45,6 +46,8 @@ struct RecoveryLine<'a> {
     node: NodeId,
     address: &'a str,
     kept: &'a str,
+    /// The id under which archives and backups know the old cluster.
+    old_cluster: &'a str,
 }
 
 pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
@@ -69,9 +72,16 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
     check_lost(&chosen, &alive)?;
     agree(args, &dir, &chosen)?;
     let (node, address) = (chosen.node(), chosen.address().to_owned());
+    let old_cluster = cluster_name(chosen.cluster()).unwrap_or_default();
     let kept = chosen.take_over(&*Env::real().random)?;
     if args.json {
-        let done = RecoveryLine { recovered: &dir, node, address: &address, kept: &kept };
+        let done = RecoveryLine {
+            recovered: &dir,
+            node,
+            address: &address,
+            kept: &kept,
+            old_cluster: &old_cluster,
+        };
         return Ok(say_json([done])?);
     }
     say(format_args!(
@@ -80,7 +90,9 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
          Start it:               quire serve --dir {dir} --address {address}\n\
          Then each other member: quire serve --dir NEW-DIRECTORY --address ITS-ADDRESS --join \
          {address}\n\
-         Move every other old directory away: its node must not be started again."
+         Move every other old directory away: its node must not be started again.\n\
+         An archive may have writes that this directory lacks. To get them:\n\
+         quire restore DATABASE PLACE --from-cluster {old_cluster} --as-of latest --into NEW-NAME"
     ));
     Ok(())
 }

@@ -297,7 +297,7 @@ async fn a_running_cluster_names_a_missing_newest_file() -> Result<()> {
     run(&cluster, &["archive", "verify", "shop"])?;
     let root = Path::new(&archive).join("_archive");
     let mut removed = Vec::new();
-    for dir in file_names(&root)?.into_iter().filter(|it| it != "mark") {
+    for dir in file_names(&root)?.into_iter().filter(|it| root.join(it).is_dir()) {
         for file in file_names(&root.join(&dir))?
             .into_iter()
             .filter(|it| it.contains("_shop.") && !it.contains("_1_1_"))
@@ -337,7 +337,10 @@ async fn a_short_lived_database_reaches_its_archive() -> Result<()> {
     refused(&cluster.quire(&["database", "drop", "shop"])?, "may have no backup of shop")?;
     put_back(&archive)?;
     run(&cluster, &["database", "drop", "shop"])?;
-    assert_eq!(restore(&cluster, "latest", &[])?.1, 0);
+    // The archive has that database too, so the last two dropped ones fit.
+    let output = cluster.quire(&latest)?;
+    refused(&output, "fits several histories")?;
+    ensure!(String::from_utf8_lossy(&output.stderr).contains("created empty"), "{output:?}");
     Ok(())
 }
 
@@ -536,7 +539,7 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     let mut files = Vec::new();
     for dir in file_names(&root)?
         .iter()
-        .filter(|it| *it != "mark")
+        .filter(|it| root.join(it).is_dir())
         .map(|it| root.join(it))
         .chain([Path::new(&place).join("shop")])
     {
@@ -562,8 +565,8 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     refused(&new.quire(&all[..5])?, "give its private key")?;
     refused(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
     let restored = new.quire(&[&all[..], &[&key]].concat())?;
-    warned(&restored, "the archive of books was off")?;
-    warned(&restored, "far is not restored")?;
+    refused(&restored, "far: this place has no file of it. It was archived to")?;
+    ensure!(String::from_utf8_lossy(&restored.stderr).contains("the archive of books was off"));
 
     let as_user = |token: &str| {
         Http::plain(new.address(1)).with("authorization", &format!("Bearer {}", token.trim()))

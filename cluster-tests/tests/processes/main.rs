@@ -40,6 +40,7 @@ mod recover;
 mod relay;
 mod releases;
 mod requests;
+mod restores;
 mod snapshots;
 mod sql;
 mod start;

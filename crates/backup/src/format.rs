@@ -49,6 +49,12 @@ pub struct Header {
     /// them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
+    /// The name that an operator had given to that cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
+    /// Id of the database in that cluster. A database that replaces another has a higher one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_id: Option<u64>,
     /// Name of the schedule that made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
@@ -97,6 +103,8 @@ impl Header {
             pages,
             digest,
             cluster: None,
+            cluster_name: None,
+            database_id: None,
             schedule: None,
             foreign_until: None,
         }

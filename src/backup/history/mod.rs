@@ -6,6 +6,8 @@
 //! | `storage` | what the archives at one destination share |
 //! | `archiver` | writes the commits of one archive, and begins a new line after a gap |
 //! | `upkeep` | checks one archive, renews its files, and removes the expired ones |
+//! | `facts` | writes the cluster's name and its list of databases into each place |
+//! | `forks` | notices a copy of the cluster that writes to the same archives |
 //! | `status` | lag, gaps and errors, for operators |
 //! | `watch` | each member's task: starts and wakes archivers, or asks the leader what they need of the log |
 //! | `waiting` | how a request waits for an archiver |
@@ -16,6 +18,8 @@
 
 mod archiver;
 mod cursor;
+pub(crate) mod facts;
+mod forks;
 pub(crate) mod requests;
 pub(crate) mod settings;
 pub(crate) mod status;

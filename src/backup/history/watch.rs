@@ -12,9 +12,9 @@ use futures::future::RemoteHandle;
 use tokio::sync::watch;
 
 use super::archiver::Archiver;
-use super::status;
 use super::storage::Storage;
 use super::upkeep::Upkeep;
+use super::{facts, status};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive};
 use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
@@ -45,6 +45,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
     let mut keys = String::new();
     let mut seen = None;
     let mut running = BTreeMap::new();
+    let mut facts = facts::Keeper::default();
     loop {
         let (catalog, term) = (member.catalog(), member.leading_term().ok());
         let system =
@@ -65,6 +66,8 @@ pub(crate) async fn keep(member: Arc<Member>) {
             }
         }
 
+        // A drop waits for its archiver, so the facts miss no archived database.
+        facts.follow(&member, &all, term).await;
         if has_changed {
             run_archivers(&member, &mut running, &all, &keys, term);
         }
@@ -75,7 +78,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
                 let of = member.clone();
                 // It waits for the lock of the state machine.
                 member.env().executor.blocking(move || watch_idle_databases(&of)).await;
-                member.concerns().report(Concern::Archive, status::concern(&member));
+                member.concerns().report(Concern::Archive, facts.concern(status::concern(&member)));
             }
             None => ask_leader(&member).await,
         }

@@ -4,6 +4,7 @@ pub(crate) mod archives;
 pub(crate) mod builds;
 pub(crate) mod keys_off;
 pub(crate) mod losses;
+pub(crate) mod naming;
 mod recording;
 pub(crate) mod replicas;
 

@@ -7,6 +7,7 @@ mod concurrent;
 mod console;
 mod events;
 mod files;
+mod naming;
 mod query;
 mod replicas;
 mod state;
@@ -53,6 +54,7 @@ fn own() -> Vec<(&'static str, Vec<Operation>)> {
         ("/openapi.json", vec![public(state::openapi)]),
         ("/version", vec![get(state::version)]),
         ("/cluster", vec![get(state::cluster)]),
+        ("/cluster/name", vec![get(naming::describe), put(naming::set)]),
         ("/cluster/loss", vec![delete(admin::clear_losses)]),
         ("/metrics", vec![get(state::metrics)]),
         ("/slow", vec![get(state::slow)]),

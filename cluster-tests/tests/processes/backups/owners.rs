@@ -32,6 +32,14 @@ fn files(archive: &str, database: &str) -> Vec<String> {
     names.filter(|it| it.ends_with(".zst")).map(|it| format!("{archive}/{database}/{it}")).collect()
 }
 
+/// Unlike `refused`, it allows a list before the error.
+fn fails(cluster: &Cluster, arguments: &[&str], words: &str) -> Result<()> {
+    let output = cluster.quire(arguments)?;
+    let has_words = String::from_utf8_lossy(&output.stderr).contains(words);
+    ensure!(output.status.code() == Some(1) && has_words, "expected `{words}`: {output:?}");
+    Ok(())
+}
+
 fn header(file: &[u8]) -> Result<Value> {
     Ok(serde_json::from_slice(&file[8..4 + length_at(file, 4)?])?)
 }
@@ -53,6 +61,7 @@ fn remove_name(path: &str) -> Result<()> {
 async fn two_clusters_share_a_directory() -> Result<()> {
     let (first, second) = (start_with_shop(1).await?, start_another().await?);
     let to = first.scratch("shared");
+    run(&first, &["cluster", "name", "production"])?;
     run(&first, &["backup", "shop", &to])?;
     run(&first, &["backup", "shop", &to])?;
     let of_first = files(&to, "shop");
@@ -63,12 +72,14 @@ async fn two_clusters_share_a_directory() -> Result<()> {
     let all = files(&to, "shop");
     ensure!(all.len() == 3 && all[..2] == of_first, "{all:?}");
 
-    warned(&first.quire(&["restore", "--replace", "shop", &to])?, "those of this cluster")?;
-    assert_eq!(integer(&first, "shop", N).await?, 1);
+    // After a loss, a cluster's own backups are the empty ones. So they have no preference.
+    fails(&second, &["restore", "--replace", "shop", &to], "the cluster production, with shop")?;
+    run(&second, &["restore", "--replace", "shop", &to, "--from-cluster", "production"])?;
+    assert_eq!(integer(&second, "shop", N).await?, 1);
     let third = start_another().await?;
-    refused(&third.quire(&["restore", "shop", &to])?, "--from-cluster")?;
-    refused(&third.quire(&["restore", "--all", &to])?, "--from-cluster")?;
-    refused(&third.quire(&["restore", "--all", &to, "--from-cluster", "typo"])?, "none of typo")?;
+    fails(&third, &["restore", "shop", &to], "choose from --from-cluster")?;
+    fails(&third, &["restore", "--all", &to], "choose from --from-cluster")?;
+    fails(&third, &["restore", "--all", &to, "--from-cluster", "typo"], "none of typo")?;
     let listed = run(&third, &["backup", "list", &to, "--clusters", "--mode", "jsonl"])?;
     let oldest: Value = serde_json::from_str(listed.lines().next().context("a line")?)?;
     let name = oldest["cluster"].as_str().context("a cluster")?;
@@ -78,6 +89,57 @@ async fn two_clusters_share_a_directory() -> Result<()> {
     run(&third, &["backup", "shop", &to, "--keep", "2", "--any-cluster"])?;
     let left = files(&to, "shop");
     ensure!(left.len() == 2 && left[0] == all[2], "{left:?}");
+    Ok(())
+}
+
+/// A clock was behind for the last backup of `shop`, and that of `books` has rotted. Neither may
+/// be replaced by an older one, and neither keeps the third database away.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_doubtful_backup_is_named_and_the_others_are_restored() -> Result<()> {
+    let old = start_with_shop(1).await?;
+    let to = old.scratch("backups");
+    for name in ["books", "stock"] {
+        run(&old, &["sql", "--create", name, "CREATE TABLE t AS SELECT 7 AS n"])?;
+    }
+    run(&old, &["backup", "--all", &to])?;
+    run(&old, &["sql", "shop", "UPDATE t SET n = 2"])?;
+    let last = format!("{to}/shop/2020-01-01T000000Z-v2.db.zst");
+    run(&old, &["backup", "shop", &last])?;
+    let books = files(&to, "books").remove(0);
+    let mut bytes = fs::read(&books)?;
+    damage(&mut bytes);
+    fs::write(&books, bytes)?;
+
+    let new = start_another().await?;
+    fails(&new, &["restore", "shop", &to], &last)?;
+    fails(&new, &["restore", "--all", &to, "--dry-run"], "1 databases would be restored")?;
+    assert_eq!(new.client()?.databases().await?.len(), 0);
+    fails(&new, &["restore", "--all", &to], "1 databases are restored, but not shop, books")?;
+    assert_eq!(integer(&new, "stock", N).await?, 7);
+
+    let planned = run(&new, &["restore", "stock", &last, "--replace", "--dry-run"])?;
+    ensure!(planned.contains("stock: would replace its version"), "{planned}");
+    assert_eq!(integer(&new, "stock", N).await?, 7);
+    Ok(())
+}
+
+/// `shop` is dropped by mistake, a client creates it again, and the next backup is of that one.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_a_dropped_database_is_not_passed_over() -> Result<()> {
+    let cluster = start_with_shop(1).await?;
+    let to = cluster.scratch("backups");
+    run(&cluster, &["sql", "shop", "UPDATE t SET n = 2"])?;
+    run(&cluster, &["backup", "shop", &to])?;
+    run(&cluster, &["database", "drop", "shop"])?;
+    run(&cluster, &["sql", "--create", "shop", "CREATE TABLE t(n)"])?;
+    run(&cluster, &["backup", "shop", &to])?;
+
+    let dropped = files(&to, "shop").remove(0);
+    fails(&cluster, &["restore", "--replace", "shop", &to], &dropped)?;
+    run(&cluster, &["restore", "--replace", "shop", &dropped])?;
+    run(&cluster, &["backup", "shop", &to])?;
+    warned(&cluster.quire(&["restore", "--replace", "shop", &to])?, "two databases")?;
+    assert_eq!(integer(&cluster, "shop", N).await?, 2);
     Ok(())
 }
 

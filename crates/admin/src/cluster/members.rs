@@ -47,6 +47,13 @@ pub enum ClusterCommand {
     },
     /// Show the leader
     Leader(RequestArgs),
+    /// Show or set the cluster's name, by which a restore tells it from other clusters
+    Name {
+        #[command(flatten)]
+        asked: RequestArgs,
+        /// New name, such as production
+        name: Option<String>,
+    },
     /// Add a member as a spare: a node started with --wait (a node with --join adds itself)
     Add {
         #[command(flatten)]
@@ -168,6 +175,11 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             let lines = asked.list().await?;
             asked.show(&lines, table)?;
             report_faults(&lines, *strict)
+        }
+        ClusterCommand::Name { asked, name } => {
+            let answer = super::name::run(&asked.api(), name.as_deref()).await?;
+            let text = super::name::describe(&answer);
+            asked.show(&[answer], |_| text)
         }
         ClusterCommand::Invite(asked) => {
             let answer =

@@ -3,6 +3,7 @@
 pub(super) mod digest;
 pub(super) mod health;
 pub mod members;
+mod name;
 mod roles;
 pub(super) mod sessions;
 pub(super) mod top;

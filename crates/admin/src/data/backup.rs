@@ -205,7 +205,13 @@ async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &st
     if names.is_empty() {
         say("there is no database, so no backup was made");
     }
-    let mut copier = Copier { args, client, place, is_file, to, cluster: None };
+    // Only the leader answers this, and a backup from one member must work without a leader.
+    let named = match args.at {
+        Some(_) => None,
+        None => look_up(&client, None, "/cluster/name").await.ok(),
+    };
+    let given_name = named.and_then(|it| Some(it["name"].as_str()?.to_owned()));
+    let mut copier = Copier { args, client, place, is_file, to, cluster: None, given_name };
     let mut failures = Vec::new();
     for name in &names {
         let Err(error) = copier.back_up(name).await else { continue };
@@ -222,7 +228,7 @@ async fn back_up_all(args: &BackupArgs, database: Option<&str>, destination: &st
 }
 
 /// Returns the name that the cluster has in its backups.
-pub(super) async fn cluster_name(client: &Client, at: Option<&str>) -> Result<String> {
+async fn cluster_name(client: &Client, at: Option<&str>) -> Result<String> {
     let name = look_up(client, at, "/cluster").await?["cluster"].as_str().map(str::to_owned);
     name.context("the node runs an earlier version of quire")
 }
@@ -235,11 +241,13 @@ struct Copier<'a> {
     to: Recipients,
     /// The cluster's name, once it is known.
     cluster: Option<String>,
+    /// The name that an operator has given to it.
+    given_name: Option<String>,
 }
 
 impl Copier<'_> {
     async fn back_up(&mut self, name: &str) -> Result<()> {
-        let Copier { args, client, place, is_file, to, cluster } = self;
+        let Copier { args, client, place, is_file, to, cluster, given_name } = self;
         // The node ends a copy that is not read. So the place is read before the copy begins.
         let earlier = match args.keep {
             Some(_) => archive::survey(place, &DatabaseName::new(name)?).await?,
@@ -268,6 +276,8 @@ impl Copier<'_> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
         let mut header = Header::new(name, now, digest.version, size, digest.value());
         header.cluster.clone_from(cluster);
+        header.cluster_name.clone_from(given_name);
+        header.database_id = Some(digest.database);
         let progress = progress_bar(dump.bytes());
         let pieces =
             futures::stream::try_unfold((&mut dump, &progress), async |(dump, progress)| {

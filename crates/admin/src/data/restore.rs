@@ -6,11 +6,12 @@
 //! *Invariant*: a damaged backup changes nothing. An older backup is never used in its place.
 
 mod choice;
+mod cluster;
 mod past;
 
 use std::path::PathBuf;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 
@@ -18,13 +19,13 @@ use quire_backup::{BackupReader, Header, Place, archive};
 use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
 
-use super::backup::{LAYOUT, Selection, cluster_name, names_file};
+use super::backup::{LAYOUT, Selection, names_file};
 use super::upload::{UNCHANGED, upload};
 use crate::data::database::{ClusterArgs, granted_on, look_up};
 use crate::data::erasures::{Erasures, RepeatArgs};
 use crate::data::history::past::PastArgs;
-use crate::process::{CommandError, say, unless_interrupted};
-use choice::Candidates;
+use crate::process::{CommandError, note, say, unless_interrupted};
+use choice::{Candidates, Chosen};
 
 #[derive(Clone, Debug, Args)]
 #[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
@@ -35,7 +36,10 @@ pub struct RestoreArgs {
     /// Replace a database that exists; its present content is lost
     #[arg(long)]
     replace: bool,
-    /// Take the backups of this cluster, as `quire backup list --clusters` names it
+    /// Check the restore, and print what it would replace and with what; change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Take the backups or the archive of the cluster with this id or name
     #[arg(long, value_name = "NAME")]
     from_cluster: Option<String>,
     /// Skip PRAGMA integrity_check, which only warns
@@ -54,14 +58,53 @@ pub struct RestoreArgs {
     /// With --all and --as-of: leave archives and schedules off, as for a trial
     #[arg(long, requires_all = ["all", "as_of"])]
     no_archives: bool,
+    /// With --all and --as-of: also turn on the archives and schedules that write to this place
+    #[arg(long, value_name = "PLACE", requires_all = ["all", "as_of"], conflicts_with = "no_archives")]
+    write_to: Vec<String>,
+    /// With --all and --as-of: bring back users, roles and tokens, though the cluster has its own
+    #[arg(long, requires_all = ["all", "as_of"])]
+    with_users: bool,
+    /// With --all and --as-of: encrypt for the archived cluster's keys instead of the present ones
+    #[arg(long, requires_all = ["all", "as_of"])]
+    with_keys: bool,
     #[command(flatten)]
     which: Selection,
 }
 
-impl RestoreArgs {
-    /// Returns the line or the cluster that the operator has chosen in an archive.
-    fn only(&self) -> Option<&str> {
-        self.past.line.as_deref().or(self.from_cluster.as_deref())
+/// What a restore of several databases could not bring back. One fault must not keep the rest away.
+#[derive(Default)]
+struct Failures(Vec<(String, String)>);
+
+impl Failures {
+    fn add(&mut self, what: impl ToString, why: impl ToString) {
+        let why = why.to_string();
+        self.0.push((what.to_string(), why.trim_end_matches(UNCHANGED).to_owned()));
+    }
+
+    /// Notes the error of one step. Fails if a signal has ended that step.
+    fn note(&mut self, what: impl ToString, error: anyhow::Error) -> Result<()> {
+        if is_interruption(&error) {
+            let error = format!("{error:#}");
+            bail!("{}: {}", what.to_string(), error.trim_end_matches(UNCHANGED));
+        }
+        self.add(what, format!("{error:#}"));
+        Ok(())
+    }
+
+    /// Fails if there is any. `restored` is the number of databases that are back.
+    fn finish(self, args: &RestoreArgs, restored: usize) -> Result<()> {
+        let Some((first, cause)) = self.0.first() else { return Ok(()) };
+        let verb = if args.dry_run { "would be" } else { "are" };
+        let count = format!("{restored} databases {verb} restored");
+        if self.0.len() == 1 {
+            bail!("{first}: {cause}; {count}");
+        }
+
+        for (what, why) in &self.0 {
+            note(format_args!("error: {what}: {why}"));
+        }
+        let names: Vec<&str> = self.0.iter().map(|(what, _)| what.as_str()).collect();
+        bail!("{count}, but not {} (see above). {first}: {cause}", names.join(", "))
     }
 }
 
@@ -76,7 +119,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
         return Err(CommandError::Usage(why.to_owned()));
     }
     match args.past.as_of {
-        Some(as_of) => past::restore_cluster(args, source, as_of).await?,
+        Some(as_of) => cluster::restore(args, source, as_of).await?,
         None => restore_all(args, database, source).await?,
     }
     Ok(())
@@ -84,20 +127,25 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
-    let files = match database {
-        Some(name) => unless_interrupted(choose_one(args, &client, name, source)).await?,
+    let Chosen { files, mut failures } = match database {
+        Some(name) => unless_interrupted(choose_one(args, name, source)).await?,
         None => unless_interrupted(choose_all(args, &client, source)).await?,
     };
+
+    let mut restored = Vec::new();
     let mut unrepeated = Vec::new();
-    for (done, (name, file)) in files.iter().enumerate() {
+    for (name, file) in &files {
         let erasures = match restore(args, &client, name, file).await {
-            Err(error) if done > 0 => {
-                let (error, all) = (format!("{error:#}"), files.len());
-                let error = error.trim_end_matches(UNCHANGED);
-                return Err(anyhow!("{name}: {error}; {done} of {all} databases are restored"));
+            Ok(erasures) => erasures,
+            Err(error) if database.is_some() => return Err(error),
+            Err(error) => {
+                failures.note(name, error)?;
+                continue;
             }
-            restored => restored?,
         };
+        restored.push(name.as_str());
+
+        let Some(erasures) = erasures else { continue };
         match erasures.repeat().await {
             Err(error) if database.is_none() && !is_interruption(&error) => {
                 eprintln!("error: {error:#}");
@@ -106,8 +154,9 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
             repeated => repeated?,
         }
     }
+
     let users = unless_interrupted(look_up(&client, None, "/users")).await.unwrap_or_default();
-    let mut names = files.iter().map(|(name, _)| name.as_str());
+    let mut names = restored.iter();
     if users["access"] == "users"
         && let Some(name) = names.find(|name| granted_on(&users, name).is_empty())
     {
@@ -116,6 +165,7 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
              `quire user import`"
         );
     }
+    failures.finish(args, restored.len())?;
     ensure!(
         unrepeated.is_empty(),
         "all databases are restored, but the erasures were not repeated in {}: see above",
@@ -124,31 +174,68 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
     Ok(())
 }
 
-/// True if a signal ended [`Erasures::repeat`].
+/// True if a signal has ended a step of the restore.
 fn is_interruption(error: &anyhow::Error) -> bool {
-    let text = error.to_string();
-    text.contains("(interrupted)") || text.contains("(terminated)")
+    let text = format!("{error:#}");
+    let text = text.trim_end_matches(UNCHANGED);
+    let signals = ["interrupted", "terminated"];
+    signals.iter().any(|signal| text == *signal || text.contains(&format!("({signal})")))
 }
 
-/// Returns the erasures that the restored database must still get.
+/// Fails if one of the databases exists, and may not be replaced.
+async fn check_free(
+    args: &RestoreArgs,
+    client: &Client,
+    names: impl IntoIterator<Item = &DatabaseName>,
+) -> Result<()> {
+    let existing = client.databases().await?;
+    let is_taken = |name: &&DatabaseName| existing.iter().any(|it| it == name.as_str());
+    let Some(name) = names.into_iter().find(is_taken).filter(|_| !args.replace) else {
+        return Ok(());
+    };
+    let or = if args.which.one().is_some() { ", or --into with a free name" } else { "" };
+    bail!("the database {name} exists: use --replace to replace it{or}{UNCHANGED}")
+}
+
+/// For a dry run: says what would become of the database `name`. `source` describes its content.
+async fn preview(client: &Client, name: &DatabaseName, source: &str) -> Result<()> {
+    if client.databases().await?.iter().all(|it| it != name.as_str()) {
+        say(format_args!("{name}: would be made from {source}"));
+        return Ok(());
+    }
+
+    // A restore also replaces a database that is too damaged to tell its version.
+    let present = match client.digest(name.as_str(), false).await {
+        Ok(digest) => format!("its version {} ({} pages)", digest.version, digest.pages),
+        Err(error) => format!("its content ({error})"),
+    };
+    say(format_args!("{name}: would replace {present} with {source}"));
+    Ok(())
+}
+
+/// Returns the erasures that the restored database must still get. A dry run has none.
 async fn restore(
     args: &RestoreArgs,
     client: &Client,
     name: &DatabaseName,
     file: &Place,
-) -> Result<Erasures> {
+) -> Result<Option<Erasures>> {
     let (name, keys) = (args.into.as_ref().unwrap_or(name), args.past.identity.read()?);
     let mut reader = unless_interrupted(BackupReader::open_with(file, &keys)).await?;
-    if let Some(asked) = &args.from_cluster {
-        let of = reader.header().cluster.as_ref().unwrap_or(asked);
-        ensure!(of == asked, "{file} is a backup of the cluster {of}, not of {asked}");
-    }
     let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
+
+    if args.dry_run {
+        check_free(args, client, [name]).await?;
+        unless_interrupted(reader.verify()).await?;
+        let source = format!("version {version} of {taken}, {pages} pages, from {file}");
+        return preview(client, name, &source).await.map(|()| None);
+    }
+
     let erasures =
         import(args, client, name, (page_size, pages, digest), async || reader.next().await)
             .await?;
     say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
-    Ok(erasures)
+    Ok(Some(erasures))
 }
 
 async fn import(
@@ -165,61 +252,64 @@ async fn import(
     Ok(erasures)
 }
 
+/// Fails if the operator has named a file, and a cluster that has not made it.
+async fn check_cluster(args: &RestoreArgs, file: &Place) -> Result<()> {
+    let Some(asked) = &args.from_cluster else { return Ok(()) };
+    let reader = BackupReader::open_with(file, &args.past.identity.read()?).await?;
+    let Header { cluster, cluster_name, .. } = reader.header();
+    let of = cluster.as_ref().unwrap_or(asked);
+    let is_asked = of == asked || cluster_name.as_ref() == Some(asked);
+    ensure!(is_asked, "{file} is a backup of the cluster {of}, not of {asked}");
+    Ok(())
+}
+
 /// Returns the file `source`, or the database's newest backup in the directory `source`.
-async fn choose_one(
-    args: &RestoreArgs,
-    client: &Client,
-    name: &str,
-    source: &str,
-) -> Result<Vec<(DatabaseName, Place)>> {
+async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chosen> {
     let (name, place) = (DatabaseName::new(name)?, Place::parse(source).await?);
+    let named_file = async || {
+        check_cluster(args, &place).await?;
+        Ok(Chosen { files: vec![(name.clone(), place.clone())], failures: Failures::default() })
+    };
     // The key of a bucket may be valid only below the prefix. So the listing comes first there.
     let is_local = matches!(place, Place::Local(_));
     if names_file(source) || is_local && place.size().await?.is_some() {
-        return Ok(vec![(name, place)]);
+        return named_file().await;
     }
-    match Candidates::find(&place, name.clone()).await {
-        Ok(Some(found)) => choose(args, client, &place, vec![found]).await,
-        _ if place.size().await.is_ok_and(|size| size.is_some()) => Ok(vec![(name, place)]),
-        Ok(None) => Err(anyhow!(
+
+    let found = match Candidates::find(&place, name.clone()).await {
+        Ok(Some(found)) => found,
+        _ if place.size().await.is_ok_and(|size| size.is_some()) => return named_file().await,
+        Ok(None) => bail!(
             "there is no backup of {name} in {place}: {LAYOUT}, or a backup's file to restore it \
              under another name; a continuous archive needs --as-of"
-        )),
-        Err(error) => Err(error),
+        ),
+        Err(error) => return Err(error),
+    };
+    let mut chosen = choice::choose(&place, vec![found], args.from_cluster.as_deref())?;
+    match chosen.failures.0.pop() {
+        Some((_, why)) => Err(anyhow!(why)),
+        None => Ok(chosen),
     }
 }
 
-/// Returns the newest backup of each database. Checks everything that can be checked before the
-/// first database is changed.
-async fn choose_all(
-    args: &RestoreArgs,
-    client: &Client,
-    source: &str,
-) -> Result<Vec<(DatabaseName, Place)>> {
+/// Returns the newest backup of each database. Fails if the operator must decide something first.
+async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result<Chosen> {
     let source = Place::parse(source).await?;
-    let (existing, mut found) = (client.databases().await?, Vec::new());
+    let mut found = Vec::new();
+    let mut unlisted = Failures::default();
     for name in archive::databases(&source).await? {
-        found.extend(Candidates::find(&source, name).await?);
+        match Candidates::find(&source, name.clone()).await {
+            Ok(candidates) => found.extend(candidates),
+            Err(error) => unlisted.add(name, format!("{error:#}")),
+        }
     }
-    let files = choose(args, client, &source, found).await?;
-    for (name, file) in &files {
-        ensure!(
-            args.replace || !existing.iter().any(|other| other == name.as_str()),
-            "the database {name} exists: use --replace to replace it{UNCHANGED}"
-        );
-        BackupReader::open_with(file, &args.past.identity.read()?).await?.verify().await?;
+    if found.is_empty() {
+        unlisted.finish(args, 0)?;
+        bail!("there are no backups in {source}: {LAYOUT}; a continuous archive needs --as-of");
     }
-    Ok(files)
-}
 
-async fn choose(
-    args: &RestoreArgs,
-    client: &Client,
-    archive: &Place,
-    found: Vec<Candidates>,
-) -> Result<Vec<(DatabaseName, Place)>> {
-    let own = async { cluster_name(client, None).await.ok() };
-    let files = choice::choose(archive, found, args.from_cluster.as_deref(), own).await?;
-    ensure!(!files.is_empty(), "there are no backups in {archive}: {LAYOUT}");
-    Ok(files)
+    let mut chosen = choice::choose(&source, found, args.from_cluster.as_deref())?;
+    chosen.failures.0.append(&mut unlisted.0);
+    check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
+    Ok(chosen)
 }

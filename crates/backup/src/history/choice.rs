@@ -6,16 +6,21 @@
 use std::fmt;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 
 use super::directory::{File, Line, Piece};
+use super::facts::Origin;
+use super::lineage::last_lines;
 use super::rebuild::is_damage;
 use super::segment::{self, Time};
 use super::summary::{SpanEnd, show_time, spans};
 use crate::encryption::Identities;
 
-/// Spans or choices that an error lists.
+/// Spans that an error lists.
 const LISTED_MAX: usize = 8;
+
+/// Time that goes back by this much shows a clock that was set back, and not two members' clocks.
+pub(super) const STEP_MIN_MS: u64 = 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AsOf {
@@ -36,6 +41,55 @@ impl fmt::Display for AsOf {
     }
 }
 
+/// What an operator has asked for.
+pub struct Wanted<'a> {
+    pub database: &'a str,
+    pub as_of: AsOf,
+    /// The id or the name of a cluster.
+    pub from_cluster: Option<&'a str>,
+    /// Names of lines.
+    pub lines: &'a [String],
+    /// The running cluster. A line of an unrelated one is then taken only if it is asked for.
+    pub own: Option<&'a str>,
+    /// True when the operator means the archive of `own`, whatever else its place has.
+    pub is_own_meant: bool,
+}
+
+impl Wanted<'_> {
+    fn is_explicit(&self) -> bool {
+        self.from_cluster.is_some() || !self.lines.is_empty()
+    }
+}
+
+/// The error for a target that the operator must say more about.
+#[derive(Debug)]
+pub struct Unclear {
+    pub why: String,
+    /// The flags that choose each reading, with what tells it from the others.
+    pub options: Vec<(String, String)>,
+}
+
+impl Unclear {
+    /// Returns the error without the descriptions, for a caller that has shown those.
+    pub fn summary(&self) -> String {
+        let mut flags: Vec<&str> = self.options.iter().map(|(flags, _)| flags.as_str()).collect();
+        flags.dedup();
+        let verb = if flags.len() == 1 { "to use it, give" } else { "choose from" };
+        let more = if flags.len() > LISTED_MAX { ", and more" } else { "" };
+        let flags = &flags[flags.len().saturating_sub(LISTED_MAX)..];
+        format!("{}: {verb} {}{more}", self.why, flags.join(", "))
+    }
+}
+
+impl fmt::Display for Unclear {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let options = self.options.iter().map(|(flags, what)| format!("{flags} ({what})"));
+        write!(f, "{}: choose from {}", self.why, listed(options))
+    }
+}
+
+impl std::error::Error for Unclear {}
+
 pub struct Choice<'a> {
     pub line: &'a Line,
     pub version: u64,
@@ -43,11 +97,46 @@ pub struct Choice<'a> {
     pub database: &'a str,
     /// Two lines share the files before their fork.
     file: Option<&'a Arc<File>>,
+    /// True when the wanted time is after the line's end. The database may have changed by then.
+    pub(super) is_past_end: bool,
+    /// For a wanted time: the next time that the archive has after it.
+    until_ms: Option<u64>,
 }
 
 impl<'a> Choice<'a> {
     fn new(line: &'a Line, piece: &'a Piece, version: u64) -> Choice<'a> {
-        Choice { line, version, database: &piece.file.name.database, file: Some(&piece.file) }
+        let database = &piece.file.name.database;
+        Choice {
+            line,
+            version,
+            database,
+            file: Some(&piece.file),
+            is_past_end: false,
+            until_ms: None,
+        }
+    }
+
+    fn last(line: &'a Line) -> Choice<'a> {
+        let version = line.last_version();
+        Choice {
+            line,
+            version,
+            database: line.database(),
+            file: None,
+            is_past_end: false,
+            until_ms: None,
+        }
+    }
+
+    /// True when it is the end of its line, and the database may have had later commits.
+    #[doc(hidden)]
+    pub fn is_open_end(&self) -> bool {
+        self.file.is_none() && self.line.replaced_by.is_none()
+    }
+
+    /// Returns the flags that choose it, and what tells it from others.
+    pub(super) fn option(&self) -> (String, String) {
+        (format!("--line {} --as-of {}", self.line.name, self.version), self.line.describe())
     }
 
     /// `other` is of the same line, or of a later one.
@@ -59,13 +148,26 @@ impl<'a> Choice<'a> {
     }
 }
 
-/// Returns each version of a segment that was the newest at `ms`. A wrong clock can make several.
-async fn versions_at(piece: &Piece, ms: u64, keys: &Identities) -> Result<Vec<(u64, Time)>> {
-    let (mut found, mut last) = (Vec::new(), None);
+/// A version, with two times at which it was the newest.
+struct Period {
+    version: u64,
+    from: Time,
+    until_ms: u64,
+}
+
+/// Returns the periods of a segment that `is_wanted` accepts.
+async fn periods(
+    piece: &Piece,
+    keys: &Identities,
+    is_wanted: impl Fn(&Period) -> bool,
+) -> Result<Vec<Period>> {
+    let mut found = Vec::new();
+    let mut last = None;
     let mut pass = |first, next: (u64, Time)| {
-        let before: (u64, Time) = last.replace(next).unwrap_or(first);
-        if (before.1.ms..next.1.ms).contains(&ms) && next.0 <= piece.to {
-            found.push(before);
+        let (version, from) = last.replace(next).unwrap_or(first);
+        let period = Period { version, from, until_ms: next.1.ms };
+        if next.0 <= piece.to && is_wanted(&period) {
+            found.push(period);
         }
     };
     let mut each = |head: &segment::Head, record: segment::Record<'_>| {
@@ -77,13 +179,57 @@ async fn versions_at(piece: &Piece, ms: u64, keys: &Identities) -> Result<Vec<(u
     Ok(found)
 }
 
+/// A clock that was ahead has stamped commits too late. If the time goes back after `choice`, those
+/// commits may be from before the wanted time. Returns the version at which it goes back. `lines`
+/// are those that may have followed.
+pub(super) async fn rival_by_clock<'a>(
+    choice: &Choice<'a>,
+    lines: &[&'a Line],
+    keys: &Identities,
+) -> Result<Option<Choice<'a>>> {
+    let Some(until_ms) = choice.until_ms else { return Ok(None) };
+    let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
+
+    // In its own line, the step is between two commits.
+    let own = choice.line;
+    let goes_back = |it: &Period| {
+        it.version > choice.version && is_before(it.until_ms) && it.until_ms < it.from.ms
+    };
+    for piece in own.segments().filter(|it| it.to > choice.version) {
+        if is_before(piece.file.name.earliest_ms)
+            && let Some(step) = periods(piece, keys, goes_back).await?.first()
+        {
+            return Ok(Some(Choice::new(own, piece, step.version)));
+        }
+    }
+
+    // A later line has its own step, or has begun with the corrected clock.
+    let is_early = |it: &&Piece| {
+        it.file.name.database == choice.database && is_before(it.file.name.earliest_ms)
+    };
+    for line in lines.iter().copied().filter(|it| it.follows(own)) {
+        let early: Vec<&Piece> = line.segments().filter(is_early).collect();
+        let (Some(first), Some(last)) = (early.first(), early.last()) else { continue };
+        // Another database may have had the name before, and end later under another one.
+        let index = segment::read_head(&last.file.place, last.file.bytes).await?.end.index;
+        if line.id() != own.id() && own.end.is_some_and(|end| index < end.index) {
+            continue;
+        }
+
+        let steps = periods(first, keys, |it| it.until_ms < it.from.ms).await?;
+        let version = steps.first().map_or(first.file.name.from, |it| it.version);
+        let rival = Choice::new(line, first, version);
+        if !choice.equals(&rival) {
+            return Ok(Some(rival));
+        }
+    }
+    Ok(None)
+}
+
 async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<Vec<Choice<'a>>> {
     let mut found = Vec::new();
     match as_of {
-        AsOf::Latest => {
-            let (version, database) = (line.last_version(), line.database());
-            return Ok(vec![Choice { line, version, database, file: None }]);
-        }
+        AsOf::Latest => return Ok(vec![Choice::last(line)]),
         AsOf::Version(version) => {
             // A missing file has its versions too. The restore then names that file.
             let piece = line.pieces.iter().find(|it| version <= it.to);
@@ -100,21 +246,22 @@ async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<V
             let covers =
                 |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
             for piece in line.segments().filter(covers) {
-                let read =
-                    versions_at(piece, ms, keys).await.map_err(|error| match is_damage(&error) {
-                        true => anyhow!(
-                            "{error}: the last version before it is {}",
-                            piece.file.name.from
-                        ),
-                        false => error,
-                    });
-                for (version, time) in read? {
+                // A wrong clock can make several.
+                let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
+                let read = periods(piece, keys, has_time).await.map_err(|error| {
+                    if !is_damage(&error) {
+                        return error;
+                    }
+                    anyhow!("{error}: the last version before it is {}", piece.file.name.from)
+                });
+                for Period { version, from, until_ms } in read? {
                     ensure!(
-                        time.is_known,
+                        from.is_known,
                         "the commits up to version {version} have no time, because their leader ran \
                          an earlier version of quire: name a version"
                     );
-                    found.push(Choice::new(line, piece, version));
+                    let until_ms = Some(until_ms);
+                    found.push(Choice { until_ms, ..Choice::new(line, piece, version) });
                 }
             }
         }
@@ -129,14 +276,22 @@ fn listed(all: impl DoubleEndedIterator<Item = String>) -> String {
     all.rev().take(LISTED_MAX).collect::<Vec<_>>().join("; ")
 }
 
-/// `lines` are ordered by their last time. A time means the database that had the name `database`
-/// then. A version does not say when, so it must fit only the one that has the name last.
-pub async fn choose<'a>(
-    lines: &'a [Line],
-    database: &str,
+/// Lists what can be restored.
+pub(super) fn list_spans(lines: &[&Line]) -> String {
+    listed(lines.iter().flat_map(|line| spans(line)).map(|span| span.to_string()))
+}
+
+/// Returns each version that `as_of` may mean. `lines` are in the order of a survey.
+pub(super) async fn readings<'a>(
+    lines: &[&'a Line],
     as_of: AsOf,
     keys: &Identities,
-) -> Result<Choice<'a>> {
+) -> Result<Vec<Choice<'a>>> {
+    let last = last_lines(lines);
+    if as_of == AsOf::Latest {
+        return Ok(last.into_iter().map(Choice::last).collect());
+    }
+
     let mut found: Vec<Choice<'a>> = Vec::new();
     for line in lines {
         for choice in fitting(line, as_of, keys).await? {
@@ -144,25 +299,232 @@ pub async fn choose<'a>(
             found.push(choice);
         }
     }
-    let describe = |it: &Choice<'_>| {
-        let (line, name, end) = (&it.line.name, it.line.database(), it.line.latest_ms());
-        format!("--line {line} --as-of {} ({name}, until {})", it.version, show_time(end))
+
+    // An idle database writes no files, so a line's last version may hold long after its end.
+    let AsOf::Time(ms) = as_of else { return Ok(found) };
+    for line in lines.iter().filter(|it| !it.is_dropped() && it.end_ms() <= ms) {
+        let is_unchanged = lines.iter().any(|next| line.meets(next) && ms < next.first_ms());
+        let is_open = last.iter().any(|it| it.name == line.name);
+        let is_found =
+            found.iter().any(|it| it.line.name == line.name && it.version == line.last_version());
+        if (is_unchanged || is_open) && !is_found {
+            found.push(Choice { is_past_end: !is_unchanged, ..Choice::last(line) });
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the lines that a value of `--line` names. A line's present name goes before an earlier
+/// name of another line.
+pub(super) fn named<'a>(lines: &[&'a Line], word: &str) -> Vec<&'a Line> {
+    let is_exact = lines.iter().any(|it| it.name == word);
+    let is_meant = |line: &&Line| {
+        if is_exact { line.name == word } else { line.is_named(word) || line.is_of(word) }
     };
-    let has_name = |line: &Line| line.database() == database;
-    if !matches!(as_of, AsOf::Version(_)) && found.iter().any(|it| it.database == database) {
-        found.retain(|it| it.database == database);
-    } else if let [only] = &found[..]
-        && !has_name(only.line)
-        && lines.iter().any(has_name)
-    {
-        bail!("{as_of} fits only a database that was renamed: to use it, give {}", describe(only));
+    lines.iter().copied().filter(is_meant).collect()
+}
+
+/// Returns the lines among which the operator wants to choose.
+fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
+    let everything: Vec<&Line> = all.iter().collect();
+    let mut lines = everything.clone();
+    if !wanted.lines.is_empty() {
+        let asked: Vec<&Line> = wanted.lines.iter().flat_map(|it| named(&lines, it)).collect();
+        lines.retain(|line| asked.iter().any(|it| it.name == line.name));
     }
-    let is_one_cluster = found.windows(2).all(|two| two[0].line.cluster() == two[1].line.cluster());
-    if found.len() > 1 && !(as_of == AsOf::Latest && is_one_cluster) {
-        bail!("{as_of} fits several histories: choose from {}", listed(found.iter().map(describe)));
+    if let Some(cluster) = wanted.from_cluster {
+        lines.retain(|line| line.is_of(cluster) || line.is_named(cluster));
     }
-    found.pop().with_context(|| {
-        let spans = listed(lines.iter().flat_map(spans).map(|span| span.to_string()));
-        format!("the archive of {database} does not have {as_of}. It has {spans}")
-    })
+    if lines.is_empty() && !all.is_empty() {
+        let words: Vec<&str> =
+            wanted.lines.iter().map(String::as_str).chain(wanted.from_cluster).collect();
+        let why =
+            format!("there is no archive of {} with {}", wanted.database, words.join(" and "));
+        let option = |line: &&Line| (format!("--line {}", line.name), line.describe());
+        bail!(Unclear { why, options: everything.iter().map(option).collect() });
+    }
+
+    let own = lines.iter().copied().find(|line| Some(line.cluster()) == wanted.own);
+    if let Some(own) = own.filter(|_| wanted.is_own_meant && !wanted.is_explicit()) {
+        lines.retain(|line| line.cluster() == own.cluster() || own.descends_from(line.cluster()));
+    }
+    Ok(lines)
+}
+
+/// False only if the database of this line certainly did not have the target.
+fn may_fit(line: &Line, as_of: AsOf) -> bool {
+    match as_of {
+        AsOf::Latest => true,
+        AsOf::Version(version) => (line.first_version()..=line.last_version()).contains(&version),
+        AsOf::Time(ms) => {
+            let times = line.pieces.iter().map(|it| it.file.name.earliest_ms);
+            let since_ms = times.chain(line.known().map(|it| it.since_ms)).min().unwrap_or(0);
+            since_ms <= ms && !(line.is_dropped() && line.latest_ms() <= ms)
+        }
+    }
+}
+
+/// Leaves the lines of one cluster, and of those that it was recovered from. It reads no file, so
+/// it needs no key of another cluster.
+fn keep_one_family(lines: &mut Vec<&Line>, as_of: AsOf) -> Result<()> {
+    let possible: Vec<&Line> = lines.iter().copied().filter(|it| may_fit(it, as_of)).collect();
+    if possible.iter().any(|a| possible.iter().any(|b| !a.is_related(b))) {
+        let option = |line: &&Line| (format!("--from-cluster {}", line.cluster()), line.describe());
+        let why = format!("{as_of} fits several histories, of different clusters");
+        bail!(Unclear { why, options: possible.iter().map(option).collect() });
+    }
+
+    lines.retain(|line| possible.iter().all(|it| it.is_related(line)));
+    Ok(())
+}
+
+/// Removes the readings of the databases that had the name before another one.
+fn keep_last_holders(found: &mut Vec<Choice<'_>>) {
+    let lines: Vec<&Line> = found.iter().map(|it| it.line).collect();
+    found.retain(|choice| {
+        // Any client can create a dropped database again, and the operator may want the dropped
+        // one. But an import under that name was an operator's will.
+        let is_empty = choice.line.last_version() == 0;
+        let takes_place = |later: &&Line| {
+            later.follows(choice.line) && (is_empty || later.origin() == Some(Origin::Imported))
+        };
+        !lines.iter().any(takes_place)
+    });
+}
+
+/// Removes the readings of databases that did not have the name at the wanted moment.
+fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
+    if found.iter().all(|it| it.database != database) {
+        return;
+    }
+    let (mut named, renamed): (Vec<_>, Vec<_>) =
+        std::mem::take(found).into_iter().partition(|it| it.database == database);
+
+    if as_of == AsOf::Latest {
+        keep_last_holders(&mut named);
+        // A database may have replaced the dropped one, and have been renamed since.
+        let is_last_holder = |other: &Choice<'_>| {
+            named.iter().all(|it| it.line.is_dropped() && other.line.id() > it.line.id())
+        };
+        found.extend(renamed.into_iter().filter(is_last_holder));
+    } else {
+        // A line that was turned off does not rival the database that then had its name.
+        let exact: Vec<&Line> =
+            named.iter().filter(|it| !it.is_past_end).map(|it| it.line).collect();
+        let is_over = |line: &Line| exact.iter().any(|it| it.id() != line.id() && it.follows(line));
+        named.retain(|it| !(it.is_past_end && is_over(it.line)));
+    }
+    found.append(&mut named);
+}
+
+/// True when the cluster says that another database had the name last, and the place lacks that.
+fn is_name_taken(choice: &Choice<'_>, all: &[Line], database: &str) -> bool {
+    let line = choice.line;
+    let Some(facts) = &line.facts else { return false };
+    let has_name = line.known().is_some_and(|it| it.name == database && it.until_ms.is_none());
+    let has_lines = |id| all.iter().any(|it| it.id() == id && it.cluster() == line.cluster());
+
+    let mut holders = facts.databases.iter().filter(|it| it.name == database);
+    !has_name && holders.any(|it| (it.until_ms.is_none() || it.id > line.id()) && !has_lines(it.id))
+}
+
+/// Fails if the only reading is probably not what the operator means.
+fn check_only(
+    choice: &Choice<'_>,
+    all: &[Line],
+    lines: &[&Line],
+    wanted: &Wanted<'_>,
+) -> Result<()> {
+    let Wanted { database, as_of, .. } = *wanted;
+    let line = choice.line;
+    let is_foreign = wanted.own.is_some_and(|own| {
+        let is_ancestor =
+            all.iter().any(|it| it.cluster() == own && it.descends_from(line.cluster()));
+        line.cluster() != own && !is_ancestor
+    });
+    let had_name = choice.database == database && !matches!(as_of, AsOf::Version(_));
+    let is_renamed = !had_name
+        && line.database() != database
+        && lines.iter().any(|it| it.database() == database);
+    let is_by_name = match as_of {
+        AsOf::Latest => true,
+        AsOf::Time(_) => !had_name,
+        AsOf::Version(_) => false,
+    };
+
+    let why = if is_foreign && !wanted.is_explicit() {
+        format!("{as_of} fits only the archive of another cluster")
+    } else if is_renamed {
+        format!("{as_of} fits only a database that was renamed")
+    } else if is_by_name && wanted.lines.is_empty() && is_name_taken(choice, all, database) {
+        format!(
+            "the last database {database} has no archive here, only an earlier one of that name"
+        )
+    } else {
+        return Ok(());
+    };
+    bail!(Unclear { why, options: vec![choice.option()] })
+}
+
+/// Finds the one version that `wanted` means. `all` are the lines of a survey. A time means the
+/// database that had the name then. A version does not say when, so it must fit only the one that
+/// has the name last.
+pub async fn select<'a>(
+    all: &'a [Line],
+    wanted: &Wanted<'_>,
+    keys: &Identities,
+) -> Result<Choice<'a>> {
+    let Wanted { database, as_of, .. } = *wanted;
+    let mut lines = narrow(all, wanted)?;
+    keep_one_family(&mut lines, as_of)?;
+
+    let mut found = readings(&lines, as_of, keys).await?;
+    if !matches!(as_of, AsOf::Version(_)) {
+        keep_by_name(&mut found, database, as_of);
+    }
+    if let [only] = &found[..] {
+        found.extend(rival_by_clock(only, &lines, keys).await?);
+    }
+    if found.len() > 1 {
+        let why = format!("{as_of} fits several histories{}", explain(&found));
+        bail!(Unclear { why, options: found.iter().map(Choice::option).collect() });
+    }
+
+    let Some(choice) = found.pop().filter(|it| !it.is_past_end) else {
+        bail!("the archive of {database} does not have {as_of}. It has {}", list_spans(&lines));
+    };
+    check_only(&choice, all, &lines, wanted)?;
+    Ok(choice)
+}
+
+/// Returns why there are several readings, as the end of a sentence.
+pub(super) fn explain(found: &[Choice<'_>]) -> &'static str {
+    let is_timed = found.iter().any(|it| it.until_ms.is_some());
+    let is_one_history = found
+        .windows(2)
+        .all(|two| two[0].line.name == two[1].line.name || two[1].line.follows(two[0].line));
+    if is_timed && is_one_history {
+        ", because a clock was set back"
+    } else if found.windows(2).any(|two| two[0].line.cluster() != two[1].line.cluster()) {
+        ", from before and after a recovery"
+    } else if found.iter().any(|it| it.line.is_fork()) {
+        ", because two copies of the cluster wrote to this archive"
+    } else if found.iter().any(|it| it.line.is_dropped()) {
+        ", because a database of that name was dropped or replaced"
+    } else {
+        ""
+    }
+}
+
+/// Finds the one version that `as_of` means among `lines`, which are those of
+/// [`lines_of`](super::lines_of).
+pub async fn choose<'a>(
+    lines: &'a [Line],
+    database: &str,
+    as_of: AsOf,
+    keys: &Identities,
+) -> Result<Choice<'a>> {
+    let wanted =
+        Wanted { database, as_of, from_cluster: None, lines: &[], own: None, is_own_meant: false };
+    select(lines, &wanted, keys).await
 }

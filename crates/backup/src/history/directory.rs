@@ -10,16 +10,17 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
 use futures::future::BoxFuture;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use quire_base::{DatabaseId, millis};
 
-use super::name::{Kind, Link, Name, began_ms};
+use super::facts::Facts;
+use super::forks;
+use super::name::{Kind, Link, Name};
 use super::segment::{Position, read_head};
 use crate::place::{Place, PlaceError};
 
 /// No database can have this name, so backups may use the same prefix.
-const ROOT: &str = "_archive";
+pub(super) const ROOT: &str = "_archive";
 
 /// A file that is written to learn the time of the place.
 const CLOCK: &str = "clock";
@@ -29,9 +30,6 @@ const MARK: &str = "mark";
 
 /// Requests that are made at the same time.
 pub(super) const REQUESTS_MAX: usize = 16;
-
-/// A run with a commit this long after the start of the run that continues it is a fork.
-const OVERLAP_MAX_MS: u64 = 5000;
 
 pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
     archive.join(ROOT).join(&format!("{cluster}-{id}"))
@@ -88,6 +86,17 @@ pub struct Line {
     pub(super) replaced_by: Option<Link>,
     /// Ordered by their first version, and the longest first.
     pub(super) pieces: Vec<Piece>,
+    /// Its runs, the newest first.
+    pub(super) runs: Vec<u64>,
+    /// How its oldest run began.
+    pub(super) link: Link,
+    /// The segment that was written last.
+    pub(super) tip: Option<Arc<File>>,
+    /// True when its database has several histories, of which none has replaced the others.
+    pub(super) is_forked: bool,
+    /// The end of `tip`, and the facts of its cluster. Only a survey of the place reads them.
+    pub(super) end: Option<Position>,
+    pub(super) facts: Option<Arc<Facts>>,
 }
 
 impl Line {
@@ -103,13 +112,6 @@ impl Line {
         self.pieces.iter().filter(|it| !it.is_backup())
     }
 
-    fn newest<'a>(pieces: impl Iterator<Item = &'a Piece>) -> Option<&'a Piece> {
-        let order = |it: &&Piece| {
-            (it.to, it.file.name.kind, it.file.name.latest_ms, it.file.name.earliest_ms)
-        };
-        pieces.max_by_key(order)
-    }
-
     pub fn last_version(&self) -> u64 {
         self.pieces.iter().map(|it| it.to).max().unwrap_or(0)
     }
@@ -120,19 +122,22 @@ impl Line {
 
     /// True when `next` begins with a backup of the same database at this line's last version.
     pub(super) fn meets(&self, next: &Line) -> bool {
-        self.name.split('-').take(2).eq(next.name.split('-').take(2))
-            && self.replaced_by.is_some()
-            && next.backups().next().is_some_and(|first| first.to == self.last_version())
+        let is_same_version =
+            next.backups().next().is_some_and(|first| first.to == self.last_version());
+        is_same_version && next.id() == self.id() && next.follows(self)
     }
 
     /// Returns the last name of the database.
     pub fn database(&self) -> &str {
-        Line::newest(self.pieces.iter()).map_or("", |it| &it.file.name.database)
+        let backup = self.backups().next_back().map(|it| &it.file);
+        // A backup can be ahead of the segments.
+        let newest = backup.into_iter().chain(&self.tip).max_by_key(|it| it.name.to);
+        newest.map_or("", |it| &it.name.database)
     }
 
     /// True when the database was dropped or replaced.
     pub fn is_dropped(&self) -> bool {
-        self.pieces.iter().any(|it| it.file.name.kind == Kind::Last)
+        self.tip.as_ref().is_some_and(|it| it.name.kind == Kind::Last)
     }
 
     /// Returns the segments that lead from version `from` towards `to`, and how far they get.
@@ -167,6 +172,10 @@ pub struct Directory {
     name: String,
     pub(super) place: Place,
     runs: BTreeMap<u64, Vec<Arc<File>>>,
+    /// The segment that each run wrote last.
+    tips: BTreeMap<u64, Arc<File>>,
+    /// The last run of each line, the newest first.
+    ends: Vec<u64>,
     /// Time of the place when it got the file [`CLOCK`].
     clock_ms: Option<u64>,
     /// Time of the place when it got the newest file of any kind.
@@ -176,22 +185,67 @@ pub struct Directory {
 impl Directory {
     pub fn list(place: Place) -> BoxFuture<'static, Result<Directory>> {
         Box::pin(async move {
-            let (mut runs, mut clock_ms) = (BTreeMap::<u64, Vec<_>>::new(), None);
-            let entries = place.list().await?;
-            let times =
-                entries.iter().filter_map(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
-            let newest_file_ms = times.max().map(millis);
-            for entry in entries {
-                if let Some((name, bytes)) = Name::parse(&entry.name).zip(entry.bytes) {
-                    let file = File { name, place: place.join(&entry.name), bytes };
-                    runs.entry(file.name.run).or_default().push(Arc::new(file));
-                } else if entry.name == CLOCK {
-                    clock_ms = entry.modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+            let mut listed = Directory::list_names(place).await?;
+            listed.find_lines().await?;
+            Ok(listed)
+        })
+    }
+
+    /// The result has no lines until [`Directory::find_lines`] has run.
+    pub(super) async fn list_names(place: Place) -> Result<Directory> {
+        let mut runs = BTreeMap::<u64, Vec<_>>::new();
+        let mut clock_ms = None;
+        let entries = place.list().await?;
+        let times = entries.iter().filter_map(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
+        let newest_file_ms = times.max().map(millis);
+        for entry in entries {
+            if let Some((name, bytes)) = Name::parse(&entry.name).zip(entry.bytes) {
+                let file = File { name, place: place.join(&entry.name), bytes };
+                runs.entry(file.name.run).or_default().push(Arc::new(file));
+            } else if entry.name == CLOCK {
+                clock_ms = entry.modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+            }
+        }
+
+        let name = place.to_string().rsplit('/').next().unwrap_or_default().to_owned();
+        let clock_ms = clock_ms.map(millis);
+        Ok(Directory {
+            name,
+            place,
+            runs,
+            tips: BTreeMap::new(),
+            ends: Vec::new(),
+            clock_ms,
+            newest_file_ms,
+        })
+    }
+
+    /// Finds the runs that end a line. It reads a file only where the names leave a doubt.
+    pub(super) async fn find_lines(&mut self) -> Result<()> {
+        for (run, files) in &self.runs {
+            if let Some(tip) = forks::last_segment(files).await? {
+                self.tips.insert(*run, tip);
+            }
+        }
+
+        let mut lines: Vec<Line> = Vec::new();
+        'runs: for (run, files) in self.runs.iter().rev() {
+            let parent = self.parent(*run);
+            for line in &lines {
+                let is_related = line.runs.iter().any(|it| it == run || Some(*it) == parent);
+                if is_related && forks::contains(line, files, self.tips.get(run)).await? {
+                    continue 'runs;
                 }
             }
-            let name = place.to_string().rsplit('/').next().unwrap_or_default().to_owned();
-            Ok(Directory { name, place, runs, clock_ms: clock_ms.map(millis), newest_file_ms })
-        })
+            lines.push(self.line(*run));
+            self.ends.push(*run);
+        }
+        Ok(())
+    }
+
+    /// True when the database has had this name.
+    pub(super) fn has_name(&self, database: &str) -> bool {
+        self.runs.values().flatten().any(|it| it.name.database == database)
     }
 
     /// Returns 0 if there is no file.
@@ -219,53 +273,89 @@ impl Directory {
     /// Returns the run that `run` continues. If that has lost all its files, and no backup has made
     /// it needless, returns the run before it. The line then has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
-        let Link::Continues(before) = self.runs.get(&run)?.first()?.name.link else { return None };
-        let found = *self.runs.range(..=before.min(run.checked_sub(1)?)).next_back()?.0;
+        let files = self.runs.get(&run)?;
+        let Link::Continues(before) = files.first()?.name.link else { return None };
+        let (found, earlier) = self.runs.range(..=before.min(run.checked_sub(1)?)).next_back()?;
+        if *found == before {
+            return Some(before);
+        }
+
+        // A run without commits can expire before the backup that its successors need.
+        let is_joint =
+            earlier.iter().map(|it| it.name.to).max() == files.iter().map(|it| it.name.from).min();
         let mut later = self.runs.range(run..).flat_map(|(_, files)| files);
-        (found == before || later.all(|it| it.name.kind != Kind::Backup)).then_some(found)
+        (is_joint || later.all(|it| it.name.kind != Kind::Backup)).then_some(*found)
     }
 
     /// Returns a line for each run that no other run has taken over, the newest last.
     pub fn lines(&self) -> Vec<Line> {
-        // For each run: the last version that its successors have, and the start of one of them.
-        let (mut continued, mut ends) = (BTreeMap::<u64, (u64, u64)>::new(), Vec::new());
-        for run in self.runs.keys().rev().copied() {
-            let most = |of: fn(&Name) -> u64| self.runs[&run].iter().map(|it| of(&it.name)).max();
-            let (last, latest_ms) = (most(|it| it.to), most(|it| it.latest_ms));
-            let (reach, began) = continued.get(&run).copied().unzip();
-            if reach < last || began.map(|ms| ms + OVERLAP_MAX_MS) < latest_ms {
-                ends.push(run);
-            }
-            if let Some((before, reach)) = self.parent(run).zip(reach.max(last)) {
-                let known = continued.entry(before).or_default();
-                *known = (known.0.max(reach), known.1.max(began_ms(run)));
+        let mut lines: Vec<Line> = self.ends.iter().rev().map(|run| self.line(*run)).collect();
+        for at in 0..lines.len() {
+            lines[at].replaced_by = self.replacement(&lines[at], &lines[at + 1..]);
+        }
+
+        let has_others = lines.len() > 1;
+        let is_forked = lines.iter().filter(|it| it.replaced_by.is_none()).count() > 1;
+        for line in &mut lines {
+            line.is_forked = is_forked;
+            if has_others {
+                line.name = format!("{}-{:x}", self.name, line.run());
             }
         }
-        ends.iter().rev().map(|run| self.line(*run, ends.len() > 1)).collect()
+        lines
     }
 
-    fn line(&self, run: u64, has_others: bool) -> Line {
-        let (mut pieces, mut next, mut limit) = (Vec::new(), Some(run), u64::MAX);
+    /// Returns the start of the line that has taken the place of `line`, if `later` has one.
+    fn replacement(&self, line: &Line, later: &[Line]) -> Option<Link> {
+        let run = line.run();
+        // Versions only grow. A line that begins lower is that of a copy of the cluster.
+        let mut possible = later.iter().filter(|it| it.first_version() >= line.last_version());
+        if line.tip.is_none() {
+            // A leader made a backup, and lost its office before the first segment.
+            return possible.next().map(|it| it.link);
+        }
+
+        let (start, link) =
+            self.links().find(|(_, it)| [Link::Follows(run), Link::Gap(run)].contains(it))?;
+        possible.any(|it| it.runs.contains(&start)).then_some(link)
+    }
+
+    fn line(&self, run: u64) -> Line {
+        let mut pieces = Vec::new();
+        let mut runs = Vec::new();
+        let mut link = Link::Follows(0);
+        let mut next = Some(run);
+        let mut limit = u64::MAX;
         while let Some((id, files)) = next.take().and_then(|id| self.runs.get_key_value(&id)) {
             let end = limit;
             for file in files.iter().filter(|it| it.name.from < end || it.name.to <= end) {
                 pieces.push(Piece { file: file.clone(), to: file.name.to.min(end) });
                 limit = limit.min(file.name.from);
+                link = file.name.link;
             }
+            runs.push(*id);
             next = self.parent(*id);
         }
         pieces.sort_by_key(|it| (it.file.name.from, Reverse(it.to), it.file.name.latest_ms));
-        let mut links = self.links().map(|(_, link)| link);
-        let replaced_by = links.find(|it| [Link::Follows(run), Link::Gap(run)].contains(it));
-        let name = if has_others { format!("{}-{run:x}", self.name) } else { self.name.clone() };
-        Line { name, replaced_by, pieces }
+
+        Line {
+            name: self.name.clone(),
+            replaced_by: None,
+            pieces,
+            tip: runs.iter().find_map(|run| self.tips.get(run)).cloned(),
+            runs,
+            link,
+            is_forked: false,
+            end: None,
+            facts: None,
+        }
     }
 
     /// Reads the end of the newest line. `None` if that has no segment, or a damaged last one.
     pub fn end(&self) -> BoxFuture<'_, Result<Option<End>>> {
         Box::pin(async move {
             let Some(line) = self.lines().pop() else { return Ok(None) };
-            let Some(Piece { file, .. }) = Line::newest(line.segments()) else { return Ok(None) };
+            let Some(file) = &line.tip else { return Ok(None) };
             match read_head(&file.place, file.bytes).await {
                 Ok(head) => Ok(Some(End {
                     run: file.name.run,
@@ -293,9 +383,8 @@ impl Directory {
             let first = line.backups().rev().find(|it| it.file.name.latest_ms <= start_ms);
             let is_later = |it: &&Piece| first.is_none_or(|first| it.to > first.to);
             let kept = line.pieces.iter().filter(is_later).chain(first);
-            needed.extend(
-                kept.chain(Line::newest(line.segments())).map(|it| it.file.name.to_string()),
-            );
+            let kept = kept.map(|it| &it.file).chain(&line.tip);
+            needed.extend(kept.map(|it| it.name.to_string()));
         }
         let old = self.runs.values().flatten().filter(|it| it.name.latest_ms < start_ms);
         let mut expired: Vec<_> = old.filter(|it| !needed.contains(&it.name.to_string())).collect();
@@ -339,26 +428,4 @@ impl Directory {
             Directory::list(place).await
         })
     }
-}
-
-/// Returns the lines of each database that has ever had the name `database`, or of all.
-pub fn lines_of<'a>(
-    archive: &'a Place,
-    database: Option<&'a str>,
-) -> BoxFuture<'a, Result<Vec<Line>>> {
-    Box::pin(async move {
-        let root = archive.join(ROOT);
-        let directories = root.list().await?.into_iter().filter(|entry| entry.bytes.is_none());
-        let lists: Vec<_> =
-            directories.map(|entry| Directory::list(root.join(&entry.name))).collect();
-        let (mut lists, mut lines) = (stream::iter(lists).buffered(REQUESTS_MAX), Vec::new());
-        while let Some(listed) = lists.try_next().await? {
-            let mut names = listed.runs.values().flatten().map(|it| it.name.database.as_str());
-            if database.is_none_or(|wanted| names.any(|name| name == wanted)) {
-                lines.extend(listed.lines());
-            }
-        }
-        lines.sort_by_key(Line::latest_ms);
-        Ok(lines)
-    })
 }

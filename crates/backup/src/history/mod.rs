@@ -9,11 +9,16 @@
 //! | `name` | what the name of a file says |
 //! | `segment` | the bytes of a segment |
 //! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
+//! | `forks` | tells a run that repeats commits from one with another history |
+//! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
+//! | `survey` | reads the lines and the facts of a whole place |
+//! | `lineage` | which line followed which, and what tells lines apart |
 //! | `writer` | adds files, and merges small ones |
 //! | `summary` | spans and notable commits, for an operator |
 //! | `condition` | what the leader finds when it looks at its own files |
 //! | `details` | replays notable commits, to find their SQL and their tables |
 //! | `choice` | finds the version that an operator means |
+//! | `plan` | does the same for all databases of a cluster |
 //! | `rebuild` | makes an SQLite file of one version, and checks a line |
 //!
 //! *Invariant*: a file never changes. It is removed only after another one has its commits, or
@@ -23,27 +28,37 @@ mod choice;
 mod condition;
 mod details;
 mod directory;
+mod facts;
+mod forks;
+mod lineage;
 mod name;
+mod plan;
 mod rebuild;
 mod segment;
 mod summary;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod writer;
 
 pub use choice::{AsOf, Choice, choose};
-pub use directory::{Directory, End, Line, check_mark, directory_of, lines_of, mark};
+pub use directory::{Directory, End, Line, check_mark, directory_of, mark};
 pub use name::{Link, began_ms};
 pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};
 pub use summary::{Span, SpanEnd, Summary, show_time, spans, summarize};
+pub use survey::lines_of;
 pub use writer::{Run, Writer};
 
 #[doc(hidden)]
 pub use {
+    choice::{Unclear, Wanted, select},
     condition::{Condition, Witness, check_storage},
     details::{REPLAYED_BYTES_MAX, add_details},
     directory::renew_mark,
+    facts::{Ancestor, Facts, Known, Origin},
+    plan::{Missing, Plan, plan},
     segment::PageUse,
     summary::{Notable, Report, report},
+    survey::Survey,
 };

@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::path::Path;
 use std::task::Poll;
 use std::time::Duration;
@@ -71,13 +72,15 @@ struct Archive {
     dir: tempfile::TempDir,
     to: Recipients,
     keys: Identities,
+    /// A new run begins no earlier.
+    now_ms: Cell<u64>,
 }
 
 impl Archive {
     fn new(is_encrypted: bool) -> Result<Archive> {
         let (dir, (private, public)) = (tempfile::tempdir()?, Identities::generate());
         let to = Recipients::parse(&Vec::from_iter(is_encrypted.then_some(public)))?;
-        Ok(Archive { dir, to, keys: Identities::parse(&private)? })
+        Ok(Archive { dir, to, keys: Identities::parse(&private)?, now_ms: Cell::new(0) })
     }
 
     fn place(&self) -> Place {
@@ -93,7 +96,8 @@ impl Archive {
     async fn resume(&self) -> Result<(Run, Writer, Position)> {
         let listed = Directory::list(self.place()).await?;
         if let Some(end) = listed.end().await? {
-            let run = Run::begin(&listed, Link::Continues(end.run), end.position.time.ms, 0);
+            let now_ms = end.position.time.ms.max(self.now_ms.get());
+            let run = Run::begin(&listed, Link::Continues(end.run), now_ms, 0);
             return Ok((run.clone(), Writer::new(run, end.database, end.file), end.position));
         }
         let run = Run::begin(&listed, Link::Follows(listed.last_run()), 0, 0);
@@ -271,6 +275,8 @@ fn an_overlap_is_one_line_and_a_fork_is_two() -> Result<()> {
             let mut batch = Batch::after(at);
             batch.pass_time(4000);
             old.append(batch, &archive.to).await?;
+            // The next leader begins after the commits that the deposed one repeats.
+            archive.now_ms.set(6000);
             archive.write_to(14).await?;
             let mut batch = Batch::after(at);
             (0..count).for_each(|_| commit(&mut batch, fork, true));
@@ -289,6 +295,94 @@ fn an_overlap_is_one_line_and_a_fork_is_two() -> Result<()> {
                 assert_eq!(std::fs::read(rebuilt.file.path())?, pages(14, fork));
             }
         }
+        Ok(())
+    })
+}
+
+/// Two copies of a cluster start from one version, and have the same terms. The files of the one
+/// that writes more end at other versions, and a wrong clock has dated its run far ahead.
+#[test]
+fn a_fork_is_found_without_a_clock_and_without_a_key() -> Result<()> {
+    runtime().block_on(async {
+        let archive = Archive::new(true)?;
+        archive.write_to(4).await?;
+        let listed = Directory::list(archive.place()).await?;
+        let (_, mut first, at) = archive.resume().await?;
+        let run = Run::begin(&listed, Link::Continues(listed.last_run()), 9_000_000, 0);
+        let mut second = Writer::new(run, "shop".into(), String::new());
+
+        let mut batch = Batch::after(at);
+        batch.pass_time(5300);
+        commit(&mut batch, 1, false);
+        first.append(batch, &archive.to).await?;
+        let mut batch = Batch::after(at);
+        (0..3).for_each(|_| commit(&mut batch, 0, true));
+        second.append(batch, &archive.to).await?;
+
+        assert!(archive.refusal(AsOf::Latest).await.contains("two copies of the cluster"));
+        Ok(())
+    })
+}
+
+/// The clock is corrected, and then an idle database is renamed. Its newest file has neither the
+/// highest version alone nor the latest time.
+#[test]
+fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
+    runtime().block_on(async {
+        let archive = Archive::new(false)?;
+        archive.write_to(2).await?;
+        let (_, mut writer, mut at) = archive.resume().await?;
+        for (ms, name) in [(9_000_000, "shop"), (3000, "shop"), (4000, "store")] {
+            let mut batch = Batch::after(at);
+            batch.pass_time(ms);
+            at = batch.end;
+            writer.rename(name.into());
+            writer.append(batch, &archive.to).await?;
+        }
+        assert_eq!(archive.lines().await?[0].database(), "store");
+
+        // The next leader goes on from that file, and makes no fork.
+        archive.write_to(6).await?;
+        assert_eq!(archive.lines().await?.len(), 1);
+        Ok(())
+    })
+}
+
+/// The sample has format 1. A later leader adds to it, and forgets no dropped database.
+#[test]
+fn the_stored_facts_open_and_are_inherited() -> Result<()> {
+    const CLUSTER: &str = "5c0e1a7b9d3f2468";
+    let name = format!("_archive/{CLUSTER}-facts.json");
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/facts");
+    let dir = tempfile::tempdir()?;
+    std::fs::create_dir(dir.path().join("_archive"))?;
+    std::fs::copy(samples.join(&name), dir.path().join(&name))?;
+    let place = Place::Local(dir.path().into());
+
+    runtime().block_on(async {
+        let stored = Facts::read(&place, CLUSTER).await?.unwrap();
+        assert_eq!(stored.name.as_deref(), Some("production"));
+        assert!(stored.descends_from("0f1e2d3c4b5a6978"));
+
+        let mut facts = Facts::new(CLUSTER);
+        facts.observe([(21, "store".into()), (40, "books".into())].into(), 9000);
+        facts.publish(&place).await?;
+        let known = Facts::read(&place, CLUSTER).await?.unwrap().databases;
+        let known: Vec<_> = known
+            .iter()
+            .map(|it| (it.name.as_str(), it.origin, it.since_ms, it.until_ms))
+            .collect();
+        let expected = [
+            ("shop", Some(Origin::Created), 0, Some(2250)),
+            ("_quire", None, 0, Some(9000)),
+            ("store", Some(Origin::Imported), 2000, None),
+            ("books", None, 5000, None),
+        ];
+        assert_eq!(known, expected);
+
+        std::fs::write(dir.path().join(&name), r#"{"format": 2}"#)?;
+        let survey = Survey::read(&place, None).await?;
+        assert!(survey.unread_facts[CLUSTER].to_string().contains("newer version"));
         Ok(())
     })
 }

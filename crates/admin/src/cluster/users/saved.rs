@@ -29,7 +29,7 @@ pub type CheckAccounts = fn(&[u8]) -> Result<()>;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Saved {
+struct Saved {
     format: u32,
     accounts: Json,
     schedules: Vec<SavedSchedule>,
@@ -37,11 +37,30 @@ pub(crate) struct Saved {
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SavedSchedule {
-    database: String,
-    destination: String,
-    every_ms: u64,
-    keep: u64,
+pub(crate) struct SavedSchedule {
+    pub database: String,
+    pub destination: String,
+    pub every_ms: u64,
+    pub keep: u64,
+}
+
+impl SavedSchedule {
+    pub(crate) async fn add_to(&self, client: &Client) -> Result<()> {
+        let schedule = Schedule {
+            database: self.database.as_str().into(),
+            destination: self.destination.as_str().into(),
+            every_ms: self.every_ms,
+            keep: self.keep,
+        };
+        client.add_schedule(schedule).await.map_err(explain)
+    }
+}
+
+/// Adds the users and tokens of `accounts`, which has the form of `GET /accounts`.
+pub(crate) async fn put_accounts(api: &Api, accounts: Json) -> Result<()> {
+    let imported = api.call(Method::PUT, "/accounts", accounts).await;
+    warn(&imported.context("the import of the users failed")?);
+    Ok(())
 }
 
 fn count_users(accounts: &Json) -> usize {
@@ -97,28 +116,24 @@ pub(super) async fn import(
     apply(api, saved, with_schedules).await
 }
 
-pub(crate) async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
+async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
     let Saved { accounts, schedules, .. } = saved;
     // Fails early for a caller that is no admin.
     let was_open = api.get("/users").await?["access"] == "open";
     // The schedules come first, because the users may end the caller's access.
     let (client, mut failures) = (client(api)?, Vec::new());
     for saved in schedules.into_iter().filter(|_| with_schedules) {
-        let SavedSchedule { database, destination, every_ms, keep } = saved;
-        let what = format!("the schedule of {database} to {destination}");
-        let (database, destination) = (database.as_str().into(), destination.as_str().into());
-        match client.add_schedule(Schedule { database, destination, every_ms, keep }).await {
+        let what = format!("the schedule of {} to {}", saved.database, saved.destination);
+        match saved.add_to(&client).await {
             Ok(()) => say(format_args!("imported {what}")),
-            Err(error) => failures.push(format!("{what}: {}", explain(error))),
+            Err(error) => failures.push(format!("{what}: {error}")),
         }
     }
-    let imported = api.call(Method::PUT, "/accounts", accounts.clone()).await;
-    let answer = imported.context("the import of the users failed")?;
+    put_accounts(api, accounts.clone()).await?;
     say(format_args!("imported users: {}", count_users(&accounts)));
     if was_open && accounts["access"] == "users" {
         say("access control is on, as in the saved cluster");
     }
-    warn(&answer);
     ensure!(
         failures.is_empty(),
         "{}; fix that and import the file again, or use --no-schedules",

@@ -66,6 +66,7 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     let path = format!("/db/{database}/archive");
     // An archive that is behind still has a history.
     let flushed = api.call(Method::POST, &path, Json::Null).await;
+    super::past::note_other_clusters(&api, database).await;
     // The leader never gets a private key, and must not spend long on a replay.
     let replays_here = *full || !keys.is_empty();
     let option = if replays_here { "" } else { "?details" };

@@ -1,110 +1,287 @@
-//! Brings the users and settings of an archived cluster into a new one, from a copy of its `_quire`.
+//! Brings the users and settings of an archived cluster into the running one.
 //!
-//! *Invariant*: encryption comes before all that writes files. Members and invitations stay behind.
+//! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
+//! them, and no place is written that the operator has not named. Encryption comes before all that
+//! writes files, and is never turned off. Each change is named. Members, invitations and the
+//! cluster's name stay behind.
 
-use std::path::Path;
+mod archived;
+mod users;
 
-use anyhow::{Context as _, Result, ensure};
+use std::fmt::Display;
+use std::time::Duration;
+
+use anyhow::Result;
+use humantime::format_duration;
 use hyper::Method;
-use rusqlite::Connection;
 use serde_json::{Value as Json, json};
 
-use quire_base::DatabaseName;
+use quire_backup::destination::find_same;
+use quire_base::{DatabaseId, DatabaseName};
+use quire_client::Client;
 
-use crate::api::{Api, text};
-use crate::cluster::users::saved;
+use crate::api::Api;
+use crate::cluster::users::saved::{self, SavedSchedule};
+use crate::data::database::explain;
 use crate::process::{note, say, shell_word};
+pub(in crate::data) use archived::Archived;
+use archived::Rule;
+use users::Accounts;
 
-/// A cluster has only the tables that it has used.
-const TABLES: &str = "
-    CREATE TABLE IF NOT EXISTS settings(key, value);
-    CREATE TABLE IF NOT EXISTS users(name, password);
-    CREATE TABLE IF NOT EXISTS grants(user, database, role);
-    CREATE TABLE IF NOT EXISTS tokens(id, hash, user, database, role, expires);
-    CREATE TABLE IF NOT EXISTS backup_schedules(database, destination, every_ms, keep);
-    CREATE TABLE IF NOT EXISTS archives(id, destination, database, keep_ms);
-    CREATE TABLE IF NOT EXISTS replica_readers(database);
-    CREATE TABLE IF NOT EXISTS encryption(recipients)";
-
-/// `saved` has the form of `quire user export`.
-const READ: &str = "SELECT json_object(
-    'recipients', (SELECT recipients FROM encryption),
-    'readers', json((SELECT json_group_array(database) FROM replica_readers)),
-    'archives', json((SELECT json_group_object(database, json_object(
-            'destination', destination, 'keep_seconds', keep_ms / 1000))
-        FROM (SELECT *, max(id) FROM archives GROUP BY database))),
-    'saved', json_object(
-        'format', 1,
-        'schedules', json((SELECT json_group_array(json_object(
-                'database', database, 'destination', destination, 'every_ms', every_ms, 'keep', keep))
-            FROM backup_schedules)),
-        'accounts', json_object(
-            'access', coalesce((SELECT value FROM settings WHERE key = 'access'), 'open'),
-            'users', json((SELECT json_group_array(json_object(
-                    'name', name,
-                    'password_hash', password,
-                    'roles', json((SELECT json_group_object(database, role) FROM grants WHERE user = name)),
-                    'tokens', json((SELECT json_group_array(json_object(
-                            'id', id, 'hash', lower(hex(hash)), 'database', database, 'role', role,
-                            'expires', expires))
-                        FROM tokens WHERE user = name))))
-                FROM users)))))";
-
-/// Names the databases of which the restored state may not be the old cluster's.
-fn note_differences(archives: &Json, restored: &[DatabaseName]) {
-    for name in restored.iter().filter(|name| archives[name.as_str()].is_null()) {
-        note(format_args!(
-            "warning: the archive of {name} was off, so that database may have been changed or dropped since"
-        ));
-    }
-    let is_missing = |name: &str| name != "_quire" && restored.iter().all(|it| it.as_str() != name);
-    for (name, archive) in archives.as_object().into_iter().flatten().filter(|it| is_missing(it.0))
-    {
-        let place = shell_word(text(&archive["destination"]));
-        note(format_args!(
-            "note: {name} is not restored. `quire history {name} {place}` shows its archive"
-        ));
-    }
+/// The last public keys of the archived cluster.
+pub(in crate::data) enum Keys {
+    Known(Vec<String>),
+    /// With the reason.
+    Unknown(String),
 }
 
-/// `restored` has the names of the databases that are back. Without `writes`, the new cluster gets
-/// no archive and no schedule.
+pub(in crate::data) struct Request<'a> {
+    /// The archived cluster.
+    pub cluster: &'a str,
+    pub keys: Keys,
+    /// The databases that are back, with the ids that they had.
+    pub restored: &'a [(DatabaseName, DatabaseId)],
+    /// The places that archives and schedules may write to. `None` leaves them all off.
+    pub places: Option<Vec<String>>,
+    pub with_users: bool,
+    pub with_keys: bool,
+    pub is_dry_run: bool,
+}
+
+/// True when `destination` is one of the places that an operator has typed.
+pub(in crate::data) async fn is_among(destination: &str, places: &[String]) -> bool {
+    let absolute = |place: &String| match std::path::absolute(place) {
+        Ok(path) if !place.contains("://") => path.display().to_string(),
+        _ => place.clone(),
+    };
+    find_same(destination, places.iter().map(absolute).collect()).await.contains(&true)
+}
+
+/// Makes the changes. Returns those that have failed, with the reasons.
 pub(in crate::data) async fn restore(
     api: &Api,
-    system: &Path,
-    restored: &[DatabaseName],
-    writes: bool,
-) -> Result<()> {
-    let connection = Connection::open(system)?;
-    connection.execute_batch(TABLES)?;
-    let mut old: Json =
-        serde_json::from_str(&connection.query_row(READ, [], |row| row.get::<_, String>(0))?)?;
-    note_differences(&old["archives"], restored);
-    let keys: Vec<&str> = text(&old["recipients"]).split_whitespace().collect();
-    if !keys.is_empty() {
-        let set = api.call(Method::PUT, "/encryption", json!({ "recipients": keys })).await;
-        set.context("the databases are restored, but no users and settings")?;
-        say("encryption is on, as in the archived cluster");
+    client: &Client,
+    archived: &Archived,
+    request: &Request<'_>,
+) -> Result<Vec<(String, String)>> {
+    let accounts: Accounts = serde_json::from_value(api.get("/accounts").await?)?;
+    let own_keys: Vec<String> =
+        serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
+    // A cluster that goes back in time has all its settings from later decisions, even none.
+    let identity = match api.get("/cluster/name").await {
+        Ok(identity) => identity,
+        Err(_) => api.get("/cluster").await?,
+    };
+    let ancestors = identity["recovered_from"].as_array().into_iter().flatten();
+    let is_same_cluster = ancestors.chain([&identity["cluster"]]).any(|it| it == request.cluster);
+    let is_new =
+        !is_same_cluster && own_keys.is_empty() && !accounts.has_own_users(&archived.accounts);
+
+    let mut changes = Changes { api, client, archived, request, failures: Vec::new() };
+    changes.warn_of_archives_off();
+    let is_encryption_sound = changes.restore_keys(&own_keys, is_same_cluster).await;
+    if is_encryption_sound && let Some(places) = &request.places {
+        changes.restore_archives(places).await?;
+        changes.restore_schedules(places).await?;
     }
-    let mut failures = Vec::new();
-    for name in restored {
-        let has_readers =
-            old["readers"].as_array().is_some_and(|all| all.contains(&name.as_str().into()));
-        let archive =
-            Some(old["archives"][name.as_str()].clone()).filter(|it| writes && !it.is_null());
-        for (route, body) in [("replicas", has_readers.then_some(Json::Null)), ("archive", archive)]
+    // The users come last, because they may end the caller's access.
+    changes.restore_users(&accounts, is_new || request.with_users).await?;
+    Ok(changes.failures)
+}
+
+struct Changes<'a> {
+    api: &'a Api,
+    client: &'a Client,
+    archived: &'a Archived,
+    request: &'a Request<'a>,
+    failures: Vec<(String, String)>,
+}
+
+impl Changes<'_> {
+    fn announce(&self, what: impl Display) {
+        let verb = if self.request.is_dry_run { "would set" } else { "set" };
+        say(format_args!("{verb} {what}"));
+    }
+
+    /// Runs `change`, except in a dry run, and names it. Returns false if it has failed.
+    async fn make(&mut self, what: String, change: impl Future<Output = Result<()>>) -> bool {
+        if !self.request.is_dry_run
+            && let Err(error) = change.await
         {
-            let Some(body) = body else { continue };
-            match api.call(Method::PUT, &format!("/db/{name}/{route}"), body).await {
-                Ok(_) => say(format_args!("{name}: turned {route} on")),
-                Err(error) => {
-                    failures.push(format!("`quire {route} on {name}` has failed: {error}"))
-                }
+            self.failures.push((what, format!("{error:#}")));
+            return false;
+        }
+        self.announce(what);
+        true
+    }
+
+    async fn put(&mut self, what: String, path: &str, body: Json) -> bool {
+        let api = self.api;
+        self.make(what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
+    }
+
+    fn warn_of_archives_off(&self) {
+        for (name, id) in self.request.restored {
+            if self.archived.archive_of(name, *id).is_none() {
+                note(format_args!(
+                    "warning: the archive of {name} was off, so that database may have been changed \
+                     or dropped since"
+                ));
             }
         }
     }
-    let imported = saved::apply(api, serde_json::from_value(old["saved"].take())?, writes).await;
-    failures.extend(imported.err().map(|error| format!("{error:#}")));
-    ensure!(failures.is_empty(), "the databases are restored, but {}", failures.join("; "));
-    Ok(())
+
+    /// Returns false if new files might be less protected than those of the archived cluster.
+    async fn restore_keys(&mut self, own: &[String], is_same_cluster: bool) -> bool {
+        let request = self.request;
+        let keeps_own = (is_same_cluster || !own.is_empty()) && !request.with_keys;
+        let archived = match &request.keys {
+            Keys::Known(keys) => keys,
+            Keys::Unknown(_) if keeps_own || request.places.is_none() => return true,
+            Keys::Unknown(why) => {
+                let why = format!(
+                    "they stay off, because the last keys of the archived cluster are unknown \
+                     ({why}): run `quire backup encrypt` first, and then turn them on"
+                );
+                self.failures.push(("the archives and schedules".to_owned(), why));
+                return false;
+            }
+        };
+        if archived.is_empty() || archived == own {
+            return true;
+        }
+
+        let keys = archived.join(", ");
+        if keeps_own {
+            note(format_args!(
+                "note: this cluster keeps its own encryption. --with-keys would set it for {keys}"
+            ));
+            return true;
+        }
+        let instead =
+            if own.is_empty() { String::new() } else { format!(" instead of {}", own.join(", ")) };
+        let what = format!("encryption for {keys}{instead}");
+        self.put(what, "/encryption", json!({ "recipients": archived })).await
+    }
+
+    async fn restore_archives(&mut self, places: &[String]) -> Result<()> {
+        let answer = self.api.get("/archives").await?;
+        let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
+        let archived = self.archived;
+        if let Some(rule) = &archived.rule {
+            let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
+            self.restore_rule(rule, places, has_rules || !present.is_empty()).await;
+        }
+
+        for (name, id) in self.request.restored {
+            let Some(archive) = self.archived.archive_of(name, *id) else { continue };
+            // An earlier `--keep` could be shorter, and would remove history.
+            if present.iter().any(|it| it["database"] == name.as_str()) {
+                continue;
+            }
+
+            let (destination, keep_seconds) = (&archive.destination, archive.keep_seconds);
+            let keep = format_duration(Duration::from_secs(keep_seconds)).to_string();
+            let what = format!("the archive of {name} to {destination}");
+            if is_among(destination, places).await {
+                let body = json!({ "destination": destination, "keep_seconds": keep_seconds });
+                self.put(format!("{what}, for {keep}"), &format!("/db/{name}/archive"), body).await;
+            } else {
+                let (place, keep) = (shell_word(destination), shell_word(&keep));
+                warn_unnamed(&what, &format!("archive on {name} {place} --keep {keep}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
+    async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) {
+        let keep = format_duration(Duration::from_secs(rule.keep_seconds)).to_string();
+        let what = format!("the archive of all databases to {}", rule.destination);
+        let except: String = rule.except.iter().map(|name| format!(" --except {name}")).collect();
+        let place = shell_word(&rule.destination);
+        let command = format!("archive on --all {place} --keep {}{except}", shell_word(&keep));
+
+        if has_archives {
+            note(format_args!(
+                "note: this cluster keeps its own archives. The archived one had `quire {command}`"
+            ));
+        } else if is_among(&rule.destination, places).await {
+            self.put(format!("{what}, for {keep}"), "/archives", json!(rule)).await;
+        } else {
+            warn_unnamed(&what, &command);
+        }
+    }
+
+    async fn restore_schedules(&mut self, places: &[String]) -> Result<()> {
+        let (client, archived) = (self.client, self.archived);
+        let present = client.schedules().await.map_err(explain)?;
+        for schedule in &archived.schedules {
+            let SavedSchedule { database, destination, every_ms, keep } = schedule;
+            let is_present = present.iter().any(|it| {
+                it.schedule.database.as_str() == Some(database)
+                    && it.schedule.destination.as_str() == Some(destination)
+            });
+            if is_present {
+                continue;
+            }
+
+            let every = format_duration(Duration::from_millis(*every_ms)).to_string();
+            let what = format!("the schedule of {database} to {destination}");
+            let is_back = self.request.restored.iter().any(|(name, _)| name.as_str() == database);
+            if database != "*" && !is_back {
+                note(format_args!(
+                    "warning: {what} stays off, because that database is not restored"
+                ));
+            } else if is_among(destination, places).await {
+                self.make(format!("{what}, every {every}"), schedule.add_to(client)).await;
+            } else {
+                let which = if database == "*" { "--all" } else { database };
+                let (place, every) = (shell_word(destination), shell_word(&every));
+                let command =
+                    format!("backup schedule add {which} {place} --every {every} --keep {keep}");
+                warn_unnamed(&what, &command);
+            }
+        }
+        Ok(())
+    }
+
+    async fn restore_users(&mut self, present: &Accounts, is_wanted: bool) -> Result<()> {
+        let archived = self.archived;
+        let changes = present.changes(&archived.accounts);
+        let restored = self.request.restored.iter().map(|(name, _)| name);
+        let with_readers =
+            restored.filter(|name| archived.readers.iter().any(|it| it == name.as_str()));
+
+        if !is_wanted {
+            note("note: this cluster keeps its own users, roles and tokens");
+            for change in changes {
+                note(format_args!("note: --with-users would set {change}"));
+            }
+            for name in with_readers {
+                note(format_args!("note: --with-users would let readers keep replicas of {name}"));
+            }
+            return Ok(());
+        }
+
+        for name in with_readers {
+            let what = format!("replicas of {name} on, for readers");
+            self.put(what, &format!("/db/{name}/replicas"), Json::Null).await;
+        }
+        if !self.request.is_dry_run {
+            saved::put_accounts(self.api, serde_json::to_value(&archived.accounts)?).await?;
+        }
+        for change in changes {
+            self.announce(change);
+        }
+        Ok(())
+    }
+}
+
+/// A copy of a place has the settings of the original, which must not get this cluster's files.
+fn warn_unnamed(what: &str, command: &str) {
+    note(format_args!(
+        "warning: {what} stays off, because neither this restore nor --write-to names that place. \
+         If this cluster may write there, run `quire {command}`"
+    ));
 }

@@ -202,6 +202,7 @@ pub(super) async fn one(
     }
     let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
     if found.iter().any(|(_, line)| is_own(line)) {
+        super::past::note_passed(found.iter().map(|(_, line)| line).filter(|line| !is_own(line)));
         found.retain(|(_, line)| is_own(line));
     }
     ensure!(!found.is_empty(), "{} has no archive of {database}", places.join(" or "));

@@ -1,0 +1,204 @@
+//! The restore of one database, where a place has several lines for its name.
+
+use std::time::Instant;
+
+use super::*;
+
+/// All is lost. The setup of a new cluster creates `shop` and archives it to the old place. The
+/// restore must not take that empty history.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
+    says(&old, "cluster name", 0, &["has no name"])?;
+    says(&old, "cluster name 0123456789abcdef", 1, &["hexadecimal"])?;
+    says(&old, "cluster name production", 0, &["production (cluster "])?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    create(&new, "shop", []).await?;
+    run(&new, &format!("archive on shop {place}"))?;
+    for command in [format!("shop {place}"), "shop".to_owned(), format!("--all {place}")] {
+        let command = format!("restore {command} --as-of latest --replace");
+        let said = says(&new, &command, 1, &["nothing was changed"])?;
+        assert_eq!(options(&said).len(), 2, "{said}");
+        ensure!(option(&said, "the cluster production")?.starts_with("--from-cluster"));
+    }
+
+    let restore = format!("restore shop {place} --as-of latest --replace --from-cluster");
+    says(&new, &format!("{restore} typo"), 1, &["with typo", "production"])?;
+    let planned = ["would replace its version 1 (2 pages) with version 4", "passed over --line"];
+    says(&new, &format!("{restore} production --dry-run"), 0, &planned)?;
+    assert_eq!(rows(&new, "shop").await?, [0; 0]);
+    run(&new, &format!("{restore} production"))?;
+    assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
+    says(&new, "archive verify shop", 0, &["passed over --line", "production"]).map(drop)
+}
+
+/// Staging runs on a copy of production's directory, and writes last. Its rows must not replace
+/// production's, and the operator is warned before it matters.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
+    let (mut production, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let mut staging = start_copy(&mut production).await?;
+    insert(&production, "shop", [2, 3]).await?;
+    settle(&production).await?;
+    insert(&staging, "shop", [-1, -2, -3]).await?;
+    settle(&staging).await?;
+    let warns = || says(&staging, "health --strict", 1, &["the archive of shop has a fork"]);
+    wait_for("a warning", async || Ok(warns().ok())).await?;
+    staging.kill(1)?;
+    production.kill(1)?;
+
+    let new = start_another().await?;
+    says(&new, &format!("restore shop {place} --as-of latest"), 1, &["two copies"])?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
+    assert_eq!(databases(&new).await?, [""; 0]);
+    run(&new, &format!("{all} {}", option(&said, "to version 4 ")?))?;
+    assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
+    Ok(())
+}
+
+/// The clock is a day ahead for two writes, and is corrected. Later lines have earlier times, but
+/// they follow. A restart under the wrong clock is no fork.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
+    let clock = Clock::new()?;
+    let (mut cluster, place) = start_with_shop(clock.options(), &[1]).await?;
+    let latest = async |cluster: &Cluster, into: &str| {
+        run(cluster, &format!("restore shop {place} --as-of latest --into {into}"))?;
+        rows(cluster, into).await
+    };
+    clock.set(&cluster, Some("day-ahead"))?;
+    insert(&cluster, "shop", [2, 3]).await?;
+    settle(&cluster).await?;
+    cluster.stop(1)?;
+    restart(&mut cluster).await?;
+    insert(&cluster, "shop", [4]).await?;
+    assert_eq!(latest(&cluster, "a").await?, [1, 2, 3, 4]);
+
+    run(&cluster, "archive off shop")?;
+    run(&cluster, &format!("archive on shop {place}"))?;
+    insert(&cluster, "shop", [5]).await?;
+    assert_eq!(latest(&cluster, "b").await?, [1, 2, 3, 4, 5]);
+
+    run(&cluster, "restore shop --as-of 2 --replace")?;
+    insert(&cluster, "shop", [6]).await?;
+    assert_eq!(latest(&cluster, "c").await?, [1, 6]);
+
+    // By the wrong clock, the first line still had its first row then.
+    let now = moment().await;
+    says(&cluster, &format!("restore shop --as-of {now} --into d"), 1, &["clock was set back"])?;
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of {now} --no-archives");
+    let said = says(&new, &all, 1, &["clock was set back", "nothing was changed"])?;
+    assert_eq!(databases(&new).await?, [""; 0]);
+    let flags = option(&said, "an import or a restore")?;
+    says(&new, &format!("{all} {flags}"), 1, &["shop: restored", "but not a, b, c"])?;
+    assert_eq!(rows(&new, "shop").await?, [1, 6]);
+    Ok(())
+}
+
+/// Two databases trade a name, and the first is written last. Its early times under that name are
+/// no sign of a wrong clock.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_after_two_renames_means_the_second_database() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "next", [7]).await?;
+    run(&cluster, &format!("archive on next {place}"))?;
+    for rename in ["shop prev", "next shop"] {
+        run(&cluster, &format!("database rename {rename}"))?;
+        settle(&cluster).await?;
+    }
+    let time = moment().await;
+    moment().await;
+    insert(&cluster, "shop", [8]).await?;
+    settle(&cluster).await?;
+    insert(&cluster, "prev", [2]).await?;
+    run(&cluster, "history prev")?;
+
+    run(&cluster, &format!("restore shop {place} --as-of {time} --into then"))?;
+    assert_eq!(rows(&cluster, "then").await?, [7]);
+    Ok(())
+}
+
+/// `shop` is dropped by mistake, and a client creates it again at once. No advice may lead to a
+/// restore of the new, empty database.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_database_is_listed_beside_the_one_that_a_client_made() -> Result<()> {
+    let (cluster, _) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    run(&cluster, "database drop shop")?;
+    create(&cluster, "shop", []).await?;
+    settle(&cluster).await?;
+
+    let said = says(&cluster, "restore shop --as-of latest", 1, &["dropped or replaced"])?;
+    ensure!(!said.contains("--replace"), "{said}");
+    says(&cluster, "restore shop --as-of latest --replace", 1, &["several histories"])?;
+    run(&cluster, &format!("restore shop --replace {}", option(&said, "then it was dropped")?))?;
+    assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+
+    // The restore was the operator's will, so its database is the last one without doubt.
+    insert(&cluster, "shop", [3]).await?;
+    settle(&cluster).await?;
+    says(&cluster, "restore shop --as-of latest --into copy", 0, &["passed over", "took"])?;
+    assert_eq!(rows(&cluster, "copy").await?, [1, 2, 3]);
+    Ok(())
+}
+
+/// A cluster is recovered from a directory that lacks two writes. The archive of the old cluster
+/// has them, and all times before the recovery.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_history_from_before_a_recovery_is_found() -> Result<()> {
+    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let old = id_of(&cluster)?;
+    let early = moment().await;
+    settle(&cluster).await?;
+    cluster.stop(1)?;
+    let survivor = PathBuf::from(cluster.scratch("survivor"));
+    copy_dir(cluster.dir(1), &survivor)?;
+    restart(&mut cluster).await?;
+    insert(&cluster, "shop", [2, 3]).await?;
+    settle(&cluster).await?;
+    cluster.stop(1)?;
+    fs::remove_dir_all(cluster.dir(1))?;
+    fs::rename(survivor, cluster.dir(1))?;
+
+    ensure!(recover(&mut cluster).await?.contains(&format!("--from-cluster {old}")));
+    says(&cluster, "history shop", 0, &[&format!("recovered from {old}"), "to version 4 "])?;
+    run(&cluster, &format!("restore shop --as-of {early} --into early"))?;
+    assert_eq!(rows(&cluster, "early").await?, [1]);
+    says(&cluster, "restore shop --as-of latest --into x", 1, &["before and after a recovery"])?;
+    run(
+        &cluster,
+        &format!("restore shop {place} --from-cluster {old} --as-of latest --into lost"),
+    )?;
+    assert_eq!(rows(&cluster, "lost").await?, [1, 2, 3]);
+    Ok(())
+}
+
+/// The place takes no more files, as a full disk. What it has can still be read, without a wait.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
+    let (mut cluster, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    settle(&cluster).await?;
+    cluster.stop(1)?;
+    // A new leader writes nothing to a place without its mark, and cannot replace a directory.
+    let mark = format!("{place}/_archive/mark");
+    fs::remove_file(&mark)?;
+    fs::create_dir(&mark)?;
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    insert(&cluster, "shop", [3]).await?;
+    let fails = || says(&cluster, "archive status", 1, &["fails"]);
+    wait_for("the failure", async || Ok(fails().ok())).await?;
+
+    let began = Instant::now();
+    let read =
+        cluster.quire(&["sql", "--as-of", "2", "--mode", "csv", "shop", "SELECT n FROM t"])?;
+    assert_eq!(printed(&read)?.split_whitespace().collect::<Vec<_>>(), ["n", "1"]);
+    says(&cluster, "restore shop --as-of 3 --into past", 0, &["cannot be brought up to date"])?;
+    ensure!(began.elapsed() < Duration::from_secs(14), "it has waited for the archive");
+    assert_eq!(rows(&cluster, "past").await?, [1, 2]);
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! `quire restore --all` brings back each sound database, and names each other one.
+
+use super::*;
+
+/// A bucket's rule has removed the users and settings, and the backup of one database.
+#[tokio::test(flavor = "multi_thread")]
+async fn sound_databases_come_back_whatever_else_is_lost() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    for name in ["books", "gone"] {
+        create(&old, name, [7]).await?;
+        run(&old, &format!("archive on {name} {place}"))?;
+    }
+    settle(&old).await?;
+    old.kill(1)?;
+    for part in ["__quire.", "_books.db.", "_gone."] {
+        remove_files(&place, part)?;
+    }
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest");
+    let causes = [
+        "error: books: the file",
+        "error: gone: this place has no file of it",
+        "error: the users and settings: this place has no file",
+    ];
+    let planned = says(&new, &format!("{all} --dry-run"), 1, &causes)?;
+    ensure!(planned.contains("shop: would be made from version 3"), "{planned}");
+    assert_eq!(databases(&new).await?, [""; 0]);
+    says(&new, &all, 1, &causes)?;
+    assert_eq!(databases(&new).await?, ["shop"]);
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
+    Ok(())
+}
+
+/// An operator undoes a mistake with `--into` and two renames. The archive goes with the bad
+/// database, so the live one has none.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_without_an_archive_is_named() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    run(&old, "restore shop --as-of 2 --into good")?;
+    run(&old, "database rename shop bad")?;
+    run(&old, "database rename good shop")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let one = format!("restore shop {place} --as-of latest");
+    says(&new, &one, 1, &["the last database shop has no archive here"])?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &all, 1, &["shop: this place has no file of it, because it had no archive"])?;
+    assert_eq!(databases(&new).await?, ["bad"]);
+    Ok(())
+}
+
+/// At the wanted time, `books` had no archive yet, that of `shop` was off, and `later` did not
+/// exist. Only the last is no failure.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_outside_an_archive_is_a_failure_with_its_reason() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&old, "idle", [5]).await?;
+    run(&old, &format!("archive on idle {place}"))?;
+    create(&old, "books", [7]).await?;
+    run(&old, "archive off shop")?;
+    insert(&old, "shop", [2]).await?;
+    let time = moment().await;
+    create(&old, "later", [9]).await?;
+    for name in ["shop", "books", "later"] {
+        run(&old, &format!("archive on {name} {place}"))?;
+    }
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let causes = [
+        &format!("error: books: the time {time} is before the start of its archive"),
+        &format!("error: shop: the time {time} is in a gap of its archive"),
+        "that database was made later: later of",
+        "1 databases are restored, but not",
+    ];
+    says(&new, &format!("restore --all {place} --as-of {time} --no-archives"), 1, &causes)?;
+    assert_eq!(databases(&new).await?, ["idle"]);
+    Ok(())
+}
+
+/// A recovery that has lost nothing is one history. A time says which of its clusters is meant.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let before = moment().await;
+    insert(&old, "shop", [2]).await?;
+    settle(&old).await?;
+    recover(&mut old).await?;
+    insert(&old, "shop", [3]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --no-archives --replace --as-of");
+    says(&new, &format!("{all} latest"), 0, &["recovered from", "passed over --from-cluster"])?;
+    assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
+    run(&new, &format!("{all} {before}"))?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}

@@ -1,0 +1,128 @@
+//! The users and settings that `quire restore --all` brings back, and those that it leaves.
+
+use super::*;
+
+/// Makes a key, and has the cluster encrypt for it. Adds the private key to the file `identity`.
+pub(super) fn change_key(cluster: &Cluster, identity: &str) -> Result<String> {
+    let file = format!("{identity}.new");
+    let public = run(cluster, &format!("backup keygen {file}"))?.trim().to_owned();
+    let earlier = fs::read_to_string(identity).unwrap_or_default();
+    fs::write(identity, earlier + &fs::read_to_string(&file)?)?;
+    fs::remove_file(file)?;
+    run(cluster, &format!("backup encrypt {public}"))?;
+    Ok(public)
+}
+
+async fn can_write(cluster: &Cluster, token: &str) -> Result<bool> {
+    let mut http = http(cluster).with("authorization", &format!("Bearer {}", token.trim()));
+    Ok(http.send("POST /db/shop/query", "INSERT INTO t VALUES(0)").await?.status == 200)
+}
+
+/// An operator removes a user, changes the key, and then sets the cluster back in time. The data
+/// goes back, but the removed user and the old key must not.
+#[tokio::test(flavor = "multi_thread")]
+async fn going_back_in_time_revives_no_user_and_no_key() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let identity = cluster.scratch("identity");
+    change_key(&cluster, &identity)?;
+    run(&cluster, "user add ann --role shop=write")?;
+    let token = run(&cluster, "user token ann")?;
+    run(&cluster, "access on")?;
+    let time = moment().await;
+    run(&cluster, "user remove ann")?;
+    let new_key = change_key(&cluster, &identity)?;
+    run(&cluster, &format!("archive on shop {place} --keep 90d"))?;
+
+    let all = format!("restore --all {place} --as-of {time} --replace --identity {identity}");
+    says(&cluster, &all, 0, &["--with-users would set the user ann, with shop=write"])?;
+    ensure!(!can_write(&cluster, &token).await?, "the removed user is back");
+    says(&cluster, "backup encrypt", 0, &[&new_key])?;
+    let status = run(&cluster, "archive status --mode csv")?;
+    ensure!(!status.contains("30d"), "{status}");
+
+    says(&cluster, &format!("{all} --with-users --dry-run"), 0, &["would set the user ann"])?;
+    ensure!(!can_write(&cluster, &token).await?, "a dry run has changed the users");
+    let changes = ["set the user ann", &format!("set the token {} of ann", &token[3..11])];
+    says(&cluster, &format!("{all} --with-users"), 0, &changes)?;
+    ensure!(can_write(&cluster, &token).await?);
+    Ok(())
+}
+
+/// A new cluster goes back to a time before encryption began. It has its automatic admin, and gets
+/// the old users all the same. Its files must be encrypted for the last key.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_gets_the_users_of_the_time_and_the_last_key() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, "user add ann --role shop=write")?;
+    let token = run(&old, "user token ann")?;
+    let time = moment().await;
+    let identity = old.scratch("identity");
+    let key = change_key(&old, &identity)?;
+    settle(&old).await?;
+    old.kill(1)?;
+    let earlier = files(&place)?;
+
+    // Without the private key, the last public one is unknown.
+    let new = start_another().await?;
+    run(&new, "access on")?;
+    let all = format!("restore --all {place} --as-of {time} --replace");
+    says(&new, &format!("{all} --dry-run"), 1, &["give its private key"])?;
+
+    let changes =
+        [&format!("set encryption for {key}")[..], &format!("archive of shop to {place}")];
+    says(&new, &format!("{all} --identity {identity}"), 0, &changes)?;
+    ensure!(can_write(&new, &token).await?, "the old user is not back");
+    run(&new, &format!("archive on shop {place}"))?;
+    let mut written = files(&place)?;
+    written.retain(|it| !earlier.contains(it));
+    let is_encrypted = |file: &PathBuf| file.extension().is_some_and(|it| it == "age");
+    ensure!(!written.is_empty() && written.iter().all(is_encrypted), "{written:?}");
+    Ok(())
+}
+
+/// Staging restores from a copy of production's place. The settings in it name the original.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_place_that_was_not_named_is_not_written() -> Result<()> {
+    let (mut production, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let [copy, backups] = ["copy", "backups"].map(|name| production.scratch(name));
+    run(&production, &format!("backup schedule add shop {backups} --every 1h --keep 2"))?;
+    settle(&production).await?;
+    production.kill(1)?;
+    copy_dir(Path::new(&place), Path::new(&copy))?;
+
+    let staging = start_another().await?;
+    let all = format!("restore --all {copy} --as-of latest --replace");
+    let advice = [
+        &format!("`quire archive on shop {place} --keep 30days`")[..],
+        &format!("`quire backup schedule add shop {backups} --every 1h --keep 2`"),
+    ];
+    says(&staging, &all, 0, &advice)?;
+    assert_eq!(rows(&staging, "shop").await?, [1]);
+    assert_eq!(run(&staging, "archive status --mode jsonl")?, "");
+    assert_eq!(run(&staging, "backup schedule list --mode jsonl")?, "");
+
+    let changes = [&format!("set the archive of shop to {place}")[..], "set the schedule of shop"];
+    says(&staging, &format!("{all} --write-to {place} --write-to {backups}"), 0, &changes)?;
+    says(&staging, "archive status", 0, &[&place]).map(drop)
+}
+
+/// The lost cluster archived all databases, also later ones. The new one must go on doing so.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_archive_of_all_databases_comes_back() -> Result<()> {
+    let mut old = Cluster::start(1).await?;
+    let place = old.scratch("place");
+    create(&old, "shop", [1]).await?;
+    run(&old, &format!("archive on --all {place} --except scratch"))?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest");
+    says(&new, &all, 0, &["set the archive of all databases"])?;
+    for name in ["later", "scratch"] {
+        create(&new, name, [2]).await?;
+    }
+    let status = says(&new, "archive status --mode csv", 0, &["shop,", "later,"])?;
+    ensure!(!status.contains("\nscratch,"), "{status}");
+    Ok(())
+}

@@ -1,0 +1,90 @@
+//! Compares the users of an archived cluster with those of the running one.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The user that a cluster makes for itself when access control is turned on.
+const FIRST_ADMIN: &str = "admin";
+
+/// The body of `GET /accounts` and of `PUT /accounts`.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Accounts {
+    access: String,
+    users: Vec<Account>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Account {
+    name: String,
+    password_hash: Option<String>,
+    /// By database.
+    roles: BTreeMap<String, String>,
+    tokens: Vec<Token>,
+}
+
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+struct Token {
+    id: String,
+    hash: String,
+    database: Option<String>,
+    role: Option<String>,
+    expires: Option<i64>,
+}
+
+impl Account {
+    fn show_roles(&self) -> String {
+        let roles: Vec<String> =
+            self.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
+        if roles.is_empty() { "no role".to_owned() } else { roles.join(", ") }
+    }
+}
+
+impl Accounts {
+    /// True when an operator has made a user or a token here. Users may then also have been
+    /// removed on purpose. `archived` tells a restored admin from the automatic one.
+    pub(super) fn has_own_users(&self, archived: &Accounts) -> bool {
+        let is_restored = |token| archived.users.iter().any(|user| user.tokens.contains(token));
+        match &self.users[..] {
+            [] => false,
+            [only] => {
+                let is_automatic = only.name == FIRST_ADMIN
+                    && only.password_hash.is_none()
+                    && matches!(&only.tokens[..], [token] if !is_restored(token));
+                !is_automatic
+            }
+            _ => true,
+        }
+    }
+
+    /// Names each change that an import of `archived` would make.
+    pub(super) fn changes(&self, archived: &Accounts) -> Vec<String> {
+        let mut changes = Vec::new();
+        for user in &archived.users {
+            let name = &user.name;
+            let present = self.users.iter().find(|it| it.name == *name);
+            match present {
+                None => changes.push(format!("the user {name}, with {}", user.show_roles())),
+                Some(present) => {
+                    if present.roles != user.roles {
+                        let (new, old) = (user.show_roles(), present.show_roles());
+                        changes.push(format!("the roles of {name}: {new} instead of {old}"));
+                    }
+                    if present.password_hash != user.password_hash {
+                        changes.push(format!("the password of {name}, as it was then"));
+                    }
+                }
+            }
+
+            let is_new = |token: &&Token| present.is_none_or(|it| !it.tokens.contains(token));
+            for token in user.tokens.iter().filter(is_new) {
+                changes.push(format!("the token {} of {name}", token.id));
+            }
+        }
+
+        if archived.access != "open" && self.access == "open" {
+            changes.push("access control on".to_owned());
+        }
+        changes
+    }
+}

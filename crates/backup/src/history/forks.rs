@@ -1,0 +1,145 @@
+//! Tells a run that only repeats the commits of a line from a run with another history.
+//!
+//! A deposed leader can write a last segment after its successor has begun. A copy of the cluster
+//! writes other commits under the same versions. The heads of their files differ, and no private
+//! key is needed to read those.
+//!
+//! *Invariant*: in doubt, a run is a fork. A restore then asks, and no file of it expires.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+
+use super::directory::{File, Line, Piece};
+use super::name::{Kind, began_ms};
+use super::segment::{Head, read_head};
+use crate::place::PlaceError;
+
+/// The clocks of two members may differ by this much.
+const SKEW_MS: u64 = 100;
+
+/// A run that still leads this long after the start of its successor is that of another cluster.
+const OVERLAP_MAX_MS: u64 = 5000;
+
+/// Heads that are read to order the segments that end with one version.
+const HEADS_MAX: usize = 64;
+
+/// Returns `None` for a file that is damaged, or was merged since the listing.
+async fn head_of(file: &File) -> Result<Option<Head>> {
+    match read_head(&file.place, file.bytes).await {
+        Ok(head) => Ok(Some(head)),
+        Err(error) if error.is::<PlaceError>() && !PlaceError::is_missing(&error) => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
+/// Returns the segment that a run wrote last. `files` are those of the run.
+pub(super) async fn last_segment(files: &[Arc<File>]) -> Result<Option<Arc<File>>> {
+    let mut last: Vec<Arc<File>> =
+        files.iter().filter(|it| it.name.kind != Kind::Backup).cloned().collect();
+    let version = last.iter().map(|it| it.name.to).max();
+    last.retain(|it| Some(it.name.to) == version);
+    last.sort_by_key(|it| (it.name.kind, it.name.from, it.name.earliest_ms, it.name.latest_ms));
+
+    // While the clock goes forward, each segment begins at the time at which the one before ended.
+    let is_ordered = last.windows(2).all(|two| two[0].name.latest_ms == two[1].name.earliest_ms);
+    if is_ordered || last.last().is_some_and(|it| it.name.kind == Kind::Last) {
+        return Ok(last.pop());
+    }
+
+    // Otherwise only the heads know: each names the file before it.
+    let mut heads = Vec::new();
+    for file in last.split_off(last.len().saturating_sub(HEADS_MAX)) {
+        heads.push((head_of(&file).await?, file));
+    }
+    let is_followed = |file: &File| {
+        let name = file.name.to_string();
+        heads.iter().any(|(head, _)| head.as_ref().is_some_and(|head| head.previous == name))
+    };
+    let newest = heads.iter().max_by_key(|(head, file)| {
+        (!is_followed(file), head.as_ref().map(|head| head.end.index), file.name.latest_ms)
+    });
+    Ok(newest.map(|(_, file)| file.clone()))
+}
+
+/// True when `line` has the whole history of an earlier run. `files` are those of that run, and
+/// `tip` is its last segment.
+pub(super) async fn contains(
+    line: &Line,
+    files: &[Arc<File>],
+    tip: Option<&Arc<File>>,
+) -> Result<bool> {
+    if files.iter().any(|it| it.name.to > line.last_version()) {
+        return Ok(false);
+    }
+    let Some(tip) = tip else { return Ok(true) };
+    let version = tip.name.to;
+    if tip.name.kind == Kind::Last {
+        return Ok(line.is_dropped() && line.last_version() == version);
+    }
+
+    // The usual case needs no request: a later run begins exactly where this one ended.
+    let later: Vec<&Piece> = line.segments().filter(|it| it.file.name.run > tip.name.run).collect();
+    let next: Vec<&Piece> =
+        later.iter().copied().filter(|it| it.file.name.from == version).collect();
+    if next.iter().any(|it| it.file.name.earliest_ms == tip.name.latest_ms) {
+        return Ok(true);
+    }
+
+    let successor = line.runs.iter().rfind(|run| **run > tip.name.run);
+    let successor_ms = successor.map_or(0, |run| began_ms(*run));
+    let Some(own) = head_of(tip).await? else {
+        return Ok(tip.name.latest_ms <= successor_ms + OVERLAP_MAX_MS);
+    };
+
+    // The line must have the run's last version, with the same content.
+    for piece in next.iter().take(HEADS_MAX) {
+        match head_of(&piece.file).await? {
+            Some(head) if head.begin == own.end => return Ok(true),
+            Some(head) if head.begin.digest != own.end.digest => return Ok(false),
+            _ => {}
+        }
+    }
+    let covering = later.iter().find(|it| it.file.name.from < version && version <= it.to);
+    if let Some(piece) = covering
+        && let Some(head) = head_of(&piece.file).await?
+        && !repeats(&own, &head, began_ms(piece.file.name.run))
+    {
+        return Ok(false);
+    }
+
+    // The run must not say that this version was still the newest when the line had another one.
+    let Some(after) = later.iter().find(|it| (it.file.name.from..it.to).contains(&version)) else {
+        let has_more = line.last_version() > version;
+        return Ok(!has_more || own.end.time.ms <= successor_ms + OVERLAP_MAX_MS);
+    };
+    let next_commit_ms = head_of(&after.file).await?.map_or(u64::MAX, |head| {
+        let listed = head.notable.iter().find(|it| it.version == version + 1);
+        listed.map_or(head.end.time.ms, |it| it.time_ms)
+    });
+    Ok(own.end.time.ms <= next_commit_ms.saturating_add(SKEW_MS).min(successor_ms + OVERLAP_MAX_MS))
+}
+
+/// True when the segment `other` has the last commit of the segment `own`. The run of `other`
+/// began at `began_ms`.
+fn repeats(own: &Head, other: &Head, began_ms: u64) -> bool {
+    if own.end.version == other.end.version {
+        return (own.end.digest, own.end.delta) == (other.end.digest, other.end.delta);
+    }
+
+    // A delta has its leader's term, and its number among that leader's deltas.
+    let (term, sequence) = other.end.delta;
+    let is_other_leader = term != own.end.delta.0;
+    let has_made_version = other.end.version.saturating_sub(sequence) < own.end.version;
+    if own.end.delta >= other.end.delta || (is_other_leader && has_made_version) {
+        return false;
+    }
+
+    // Both leaders take the time and the size of a commit from the log.
+    let differs = own.notable.iter().any(|ours| {
+        let theirs = other.notable.iter().find(|it| it.version == ours.version);
+        theirs.is_some_and(|it| (it.time_ms, it.pages) != (ours.time_ms, ours.pages))
+    });
+    // A repeated commit was made before the next leader began.
+    !differs && own.end.time.ms <= began_ms + SKEW_MS
+}

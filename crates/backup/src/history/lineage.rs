@@ -1,0 +1,171 @@
+//! Which line followed which, and what tells lines apart.
+//!
+//! *Invariant*: no clock orders two lines. The order comes from the links between runs, from
+//! positions in the log, and from the recoveries that a cluster has noted.
+
+use quire_base::DatabaseId;
+
+use super::directory::Line;
+use super::facts::{Facts, Known, Origin};
+use super::name::Link;
+use super::summary::show_time;
+
+/// Returns a cluster as lists show it: with its name, if it has one.
+pub(super) fn show_cluster(cluster: &str, facts: Option<&Facts>) -> String {
+    let mut shown = match facts.and_then(|it| it.name.as_ref()) {
+        Some(name) => format!("the cluster {name} ({cluster})"),
+        None => format!("the cluster {cluster}"),
+    };
+    if let Some(ancestor) = facts.and_then(|it| it.recovered_from.last()) {
+        shown += &format!(", recovered from {}", ancestor.cluster);
+    }
+    shown
+}
+
+/// Returns the lines that end a history: no other one of `lines` continues their database.
+pub(super) fn last_lines<'a>(lines: &[&'a Line]) -> Vec<&'a Line> {
+    let is_continued =
+        |line: &Line| lines.iter().any(|it| it.id() == line.id() && it.follows(line));
+    lines.iter().copied().filter(|line| !is_continued(line)).collect()
+}
+
+impl Line {
+    /// Returns the id of the database.
+    #[doc(hidden)]
+    pub fn id(&self) -> DatabaseId {
+        self.name.split('-').nth(1).and_then(|id| id.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns its newest run.
+    pub(super) fn run(&self) -> u64 {
+        self.runs.first().copied().unwrap_or(0)
+    }
+
+    pub(super) fn first_version(&self) -> u64 {
+        self.pieces.first().map_or(0, |it| it.file.name.from)
+    }
+
+    /// Returns the time of its first version that can be restored.
+    pub(super) fn first_ms(&self) -> u64 {
+        match self.backups().next() {
+            Some(backup) => backup.file.name.latest_ms,
+            None => self.pieces.first().map_or(0, |it| it.file.name.earliest_ms),
+        }
+    }
+
+    /// Returns the time at which it ends. If a clock was set back, its files have later times.
+    #[doc(hidden)]
+    pub fn end_ms(&self) -> u64 {
+        let end = self.end.filter(|end| end.version == self.last_version());
+        end.map_or_else(|| self.latest_ms(), |end| end.time.ms)
+    }
+
+    /// True when its cluster encrypted the file that it wrote last.
+    #[doc(hidden)]
+    pub fn is_encrypted(&self) -> bool {
+        let newest = self.tip.as_ref().or(self.pieces.last().map(|it| &it.file));
+        newest.is_some_and(|it| it.name.is_encrypted)
+    }
+
+    /// True when the database has several histories, of which none has replaced the others.
+    #[doc(hidden)]
+    pub fn is_fork(&self) -> bool {
+        self.is_forked && self.replaced_by.is_none()
+    }
+
+    pub(super) fn known(&self) -> Option<&Known> {
+        self.facts.as_ref()?.database(self.id())
+    }
+
+    pub(super) fn origin(&self) -> Option<Origin> {
+        self.known()?.origin
+    }
+
+    /// True when its cluster was recovered from `cluster`.
+    #[doc(hidden)]
+    pub fn descends_from(&self, cluster: &str) -> bool {
+        self.facts.as_ref().is_some_and(|facts| facts.descends_from(cluster))
+    }
+
+    /// True for lines of one cluster, or of a cluster and one that was recovered from it.
+    pub(super) fn is_related(&self, other: &Line) -> bool {
+        self.cluster() == other.cluster()
+            || self.descends_from(other.cluster())
+            || other.descends_from(self.cluster())
+    }
+
+    /// True when `earlier` was over before this line ended, in the same history.
+    pub(super) fn follows(&self, earlier: &Line) -> bool {
+        // The copy of the cluster that wrote this fork may know nothing of any other line.
+        if earlier.is_fork() && !earlier.is_dropped() {
+            return false;
+        }
+
+        if self.cluster() != earlier.cluster() {
+            // A line with writes that the recovery has lost is a history of its own.
+            let has_all_writes = if self.id() == earlier.id() {
+                self.first_version() >= earlier.last_version()
+            } else {
+                earlier.is_dropped()
+            };
+            return has_all_writes && self.descends_from(earlier.cluster());
+        }
+        if self.id() == earlier.id() {
+            return earlier.replaced_by.is_some() && self.run() > earlier.run();
+        }
+
+        // An id is the position at which a database was made. A rename can give an older database
+        // the name of a newer one, so the positions at which the lines end come first.
+        match self.end.zip(earlier.end) {
+            Some((own, other)) => (own.index, self.id()) > (other.index, earlier.id()),
+            None => self.id() > earlier.id(),
+        }
+    }
+
+    /// True when `word` is the id or the name of its cluster.
+    pub(super) fn is_of(&self, word: &str) -> bool {
+        let name = self.facts.as_ref().and_then(|facts| facts.name.as_deref());
+        self.cluster() == word || name == Some(word)
+    }
+
+    /// True when `word` is a name that this line has or had. Each new leader changes its last part.
+    pub(super) fn is_named(&self, word: &str) -> bool {
+        let directory = format!("{}-{}", self.cluster(), self.id());
+        let Some(rest) = word.strip_prefix(&directory) else { return false };
+        rest.is_empty() || self.runs.iter().any(|run| rest == format!("-{run:x}"))
+    }
+
+    /// Says what tells this line from others.
+    #[doc(hidden)]
+    pub fn describe(&self) -> String {
+        let began = match (self.link, self.origin()) {
+            (Link::Gap(0), _) => "began after lost files, or on another copy of the cluster",
+            (Link::Gap(_), _) => "began after a gap",
+            (Link::Follows(1..), _) => "began when the archive was turned on again",
+            (Link::Continues(_), _) => "its start has expired or is lost",
+            (_, Some(Origin::Imported)) => "an import or a restore made the database",
+            (_, Some(Origin::Created)) => "the database was created empty",
+            (_, None) => "began with a backup",
+        };
+        let ended = match self.replaced_by {
+            _ if self.is_dropped() => "then it was dropped or replaced",
+            Some(Link::Gap(_)) => "then came a gap",
+            Some(_) => "then the archive was turned off",
+            None => "it is open",
+        };
+        let fork = if self.is_fork() { ", one side of a fork" } else { "" };
+        let bytes: u64 = self.pieces.iter().map(|it| it.file.bytes).sum();
+
+        format!(
+            "{} of {}{fork}: version {} at {} to version {} at {}, {} KiB of files; {began}, and \
+             {ended}",
+            self.database(),
+            show_cluster(self.cluster(), self.facts.as_deref()),
+            self.first_version(),
+            show_time(self.first_ms()),
+            self.last_version(),
+            show_time(self.end_ms()),
+            bytes.div_ceil(1024),
+        )
+    }
+}

@@ -1,0 +1,429 @@
+//! Finds the version of each database that a cluster had at one time.
+//!
+//! *Invariant*: each database that existed then is a target, or is missing with its reason. If the
+//! operator can say which cluster or fork is meant, there is no plan until that is said.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, bail, ensure};
+
+use quire_base::DatabaseId;
+
+use super::choice::{AsOf, Choice, Unclear, explain, list_spans, named, readings};
+use super::choice::{STEP_MIN_MS, rival_by_clock};
+use super::directory::Line;
+use super::facts::{Facts, Origin};
+use super::lineage::{last_lines, show_cluster};
+use super::summary::show_time;
+use super::survey::Survey;
+use crate::encryption::Identities;
+
+/// Names of databases that describe a cluster.
+const NAMES_MAX: usize = 5;
+
+pub struct Plan<'a> {
+    pub cluster: String,
+    /// The cluster as lists show it.
+    pub title: String,
+    /// By the name that each database had then.
+    pub targets: BTreeMap<&'a str, Choice<'a>>,
+    pub missing: Vec<Missing>,
+    /// Lines of databases that did not exist then, with the reason.
+    pub absent: Vec<(&'a Line, &'static str)>,
+}
+
+/// A database that existed, or may have, and has no version to restore.
+pub struct Missing {
+    pub id: DatabaseId,
+    pub database: String,
+    pub why: String,
+}
+
+/// What the lines of one database say about the wanted time.
+enum Finding<'a> {
+    Target(Choice<'a>),
+    Absent(&'static str),
+    /// The time is before its first version.
+    TooEarly,
+    Missing(String),
+    /// The readings of a time, after a clock was set back.
+    Unsure(Vec<Choice<'a>>),
+    /// The last line of each side.
+    Fork(Vec<&'a Line>),
+}
+
+impl Survey {
+    fn facts_of(&self, cluster: &str) -> Option<&Facts> {
+        self.facts.get(cluster).map(|it| &**it)
+    }
+
+    fn lines_in(&self, cluster: &str) -> Vec<&Line> {
+        self.lines.iter().filter(|line| line.cluster() == cluster).collect()
+    }
+
+    /// Also returns a cluster that has lost all files but its facts.
+    fn clusters(&self) -> BTreeSet<&str> {
+        let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
+        let has_databases = |facts: &Facts| facts.databases.iter().any(|it| it.until_ms.is_none());
+        let listed = self.facts.iter().filter(|(_, facts)| has_databases(facts));
+        let listed = listed.map(|(cluster, _)| cluster.as_str());
+        self.lines.iter().map(Line::cluster).chain(unread).chain(listed).collect()
+    }
+
+    /// Says what tells a cluster from others.
+    pub fn describe_cluster(&self, cluster: &str) -> String {
+        let title = show_cluster(cluster, self.facts_of(cluster));
+        let lines = self.lines_in(cluster);
+        let Some(first_ms) = lines.iter().map(|it| it.first_ms()).min() else {
+            return format!("{title}: its files are lost");
+        };
+        let end_ms = lines.iter().map(|it| it.end_ms()).max().unwrap_or(0);
+        let bytes: u64 = lines.iter().flat_map(|it| &it.pieces).map(|it| it.file.bytes).sum();
+
+        let mut living = last_lines(&lines);
+        living.retain(|it| !it.is_dropped() && !it.database().starts_with('_'));
+        let version = |it: &&Line| format!("{} at version {}", it.database(), it.last_version());
+        let mut names: Vec<String> = living.iter().take(NAMES_MAX).map(version).collect();
+        if living.len() > NAMES_MAX || living.is_empty() {
+            names.push(format!("{} databases in all", living.len()));
+        }
+        format!(
+            "{title}: {} to {}, {} KiB of files; {}",
+            show_time(first_ms),
+            show_time(end_ms),
+            bytes.div_ceil(1024),
+            names.join(", ")
+        )
+    }
+
+    /// True when `other` is no reading of `as_of`, because `cluster` was recovered from it, or it
+    /// from `cluster`.
+    fn rules_out(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
+        let recovery_ms = |new: &str, old: &str| {
+            let mut ancestors = self.facts_of(new)?.recovered_from.iter();
+            ancestors.find(|it| it.cluster == old).map(|it| it.until_ms)
+        };
+        let others = self.lines_in(other);
+
+        if let Some(until_ms) = recovery_ms(cluster, other) {
+            // A database may have gone on, and been dropped, between two recoveries.
+            let is_own = |it: &&Line| {
+                it.cluster() == cluster || recovery_ms(cluster, it.cluster()).is_some()
+            };
+            let own: Vec<&Line> = self.lines.iter().filter(is_own).collect();
+            let is_continued = |old: &&Line| {
+                old.is_dropped() || own.iter().any(|new| new.id() == old.id() && new.follows(old))
+            };
+            return match as_of {
+                AsOf::Time(ms) => until_ms <= ms && others.iter().all(|it| it.latest_ms() <= ms),
+                _ => last_lines(&others).iter().all(is_continued),
+            };
+        }
+        match (recovery_ms(other, cluster), as_of) {
+            (Some(recovery_ms), AsOf::Time(ms)) => {
+                let mut pieces = others.iter().flat_map(|it| &it.pieces);
+                ms < recovery_ms && pieces.all(|it| ms < it.file.name.earliest_ms)
+            }
+            _ => false,
+        }
+    }
+
+    fn choose_cluster(&self, as_of: AsOf, asked: Option<&str>, lines: &[&Line]) -> Result<String> {
+        let all = self.clusters();
+        ensure!(!all.is_empty(), "there is no archive");
+        let is_asked = |cluster: &&str| {
+            let name = self.facts_of(cluster).and_then(|facts| facts.name.as_deref());
+            asked.is_none_or(|asked| asked == *cluster || Some(asked) == name)
+                && (lines.is_empty() || lines.iter().any(|line| line.cluster() == *cluster))
+        };
+        let possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
+
+        let is_only = |cluster: &&&str| {
+            possible.iter().all(|other| other == *cluster || self.rules_out(cluster, other, as_of))
+        };
+        if let Some(cluster) = possible.iter().find(is_only) {
+            return Ok((*cluster).to_owned());
+        }
+
+        let (why, listed) = if possible.is_empty() {
+            ("there is no archive of such a cluster", Vec::from_iter(all))
+        } else {
+            ("there are archives of several clusters", possible)
+        };
+        let option = |it: &&str| (format!("--from-cluster {it}"), self.describe_cluster(it));
+        bail!(Unclear { why: why.to_owned(), options: listed.iter().map(option).collect() })
+    }
+}
+
+/// `lines` are those of one database, and `all` those of its cluster.
+async fn find<'a>(
+    lines: &[&'a Line],
+    all: &[&'a Line],
+    as_of: AsOf,
+    keys: &Identities,
+) -> Finding<'a> {
+    let last = last_lines(lines);
+    let is_over = |line: &&Line| match as_of {
+        AsOf::Time(ms) => line.is_dropped() && line.end_ms() <= ms,
+        _ => line.is_dropped(),
+    };
+    let mut found = match readings(lines, as_of, keys).await {
+        Ok(found) => found,
+        Err(error) => return Finding::Missing(format!("{error:#}")),
+    };
+    if as_of == AsOf::Latest {
+        found.retain(|it| !it.line.is_dropped());
+    }
+
+    // Before the fork, both sides have one version. After it, one side may have dropped the database.
+    let is_disputed = found.len() > 1 || (found.len() == 1 && last.iter().any(is_over));
+    if last.len() > 1 && is_disputed {
+        return Finding::Fork(last);
+    }
+    if let [only] = &found[..] {
+        match rival_by_clock(only, all, keys).await {
+            Ok(rival) => found.extend(rival),
+            Err(error) => return Finding::Missing(format!("{error:#}")),
+        }
+    }
+    if found.len() > 1 {
+        return Finding::Unsure(found);
+    }
+    if let Some(choice) = found.pop() {
+        return Finding::Target(choice);
+    }
+    if last.iter().all(is_over) {
+        return Finding::Absent("was dropped or replaced");
+    }
+
+    let AsOf::Time(ms) = as_of else { return Finding::Missing("it has no last version".into()) };
+    if lines.iter().all(|it| ms < it.first_ms()) {
+        return Finding::TooEarly;
+    }
+    let spans = list_spans(lines);
+    Finding::Missing(format!("{as_of} is in a gap of its archive, which has {spans}"))
+}
+
+fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<(String, String)> {
+    lines.into_iter().map(|line| (format!("--line {}", line.name), line.describe())).collect()
+}
+
+/// Plans the restore of a whole cluster. `from_cluster` and `line_names` are what the operator has
+/// chosen.
+pub async fn plan<'a>(
+    survey: &'a Survey,
+    as_of: AsOf,
+    from_cluster: Option<&str>,
+    line_names: &[String],
+    keys: &Identities,
+) -> Result<Plan<'a>> {
+    let everything: Vec<&Line> = survey.lines.iter().collect();
+    let mut asked = Vec::new();
+    for name in line_names {
+        let lines = named(&everything, name);
+        ensure!(!lines.is_empty(), "there is no line {name}: see `quire history`");
+        asked.extend(lines);
+    }
+    let cluster = survey.choose_cluster(as_of, from_cluster, &asked)?;
+    ensure!(asked.iter().all(|it| it.cluster() == cluster), "the lines are of several clusters");
+
+    // A named line stands for its database.
+    let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
+    let mut databases: BTreeMap<DatabaseId, Vec<&Line>> = BTreeMap::new();
+    let own = survey.lines_in(&cluster);
+    for line in own.iter().copied() {
+        if is_asked(line) || asked.iter().all(|it| it.id() != line.id()) {
+            databases.entry(line.id()).or_default().push(line);
+        }
+    }
+
+    let facts = survey.facts_of(&cluster);
+    let mut plan = Plan {
+        title: show_cluster(&cluster, facts),
+        cluster,
+        targets: BTreeMap::new(),
+        missing: Vec::new(),
+        absent: Vec::new(),
+    };
+    let mut choices = Vec::new();
+    let mut too_early = Vec::new();
+    let mut unsure = Vec::new();
+    let mut options = Vec::new();
+    for lines in databases.values() {
+        let [.., newest] = lines[..] else { continue };
+        match find(lines, &own, as_of, keys).await {
+            Finding::Target(choice) => choices.push(choice),
+            Finding::Absent(why) => plan.absent.push((newest, why)),
+            Finding::TooEarly => too_early.push((lines[0], newest)),
+            Finding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
+            Finding::Unsure(readings) => unsure.push(readings),
+            Finding::Fork(sides) => options.extend(fork_options(sides)),
+        }
+    }
+
+    let has_forks = own.iter().any(|it| it.is_fork());
+    options.extend(plan.assign_names(choices, has_forks, is_asked));
+    for readings in unsure {
+        options.extend(plan.add_unsure(&readings, as_of, is_asked));
+    }
+    if !options.is_empty() {
+        let cause =
+            if has_forks { "two copies of the cluster wrote here" } else { "a clock was set back" };
+        let why = format!(
+            "{as_of} fits several histories, because {cause}. Give one line for each database"
+        );
+        bail!(Unclear { why, options });
+    }
+
+    for (first, newest) in too_early {
+        plan.judge_early((first, newest), &own, as_of);
+    }
+    plan.add_unread(survey);
+    if let Some(facts) = facts {
+        plan.add_unarchived(facts, as_of);
+    }
+    Ok(plan)
+}
+
+impl<'a> Plan<'a> {
+    /// Returns the databases for which the plan says what becomes of them.
+    pub fn ids(&self) -> BTreeSet<DatabaseId> {
+        let targets = self.targets.values().map(|it| it.line.id());
+        let absent = self.absent.iter().map(|(line, _)| line.id());
+        targets.chain(absent).chain(self.missing.iter().map(|it| it.id)).collect()
+    }
+
+    fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
+        self.missing.push(Missing { id, database: database.to_owned(), why });
+    }
+
+    /// Gives each name to one of the databases that claim it. Returns the options for the names
+    /// that the operator must give.
+    fn assign_names(
+        &mut self,
+        choices: Vec<Choice<'a>>,
+        has_forks: bool,
+        is_asked: impl Fn(&Line) -> bool,
+    ) -> Vec<(String, String)> {
+        let mut claims: BTreeMap<&str, Vec<Choice<'a>>> = BTreeMap::new();
+        for choice in choices {
+            claims.entry(choice.database).or_default().push(choice);
+        }
+
+        let mut options = Vec::new();
+        for (name, mut rivals) in claims {
+            // A line that was turned off stays open when its database loses the name.
+            let beats = |a: &Choice<'_>, b: &Choice<'_>| {
+                if is_asked(a.line) || is_asked(b.line) {
+                    return !is_asked(b.line);
+                }
+                !has_forks && b.is_open_end() && a.line.follows(b.line)
+            };
+            let wins = |a: &Choice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
+            let Some(winner) = rivals.iter().position(wins) else {
+                options.extend(fork_options(rivals.iter().map(|it| it.line)));
+                continue;
+            };
+
+            self.targets.insert(name, rivals.swap_remove(winner));
+            for Choice { line, .. } in rivals {
+                match line.known().filter(|it| it.name != name && it.until_ms.is_none()) {
+                    Some(known) => {
+                        let why = format!("its line {} ends before it got this name", line.name);
+                        self.add_missing(known.id, &known.name, why);
+                    }
+                    None => self.absent.push((line, "had lost its name to another one")),
+                }
+            }
+        }
+        options
+    }
+
+    /// Notes a database of which the wanted time fits several versions. If it also fits another
+    /// database with that name, returns the options for the operator.
+    fn add_unsure(
+        &mut self,
+        readings: &[Choice<'a>],
+        as_of: AsOf,
+        is_asked: impl Fn(&Line) -> bool,
+    ) -> Vec<(String, String)> {
+        let [Choice { line, database, .. }, ..] = *readings else { return Vec::new() };
+        match self.targets.get(database).map(|it| it.line) {
+            Some(other) if is_asked(other) => {
+                self.absent.push((line, "had lost its name to another one"));
+                return Vec::new();
+            }
+            Some(other) if !is_asked(line) => return fork_options([line, other]),
+            _ => {}
+        }
+
+        self.targets.remove(database);
+        let flags: Vec<String> = readings.iter().map(|it| it.option().0).collect();
+        let why = format!(
+            "{as_of} fits several histories{}: restore it alone, with {}",
+            explain(readings),
+            flags.join(" or ")
+        );
+        self.add_missing(line.id(), database, why);
+        Vec::new()
+    }
+
+    /// Decides whether a database existed at a time before its first version. `first` and `newest`
+    /// are its lines, and `all` those of the cluster.
+    fn judge_early(&mut self, (first, newest): (&'a Line, &'a Line), all: &[&Line], as_of: AsOf) {
+        // Its times are too late if the clock was set back after the database was made.
+        let since_ms = first.known().map_or(0, |it| it.since_ms);
+        let own_times = first.pieces.iter().map(|it| it.file.name.earliest_ms);
+        let ends = all.iter().filter_map(|it| it.end).filter(|end| end.index > first.id());
+        let mut later_times = own_times.chain(ends.map(|end| end.time.ms));
+        let is_clock_sound = later_times.all(|ms| since_ms < ms.saturating_add(STEP_MIN_MS));
+
+        let is_later = matches!(as_of, AsOf::Time(ms) if ms <= since_ms);
+        let was_empty = first.backups().next().is_some_and(|it| it.to == 0);
+
+        // A replacement gets its name, and its archive, when the earlier database is dropped.
+        let name = first.pieces.first().map_or("", |it| &it.file.name.database);
+        let replaces = |target: &Choice<'_>| {
+            let may_be_import = first.origin() != Some(Origin::Created) || since_ms == 0;
+            may_be_import && target.line.is_dropped() && first.id() > target.line.id()
+        };
+
+        let is_absent = is_later || was_empty || self.targets.get(name).is_some_and(replaces);
+        if is_absent && is_clock_sound {
+            self.absent.push((newest, "was made later"));
+        } else {
+            let why = format!(
+                "{as_of} is before the start of its archive, version {} at {}{}",
+                first.first_version(),
+                show_time(first.first_ms()),
+                if is_clock_sound { "" } else { ", but a clock was set back" }
+            );
+            self.add_missing(newest.id(), newest.database(), why);
+        }
+    }
+
+    fn add_unread(&mut self, survey: &Survey) {
+        let prefix = format!("{}-", self.cluster);
+        for (directory, error) in &survey.unread_directories {
+            let Some(id) = directory.strip_prefix(&prefix).and_then(|id| id.parse().ok()) else {
+                continue;
+            };
+            let known = survey.facts_of(&self.cluster).and_then(|facts| facts.database(id));
+            self.add_missing(id, known.map_or(directory, |it| &it.name), format!("{error:#}"));
+        }
+    }
+
+    /// Adds the databases that the cluster had, and of which the place has no file.
+    fn add_unarchived(&mut self, facts: &Facts, as_of: AsOf) {
+        let planned = self.ids();
+        for known in &facts.databases {
+            let existed = match as_of {
+                AsOf::Time(ms) => known.since_ms < ms && known.until_ms.is_none_or(|end| ms < end),
+                _ => known.until_ms.is_none(),
+            };
+            if existed && !planned.contains(&known.id) {
+                self.add_missing(known.id, &known.name, "this place has no file of it".to_owned());
+            }
+        }
+    }
+}
