@@ -72,7 +72,7 @@ pub(super) fn first_rows(
     use rusqlite::types::ValueRef;
 
     let mut statement = sqlite.prepare(query)?;
-    let names: Vec<String> = statement.column_names().into_iter().map(str::to_owned).collect();
+    let names: Vec<String> = statement.column_names().map(str::to_owned).collect();
     let show = |value: ValueRef<'_>| {
         let start = |bytes: &[u8]| bytes[..bytes.len().min(4 * SHOWN_CHARS)].to_vec();
         let text = match value {
