@@ -257,7 +257,11 @@ async fn check_place(
     }
 
     let place = Place::parse(text).await?;
-    let mut lines = history::lines_of(&place, None).await?;
+    let survey = history::Survey::read(&place, None).await?;
+    for error in survey.unread_facts.values().chain(survey.unread_directories.values()) {
+        check.fault(format_args!("{error:#}"));
+    }
+    let mut lines = survey.lines;
     ensure!(!lines.is_empty(), "{text} has no archive");
     for line in &mut lines {
         check.line(&place, line).await;
