@@ -42,7 +42,7 @@ enum Step {
     Copy,
     Recover,
     NewKey,
-    ClockStep,
+    MoveClock,
     RemoveFile,
     NoteTime,
 }
@@ -51,7 +51,7 @@ const STEPS: [Step; 19] = {
     use Step::*;
     [
         Write, Write, Write, Write, Rename, Drop, Drop, Replace, Restore, OffAndOn, Restart, Copy,
-        Recover, NewKey, ClockStep, ClockStep, RemoveFile, NoteTime, NoteTime,
+        Recover, NewKey, MoveClock, MoveClock, RemoveFile, NoteTime, NoteTime,
     ]
 };
 
@@ -243,7 +243,7 @@ impl World {
                 self.is_clock_wrong = false;
             }
             Step::NewKey => drop(change_key(&self.cluster, &self.identity)?),
-            Step::ClockStep => {
+            Step::MoveClock => {
                 let error = ["day-ahead", "day-ahead", "day-behind"][self.below(3)];
                 self.is_clock_wrong = !self.is_clock_wrong;
                 self.has_clock_stepped = true;
