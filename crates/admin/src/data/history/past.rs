@@ -223,17 +223,28 @@ pub(in crate::data) fn note_passed<'a>(lines: impl Iterator<Item = &'a Line>) {
     }
 }
 
+/// Returns no lines unless this machine can read the place soon. The command itself does not need
+/// the place, so it must not search for credentials or wait long for a mere note.
+async fn lines_if_readable(destination: &str, database: &DatabaseName) -> Vec<Line> {
+    if destination.starts_with("s3://") && std::env::var_os("AWS_ACCESS_KEY_ID").is_none() {
+        return Vec::new();
+    }
+    let read = async {
+        history::lines_of(&Place::parse(destination).await?, Some(database.as_str())).await
+    };
+    match tokio::time::timeout(PATIENCE, read).await {
+        Ok(Ok(lines)) => lines,
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
+}
+
 /// For `quire history` without a place, which shows only the lines of the running cluster: names
 /// those of other clusters, such as the one that it was recovered from.
 pub(in crate::data) async fn note_other_clusters(api: &Api, database: &DatabaseName) {
     let Ok(own) = api.get("/cluster/name").await else { return };
     let Some(state) = State::get(api, database).await else { return };
     for destination in &state.destinations {
-        let read = async {
-            history::lines_of(&Place::parse(destination).await?, Some(database.as_str())).await
-        };
-        // This machine may have no access to the place.
-        let mut others = read.await.unwrap_or_default();
+        let mut others = lines_if_readable(destination, database).await;
         others.retain(|line| own["cluster"] != line.cluster());
         note_passed(others.iter());
 
