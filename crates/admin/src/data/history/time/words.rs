@@ -300,7 +300,8 @@ impl Written {
     }
 
     fn time_of_day(&self) -> Result<Time> {
-        let time = self.clock.unwrap_or(Time::midnight());
+        // The default is midnight.
+        let time = self.clock.unwrap_or_default();
         let Some(half) = self.half else { return Ok(time) };
 
         ensure!((1..=12).contains(&time.hour()), "with AM or PM, the hour must be from 1 to 12");
