@@ -35,6 +35,8 @@ class Run:
     takes_slot: bool
     # Set if an earlier run has failed.
     is_repeat: bool
+    # Set for a run of `retrying`, and not for one of `concurrently`.
+    is_decorated: bool
     # The run sets this. An error after the commit, such as a hook's, must not repeat the work.
     is_committed: Callable[[], bool] = lambda: False
     # The run sets this if a statement met a conflict. The application may hide that error.
@@ -77,16 +79,19 @@ def note_error(error: BaseException) -> None:
         _current.run.conflict = error
 
 
-def check_outermost() -> None:
+def _check_outer(outer: Run | None, is_decorated: bool) -> None:
     """Refuses a transaction that would commit again at each repeat of an outer one."""
-    if _current.run is not None and not _current.run.is_committed():
+    if outer is None or outer.is_committed():
+        return
+    # Programs may nest two calls of `concurrently`, because an earlier release has allowed that.
+    if is_decorated or outer.is_decorated:
         raise RuntimeError(
-            "retrying cannot begin a transaction within a repeated one of another database or "
-            "source, because it would commit at each run: call it after the outer one has committed"
+            "a transaction cannot begin within a repeated one of another database or source, "
+            "because it would commit at each run: call it after the outer one has committed"
         )
 
 
-def repeat(transaction: Callable[[Run], T]) -> T:
+def repeat(transaction: Callable[[Run], T], *, is_decorated: bool = False) -> T:
     """Calls `transaction` until it meets no conflict, at most `RUNS_MAX` times.
 
     `transaction` must roll back before it raises an error.
@@ -94,8 +99,10 @@ def repeat(transaction: Callable[[Run], T]) -> T:
     runs = 0
     pause = _PAUSE_SECONDS_MIN
     outer = _current.run
+    _check_outer(outer, is_decorated)
     while True:
-        run = _current.run = Run(takes_slot=runs >= _CONCURRENT_RUNS_MAX, is_repeat=runs > 0)
+        takes_slot = runs >= _CONCURRENT_RUNS_MAX
+        run = _current.run = Run(takes_slot, is_repeat=runs > 0, is_decorated=is_decorated)
         runs += 1
         try:
             return transaction(run)

@@ -61,9 +61,8 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
             retry.check_arguments((*arguments, *keywords.values()))
             outer = _open.by_source.get(source)
             if outer is None:
-                retry.check_outermost()
-                added = _Added()
-                return retry.repeat(lambda run: _run_once(source, work, run, added))
+                run_once = functools.partial(_run_once, source, work, added=_Added())
+                return retry.repeat(run_once, is_decorated=True)
             with outer.begin_nested():
                 return work(outer)
 

@@ -225,6 +225,10 @@ class Patterns:
         pay = self.retrying(lambda handle: self.add_and_read(handle, 1, 100))
         outer = self.connect(isolation_level=None)
         self.assertRaisesRegex(RuntimeError, "at each run", outer.concurrently, lambda _: pay())
+
+        update = "UPDATE account SET n = 100"
+        order = self.retrying(lambda _: outer.concurrently(lambda it: it.execute(update)))
+        self.assertRaisesRegex(RuntimeError, "at each run", order)
         self.assert_account(0, runs=0)
 
     def test_a_hook_that_fails_does_not_repeat_the_commit(self):

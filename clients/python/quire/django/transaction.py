@@ -64,8 +64,7 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
                 "outermost atomic(). With ATOMIC_REQUESTS, also mark the view with "
                 "non_atomic_requests"
             )
-        retry.check_outermost()
-        return retry.repeat(lambda run: _run_once(connection, work, run))
+        return retry.repeat(lambda run: _run_once(connection, work, run), is_decorated=True)
 
     return wrapper
 
