@@ -87,7 +87,7 @@ fn written_rows_come_back(input: &mut Input<'_>) {
     let mut table: Vec<Column> = Vec::new();
     for _ in 0..=input.below(3) {
         let column = Column::new(&text(input, ROWS, 3), input.choose(&["", "TEXT", "INT", "BLOB"]));
-        table.retain(|other| other.name != column.name);
+        table.retain(|other| !other.name.eq_ignore_ascii_case(&column.name));
         table.push(column);
     }
     let (mut rows, mut csv, mut lines) = (Vec::new(), String::new(), String::new());
