@@ -18,6 +18,7 @@ type conn struct {
 
 	hasTemporary  bool // The caller has made a temporary object, or attached a database.
 	lostTemporary bool // The socket that had these objects was closed.
+	counters      counters
 }
 
 // boundStatement is a statement with its encoded request.
@@ -157,6 +158,7 @@ func (c *conn) runStatement(ctx context.Context, s boundStatement) (frames []*fr
 	defer cancel()
 	c.bufferRows(ctx)
 	r := request{frame: s.frame, writes: s.effect == effectWrite || s.effect == effectWriteWithoutID}
+	r.counters = s.counters
 	if c.tx == nil && s.effect == effectWrite {
 		if r.id, err = newRequestID(); err != nil {
 			return nil, err
@@ -175,6 +177,7 @@ func (c *conn) runStatement(ctx context.Context, s boundStatement) (frames []*fr
 		c.pragmas[s.setting] = s.text
 	}
 	c.hasTemporary = c.hasTemporary || s.temporary
+	c.counters.follow(s.counters)
 	return frames, nil
 }
 

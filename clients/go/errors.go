@@ -8,13 +8,15 @@ import (
 
 var (
 	// ErrOutcomeUnknown means that a write or a commit may have been executed or not.
-	// Check the data before you run it again. Test for this error with errors.Is.
+	// It may also still arrive, so run it again only if a unique key stops a second copy. Test for
+	// this error with errors.Is.
 	ErrOutcomeUnknown = errors.New("quire: the outcome is unknown")
 	// ErrTransactionLost means that the transaction was rolled back, and nothing of it is kept.
 	// Call Rollback, and run the transaction again. Test for this error with errors.Is.
 	ErrTransactionLost = errors.New("quire: the transaction was rolled back")
 	// ErrSessionLost means that a sql.Conn has lost its temporary tables or attached databases.
 	// The statement was not executed. Close the sql.Conn, and begin again on a new one.
+	// A statement that calls a lost last_insert_rowid() or changes() gets this error too.
 	ErrSessionLost = errors.New("quire: the connection broke and lost its temporary tables: " +
 		"use a new connection")
 

@@ -41,6 +41,8 @@ type request struct {
 	id     *requestID // May be nil.
 	writes bool
 	checks bool // Asks for the outcome of a COMMIT, so it needs no temporary objects.
+
+	counters counterUse
 }
 
 // backoff is the last pause between two attempts.
@@ -64,12 +66,11 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 	inDoubt := false  // An attempt may have been executed.
 	isStored := false // The node has stored the answer of an attempt.
 	for {
-		// Without its temporary table, a statement could change a real table of the same name.
-		if c.lostTemporary && !r.checks {
+		if lost := c.checkSession(r); lost != nil {
 			if inDoubt {
 				return nil, newOutcomeError(ctx, ErrOutcomeUnknown, cause)
 			}
-			return nil, ErrSessionLost
+			return nil, lost
 		}
 		sent := false
 		var frames []*frame
@@ -120,6 +121,15 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 		}
 		return nil, explainError(ctx, cause)
 	}
+}
+
+// checkSession fails if the request needs something that an earlier socket had.
+func (c *conn) checkSession(r request) error {
+	// Without its temporary table, a statement could change a real table of the same name.
+	if c.lostTemporary && !r.checks {
+		return ErrSessionLost
+	}
+	return c.counters.check(r.counters)
 }
 
 // ensureSocket makes the connection ready for the request. It sends nothing of the request.
@@ -202,5 +212,6 @@ func (c *conn) closeSocket() {
 	if c.socket != nil {
 		c.socket.Close()
 		c.socket, c.lostTemporary = nil, c.hasTemporary
+		c.counters.loseSocket()
 	}
 }

@@ -32,6 +32,7 @@ type statement struct {
 	temporary  bool     // Makes an object that ends with the socket.
 	setting    string   // Name of the connection's setting that this PRAGMA changes, or empty.
 	parameters []string // Parameters as written, in the order of SQLite's numbers.
+	counters   counterUse
 }
 
 func isWordByte(b byte) bool {
@@ -155,6 +156,7 @@ func newStatement(text string, tokens []string) statement {
 	}
 	s.returning = s.effect == effectWrite && containsAny(tokens, "RETURNING")
 	s.yieldsRows = s.yieldsRows || s.returning || s.effect == effectRead
+	s.counters = findCounterUse(tokens, s.effect)
 	return s
 }
 

@@ -86,6 +86,9 @@ func (t *transaction) send(ctx context.Context, r request) ([]*frame, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	if err := t.conn.counters.check(r.counters); err != nil {
+		return nil, err
+	}
 	frames, err := t.conn.exchange(ctx, r)
 	if err != nil {
 		return nil, t.noteFailure(ctx, err)
