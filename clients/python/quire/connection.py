@@ -160,6 +160,7 @@ class Connection:
         An exception rolls back. After a conflict or a lost transaction, `work` is called again. From
         the third call on, other writers wait, so there is no conflict.
         """
+        retry.check_function(work)
         with self._lock:
             if self.in_transaction:
                 raise ProgrammingError("a transaction is open already: commit it first")
@@ -176,6 +177,11 @@ class Connection:
             return result
         finally:
             self._use(Session.rollback)
+
+    def _take_slot(self) -> None:
+        """With `autocommit=False`, begins the implicit transaction with BEGIN IMMEDIATE."""
+        if self._use(Session.get_transaction) is None:
+            self._use(lambda session: session.begin("BEGIN IMMEDIATE"))
 
     def _watch_commit(self) -> Callable[[], bool]:
         """Returns a function that tells if the transaction which is open now has been committed."""

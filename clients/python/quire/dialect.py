@@ -76,6 +76,10 @@ class QuireDialect(SQLiteDialect_pysqlite):
             dbapi_connection.rollback()
             raise
 
+    def detect_autocommit_setting(self, dbapi_connection):
+        """With `skip_autocommit_rollback`, an explicit BEGIN must still get its ROLLBACK."""
+        return dbapi_connection.isolation_level is None and not dbapi_connection.in_transaction
+
     def is_disconnect(self, error, connection, cursor):
         """Marks failures of the cluster. Programs retry on `connection_invalidated`."""
         lost = quire.NoLeader, quire.TransactionRolledBack, quire.OutcomeUnknown, quire.SessionLost

@@ -29,7 +29,7 @@ class TransactionRolledBack(sqlite3.OperationalError):
 
 
 class OutcomeUnknown(sqlite3.OperationalError):
-    """The write or the commit may have been executed. Check the data before you repeat it."""
+    """The write or the commit may have been executed, or may still be. A retry can double it."""
 
     sqlite_errorcode = OUTCOME_UNKNOWN
     sqlite_errorname = "QUIRE_OUTCOME_UNKNOWN"

@@ -287,7 +287,7 @@ class Members:
         except sqlite3.Error as error:
             if not in_doubt or method == "GET":
                 raise
-            message = f"the write may have been executed, so check the data before a retry: {error}"
+            message = f"the write may have been executed, so a retry can double it: {error}"
             raise OutcomeUnknown(message) from error
 
     def open_stream(self, path: str, retries: Retries) -> Channel:

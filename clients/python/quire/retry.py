@@ -8,9 +8,9 @@ import random
 import sqlite3
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import NoReturn, TypeVar
+from typing import TypeVar
 
 from .errors import OutcomeUnknown, TransactionRolledBack
 
@@ -23,6 +23,10 @@ _PAUSE_SECONDS_MIN = 0.002
 _PAUSE_SECONDS_MAX = 0.2
 # The node adds this to the error of a constraint that only another transaction's commit has broken.
 _CONFLICT_REMARK = "the transaction was rolled back because another transaction"
+_RUNS_LATER = (
+    "the body of a coroutine or a generator would run outside of the transaction: put the "
+    "transaction into a plain function"
+)
 # The application may have seeded the shared generator, so retries must not draw from it.
 _JITTER = random.SystemRandom()
 
@@ -33,32 +37,25 @@ class Run:
 
     # If set, the run must begin with BEGIN IMMEDIATE. Then it cannot conflict.
     takes_slot: bool
-    # Set if an earlier run has failed.
-    is_repeat: bool
     # Set for a run of `retrying`, and not for one of `concurrently`.
     is_decorated: bool
     # The run sets this. An error after the commit, such as a hook's, must not repeat the work.
     is_committed: Callable[[], bool] = lambda: False
     # The run sets this if a statement met a conflict. The application may hide that error.
     conflict: BaseException | None = None
-    # Set once the run must not commit. The application may hide that error too.
-    refusal: BaseException | None = None
+    # Set by `call`. Before that, the run has changed nothing in the program.
+    has_called: bool = False
 
-    def refuse_object(self, instance: object) -> NoReturn:
-        """Ends a repeat that would store an object from outside of it.
-
-        A rollback leaves the object as the failed run has changed it. It may hold an amount twice,
-        or an id that another client's row has by now.
-        """
-        self.refusal = RuntimeError(
-            "the transaction met a conflict, and cannot run again, because it stores an object of "
-            f"type {type(instance).__name__} from outside: make or load that within the function"
-        )
-        raise self.refusal
+    def call(self, work: Callable[[], T]) -> T:
+        """Calls the function of a decorator."""
+        self.has_called = True
+        result = work()
+        # A plain wrapper can hide such a function from `check_function`.
+        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+            raise TypeError(_RUNS_LATER)
+        return result
 
     def may_repeat_after(self, error: BaseException) -> bool:
-        if self.refusal is not None:
-            return False
         if self.is_committed() or any(isinstance(it, OutcomeUnknown) for it in _causes(error)):
             return False
         return self.conflict is not None or is_conflict(error)
@@ -91,23 +88,29 @@ def _check_outer(outer: Run | None, is_decorated: bool) -> None:
         )
 
 
-def repeat(transaction: Callable[[Run], T], *, is_decorated: bool = False) -> T:
+def repeat(
+    transaction: Callable[[Run], T], *, is_decorated: bool = False, is_repeatable: bool = True
+) -> T:
     """Calls `transaction` until it meets no conflict, at most `RUNS_MAX` times.
 
-    `transaction` must roll back before it raises an error.
+    `transaction` must roll back before it raises an error. If its function is not repeatable, it
+    takes the slot at once, and only a BEGIN that has failed is tried again.
     """
     runs = 0
     pause = _PAUSE_SECONDS_MIN
     outer = _current.run
     _check_outer(outer, is_decorated)
     while True:
-        takes_slot = runs >= _CONCURRENT_RUNS_MAX
-        run = _current.run = Run(takes_slot, is_repeat=runs > 0, is_decorated=is_decorated)
+        takes_slot = runs >= _CONCURRENT_RUNS_MAX or not is_repeatable
+        run = _current.run = Run(takes_slot, is_decorated)
         runs += 1
         try:
             return transaction(run)
         except Exception as error:
             if runs == RUNS_MAX or not run.may_repeat_after(error):
+                raise
+            if run.has_called and not is_repeatable:
+                error.add_note("The function was not repeated, because it can change its arguments.")
                 raise
         finally:
             _current.run = outer
@@ -136,21 +139,7 @@ def check_function(function: Callable[..., object]) -> None:
         or inspect.isasyncgenfunction(function)
     )
     if is_lazy:
-        raise TypeError(
-            "retrying takes no coroutine and no generator, because its body would run outside of "
-            "the transaction: put the transaction into a plain function"
-        )
-
-
-def check_arguments(arguments: Iterable[object]) -> None:
-    """Refuses an argument that the first run would use up."""
-    for argument in arguments:
-        # `isinstance` would load a lazy object, such as Django's `request.user`.
-        if issubclass(type(argument), Iterator):
-            raise TypeError(
-                f"retrying takes no {type(argument).__name__} as an argument, because a second run "
-                "would find it empty: pass a list, or the bytes of a file"
-            )
+        raise TypeError(_RUNS_LATER)
 
 
 def _causes(error: BaseException) -> Iterator[BaseException]:

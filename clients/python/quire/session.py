@@ -187,7 +187,7 @@ class Session:
         if self._transaction is None:
             return
 
-        self._commit_error = OutcomeUnknown, "the commit was interrupted, so check the data"
+        self._commit_error = OutcomeUnknown, "the commit was interrupted, and may have succeeded"
         self._seems_open = False
         try:
             self._commit_once(self._transaction)
@@ -527,7 +527,7 @@ def _report_doubt(request_id: RequestId, subject: str):
     except sqlite3.Error as error:
         if not request_id.in_doubt:
             raise
-        message = f"{subject} may have been executed, so check the data before a retry: {error}"
+        message = f"{subject} may have been executed, so a retry can double it: {error}"
         raise OutcomeUnknown(message) from error
 
 

@@ -4,15 +4,15 @@ Invariant: only the outermost transaction is repeated. A savepoint cannot get a 
 """
 
 import functools
+import inspect
 import threading
-import weakref
 from collections.abc import Callable
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
-from sqlalchemy import Connection, Engine, ExceptionContext, event, exc, inspect
+from sqlalchemy import Connection, Engine, ExceptionContext, Table, event, exc
 from sqlalchemy.orm import Session, sessionmaker
 
-from . import retry
+from . import repeatable, retry
 from .connection import Connection as DriverConnection
 
 P = ParamSpec("P")
@@ -30,8 +30,9 @@ class _OpenTransactions(threading.local):
 
 _open = _OpenTransactions()
 
-# The objects that the runs of one call have added to their sessions, by their `id`.
-_Added = weakref.WeakValueDictionary[int, Any]
+_ORM = repeatable.Orm(
+    stateless=(Engine, sessionmaker, Table), is_model=lambda kind: hasattr(kind, "__mapper__")
+)
 
 
 def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Callable[P, T]]:
@@ -42,7 +43,8 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
     runs again after a commit, or after `OutcomeUnknown`. Within another `retrying` function of the
     same source it is a savepoint, and the outer function repeats.
 
-    A repeat raises `RuntimeError` if it adds a detached object, or one that an earlier run has added.
+    If an argument can change, such as a mapped object, a list or a file, the function runs only
+    once. Other writers then wait from its start, so it meets no conflict.
     """
     if not isinstance(source, (Engine, sessionmaker)):
         raise TypeError(
@@ -52,32 +54,30 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
 
     def decorate(function: Callable[Concatenate[Any, P], T]) -> Callable[P, T]:
         retry.check_function(function)
+        retry.check_function(inspect.unwrap(function))
 
         @functools.wraps(function)
         def wrapper(*arguments: P.args, **keywords: P.kwargs) -> T:
             def work(handle: Session | Connection) -> T:
                 return function(handle, *arguments, **keywords)
 
-            retry.check_arguments((*arguments, *keywords.values()))
             outer = _open.by_source.get(source)
-            if outer is None:
-                run_once = functools.partial(_run_once, source, work, added=_Added())
-                return retry.repeat(run_once, is_decorated=True)
-            with outer.begin_nested():
-                return work(outer)
+            if outer is not None:
+                with outer.begin_nested():
+                    return work(outer)
+
+            run_once = functools.partial(_run_once, source, work)
+            call = functools.partial(function, *arguments, **keywords)
+            is_repeatable = repeatable.is_repeatable(call, _ORM)
+            return retry.repeat(run_once, is_decorated=True, is_repeatable=is_repeatable)
 
         return wrapper
 
     return decorate
 
 
-def _run_once(
-    source: _Source, work: Callable[[Session | Connection], T], run: retry.Run, added: _Added
-) -> T:
+def _run_once(source: _Source, work: Callable[[Session | Connection], T], run: retry.Run) -> T:
     handle = _open_handle(source)
-    if isinstance(handle, Session):
-        _watch_objects(handle, run, added)
-
     with handle, handle.begin():
         connection = handle if isinstance(handle, Connection) else handle.connection()
         run.is_committed = _begin(connection, run)
@@ -87,28 +87,14 @@ def _run_once(
 
         _open.by_source[source] = handle
         try:
-            result = work(handle)
+            result = run.call(lambda: work(handle))
         finally:
             del _open.by_source[source]
 
-        if run.refusal is not None:
-            raise run.refusal
         # The function has caught the conflict of a flush. The block would end without an error.
         if run.conflict is not None and isinstance(handle, Session) and not handle.is_active:
             raise run.conflict
         return result
-
-
-def _watch_objects(session: Session, run: retry.Run, added: _Added) -> None:
-    """Refuses an object from outside in a repeat. A rollback has dropped its pending changes."""
-    earlier = dict(added)
-
-    def check(_: Session, instance: Any) -> None:
-        if run.is_repeat and (id(instance) in earlier or inspect(instance).has_identity):
-            run.refuse_object(instance)
-        added[id(instance)] = instance
-
-    event.listen(session, "before_attach", check)
 
 
 def _note_error(context: ExceptionContext) -> None:
@@ -138,6 +124,8 @@ def _begin(connection: Connection, run: retry.Run) -> Callable[[], bool]:
         )
 
     if driver.autocommit is False:
+        if run.takes_slot:
+            driver._take_slot()
         # In this mode the driver begins a transaction before any statement.
         connection.exec_driver_sql("SELECT 1")
     elif not driver.in_transaction:

@@ -7,10 +7,13 @@ every call must succeed, and the data must be those of one call after another.
 import collections
 import concurrent.futures
 import contextlib
+import datetime
 import functools
+import io
 import itertools
 import threading
 import types
+import uuid
 from unittest import mock
 
 import quire
@@ -27,6 +30,22 @@ CREATE TABLE account(id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, n INTEGE
 CREATE TABLE entry(id INTEGER PRIMARY KEY, amount INTEGER NOT NULL, balance INTEGER NOT NULL);
 INSERT INTO account VALUES(1, 'a', 0), (2, 'b', 0);
 """
+GLOBAL_ENTRY = None
+LOSSES = []
+
+
+def lose_transaction(*arguments):
+    LOSSES.append(arguments)
+    raise quire.TransactionRolledBack
+
+
+def hide(function):
+    """Wraps a function so that the decorators do not see its variables, such as the test itself."""
+
+    class Holder:
+        call = staticmethod(function)
+
+    return lambda *arguments: Holder.call(*arguments)
 
 
 class Patterns:
@@ -177,48 +196,74 @@ class Patterns:
         work()
         self.assert_account(0, runs=2)
 
-    def test_a_new_object_of_the_caller_is_not_stored_by_a_repeat(self):
-        """It keeps the id of the failed run. Django's second `save` overwrote that id's next row."""
-        entry = self.new_entry(amount=5)
+    def test_a_call_with_an_instance_takes_the_slot_and_runs_once(self):
+        """A second run would find the order paid, store nothing, and report success."""
+        impatient = self.connect(isolation_level=None, timeout=0)
 
         @self.retrying
-        def work(handle):
+        def pay(handle, order):
             self.runs += 1
-            if self.runs == 2:
-                self.other.execute("INSERT INTO entry VALUES(1, 70, 0)")
-            self.add_and_read(handle, 1, 1)
-            with contextlib.suppress(RuntimeError):
-                self.save(handle, entry)
+            if order.n == 0:
+                order.n = 30
+                self.save(handle, order)
+            self.assertRaisesRegex(quire.Error, "locked", impatient.execute, "DELETE FROM entry")
+
+        pay(self.load_account(1))
+        self.assert_account(30, runs=1)
+
+    def test_a_lost_transaction_is_repeated_only_with_plain_arguments(self):
+        @self.retrying
+        def work(handle, _):
+            self.runs += 1
             if self.runs == 1:
                 raise quire.TransactionRolledBack
 
-        self.assertRaisesRegex(RuntimeError, "type Entry from outside", work)
-        self.assertEqual(self.query("SELECT amount FROM entry"), [(70,)])
-        self.assert_account(0, runs=2)
+        for argument in [self.new_entry(5), [1], (1, {}), io.BytesIO(), iter("a"), object()]:
+            self.runs = 0
+            self.assertRaises(quire.TransactionRolledBack, work, argument)
+            self.assertEqual(self.runs, 1, argument)
 
-    def test_a_loaded_object_of_the_caller_is_stored_only_by_a_first_run(self):
-        """The failed run has changed it already, even if it did not get as far as to save it."""
-        account = self.load_account(1)
+        for argument in [None, 1.5, "a", (True, (b"b",)), uuid.uuid4(), datetime.datetime.now()]:
+            self.runs = 0
+            work(argument)
+            self.assertEqual(self.runs, 2, argument)
 
-        @self.retrying
-        def withdraw(handle):
-            self.runs += 1
-            account.n -= 30
-            if self.runs == 1:
-                raise quire.TransactionRolledBack
-            self.save(handle, account)
+    def test_a_call_that_runs_once_still_waits_for_the_slot(self):
+        begins = []
+        call = quire.link.Link.call
 
-        self.assertRaisesRegex(RuntimeError, "type Account from outside", withdraw)
-        self.assert_account(0, runs=2)
+        def refuse_first_begin(link, request, *arguments):
+            if b"BEGIN IMMEDIATE" in request:
+                begins.append(request)
+                if len(begins) == 1:
+                    raise quire.TransactionRolledBack
+            return call(link, request, *arguments)
 
-        account = self.load_account(1)
-        withdraw()
-        self.assert_account(-30, runs=3)
+        work = self.retrying(lambda handle, amounts: self.add_and_read(handle, 1, amounts.pop()))
+        with mock.patch("quire.link.Link.call", refuse_first_begin):
+            self.assertEqual(work([5]), 5)
+        self.assertEqual(len(begins), 2)
 
-    def test_an_argument_that_a_run_uses_up_is_refused(self):
-        work = self.retrying(lambda handle, amounts: sum(amounts))
-        self.assertRaisesRegex(TypeError, "no generator", work, (n for n in [1, 2]))
-        self.assertEqual(work([1, 2]), 3)
+    def test_an_instance_is_found_wherever_the_function_takes_it_from(self):
+        entry = self.new_entry(5)
+
+        def by_closure(*_):
+            lose_transaction(entry)
+
+        def by_global(*_):
+            return [lose_transaction(GLOBAL_ENTRY) for _ in range(1)]
+
+        functions = [
+            by_closure,
+            by_global,
+            functools.partial(lose_transaction, entry),
+            types.MethodType(lose_transaction, entry),
+        ]
+        for function, runs in [*((it, 1) for it in functions), (lose_transaction, retry.RUNS_MAX)]:
+            LOSSES.clear()
+            with mock.patch(f"{__name__}.GLOBAL_ENTRY", entry):
+                self.assertRaises(quire.TransactionRolledBack, self.decorator(function))
+            self.assertEqual(len(LOSSES), runs, function)
 
     def test_a_transaction_within_one_of_another_database_is_refused(self):
         """It committed at each run of the outer one, so a payment was made twice."""
@@ -276,8 +321,10 @@ class Patterns:
         def generator(handle):
             yield
 
-        for function in coroutine, generator:
+        for function in coroutine, generator, contextlib.contextmanager(generator):
             self.assertRaisesRegex(TypeError, "plain function", self.decorator, function)
+        self.assertRaisesRegex(TypeError, "plain function", self.retrying(lambda it: generator(it)))
+        self.assertRaisesRegex(TypeError, "plain function", self.other.concurrently, coroutine)
 
 
 @functools.cache
@@ -323,7 +370,7 @@ class Django(Patterns, NodeTest):
         self.addCleanup(db.connection.close)
 
     def retrying(self, function):
-        return self.decorator(lambda *arguments: function(None, *arguments))
+        return self.decorator(hide(functools.partial(function, None)))
 
     def thread_connection(self):
         return self.db.connection
@@ -441,7 +488,10 @@ class SQLAlchemy(Patterns, NodeTest):
         self.Account, self.Entry = define_alchemy_models()
         self.engine = self.create_engine()
         self.retrying_on = retrying
-        self.retrying = self.decorator = retrying(sqlalchemy.orm.sessionmaker(self.engine))
+        self.decorator = retrying(sqlalchemy.orm.sessionmaker(self.engine))
+
+    def retrying(self, function):
+        return self.decorator(hide(function))
 
     def thread_connection(self):
         return mock.Mock()
@@ -521,8 +571,21 @@ class SQLAlchemy(Patterns, NodeTest):
             self.runs = 0
             self.other.execute("UPDATE account SET n = 0")
             engine = self.create_engine(connect_args=mode)
-            self.assertEqual(self.retrying_on(engine)(self.conflict_twice)(), 21)
+            self.assertEqual(self.retrying_on(engine)(hide(self.conflict_twice))(), 21)
             self.assert_account(21, runs=3)
+
+    def test_a_failed_call_is_rolled_back_on_an_engine_that_skips_rollbacks(self):
+        engine = self.create_engine(isolation_level="AUTOCOMMIT", skip_autocommit_rollback=True)
+
+        @self.retrying_on(engine)
+        def work(connection, must_fail):
+            self.add(connection, 1, 100 if must_fail else 1)
+            if must_fail:
+                raise KeyError
+
+        self.assertRaises(KeyError, work, True)
+        work(False)
+        self.assert_account(1, runs=0)
 
     def test_a_function_that_has_committed_is_not_repeated(self):
         @self.retrying

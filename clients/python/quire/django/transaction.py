@@ -5,18 +5,21 @@ Invariant: only the outermost transaction is repeated. A savepoint cannot get a 
 
 import contextlib
 import functools
-import threading
-import uuid
+import inspect
 import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, ParamSpec, TypeVar, overload
 
 from django.db import models, transaction  # type: ignore[import-untyped]
 
-from .. import retry
+from .. import repeatable, retry
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+_ORM = repeatable.Orm(
+    stateless=(models.Manager,), is_model=lambda kind: issubclass(kind, models.Model)
+)
 
 # Django's connections whose open transaction `retrying` has begun. Each thread has its own.
 _repeating: weakref.WeakSet[Any] = weakref.WeakSet()
@@ -37,17 +40,18 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
     again after a commit, or after `OutcomeUnknown`. Only the run that commits calls its `on_commit`
     hooks. Within another `retrying` function it is a savepoint, and the outer function repeats.
 
-    A repeat raises `RuntimeError` if it saves an instance that it has not made or loaded itself.
+    If an argument can change, such as an instance, a list or a request, the function runs only once.
+    Other writers then wait from its start, so it meets no conflict.
     """
     if function is None:
         return functools.partial(retrying, using=using)
     if not callable(function):
         raise TypeError(f"retrying takes the database as a keyword: retrying(using={function!r})")
     retry.check_function(function)
+    retry.check_function(inspect.unwrap(function))
 
     @functools.wraps(function)
     def wrapper(*arguments: Any, **keywords: Any) -> Any:
-        retry.check_arguments((*arguments, *keywords.values()))
         connection = transaction.get_connection(using)
         work = functools.partial(function, *arguments, **keywords)
         if connection in _repeating:
@@ -64,7 +68,10 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
                 "outermost atomic(). With ATOMIC_REQUESTS, also mark the view with "
                 "non_atomic_requests"
             )
-        return retry.repeat(lambda run: _run_once(connection, work, run), is_decorated=True)
+
+        run_once = functools.partial(_run_once, connection, work)
+        is_repeatable = repeatable.is_repeatable(work, _ORM)
+        return retry.repeat(run_once, is_decorated=True, is_repeatable=is_repeatable)
 
     return wrapper
 
@@ -94,40 +101,12 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
         # The stack undoes these before it commits. So a hook can begin a transaction of its own.
         stack.enter_context(connection.execute_wrapper(note_conflict))
         stack.enter_context(_as_outermost(connection))
-        if run.is_repeat:
-            stack.enter_context(_saving_only_own_instances(run))
 
-        result = work()
-        if run.refusal is not None:
-            raise run.refusal
+        result = run.call(work)
         # The function has caught the conflict. `atomic` would roll back, and report no error.
         if run.conflict is not None and connection.needs_rollback:
             raise run.conflict
     return result
-
-
-@contextlib.contextmanager
-def _saving_only_own_instances(run: retry.Run) -> Iterator[None]:
-    """Marks each instance that this thread makes or loads, and refuses to save any other."""
-    thread = threading.get_ident()
-    mark = uuid.uuid4()
-
-    def note(instance: Any, **_: Any) -> None:
-        if threading.get_ident() == thread:
-            # A copy of the instance gets its `_state` too.
-            instance._state.quire_run = mark
-
-    def check(instance: Any, **_: Any) -> None:
-        if threading.get_ident() == thread and getattr(instance._state, "quire_run", None) != mark:
-            run.refuse_object(instance)
-
-    models.signals.post_init.connect(note)
-    models.signals.pre_save.connect(check)
-    try:
-        yield
-    finally:
-        models.signals.pre_save.disconnect(check)
-        models.signals.post_init.disconnect(note)
 
 
 @contextlib.contextmanager
