@@ -136,7 +136,7 @@ impl StreamEnd {
         // A program that hears of a rollback would run the transaction a second time.
         if self == StreamEnd::AnswerLost {
             let text = "the stream has ended after an earlier request with this baton, which may \
-                        have committed the transaction: check the data";
+                        have committed the transaction, so a retry can double it";
             return Problem::bad(OUTCOME_UNKNOWN, text);
         }
         let code = if self == StreamEnd::LeaderChanged { TRANSACTION_LOST } else { STREAM_EXPIRED };
