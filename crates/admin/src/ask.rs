@@ -5,13 +5,14 @@
 //!
 //! *Invariant*: a call waits at most the given time for a node's answer.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
 use quire_client::wire::response::Status;
-use quire_client::{Client, DriverError, Options};
+use quire_client::{Client, DriverError, MemoryStore, Options};
 
 /// A member that does not answer a light request within this time counts as frozen.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -112,7 +113,9 @@ pub(super) fn client(address: &str, dial: Duration, call: Duration) -> Result<Cl
         connections_max: 1,
         ..Options::default()
     };
-    Client::new([address], super::credentials::apply(options))?.at(address)
+    // Unlike `new`, `at` takes the names that a host of the library gives to its members.
+    let no_servers = Arc::new(MemoryStore::default());
+    Client::with_store(no_servers, super::credentials::apply(options)).at(address)
 }
 
 #[cfg(test)]
