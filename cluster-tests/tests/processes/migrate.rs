@@ -1,5 +1,6 @@
 //! `quire migrate`, with folders as people and other tools write them.
 
+mod objections;
 mod other_tools;
 mod released;
 
@@ -114,7 +115,8 @@ async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
         ("V1__a.sql", "V2__undo.sql"),
     ] {
         let dir = &folder(cluster, name, &[(first, FIRST), (lone, DOWN)])?;
-        refused(&cluster.quire(&["migrate", name, dir])?, &format!("{lone} has a number, but"))?;
+        let words = format!("{lone}: its name is that of a down file");
+        refused(&cluster.quire(&["migrate", name, dir])?, &words)?;
     }
     Ok(())
 }
@@ -164,7 +166,7 @@ async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
         ("seed.sql", THIRD, "seed.sql begins with no number"),
         ("3_c.sql.txt", THIRD, "3_c.sql.txt is no file that ends in .sql"),
         ("3_c.go", "", "3_c.go has a number"),
-        ("3_c.down.sql", DOWN, "3_c.down.sql has a number"),
+        ("3_c.down.sql", DOWN, "3_c.down.sql: its name is that of a down file"),
         (
             "3.sql",
             "BEGIN;\r\rDROP TABLE u;\rEND",
@@ -219,6 +221,11 @@ async fn a_rebuild_keeps_child_rows_and_is_checked() -> Result<()> {
     for (rest, words) in [
         ("ALTER TABLE p RENAME TO o; ALTER TABLE q RENAME TO p; DROP TABLE o", "FOREIGN KEY"),
         ("DROP TABLE p", "deletes or changes the rows of c"),
+        (
+            "DROP TABLE p; CREATE TABLE s AS SELECT * FROM q, c; DROP TABLE c",
+            "deletes or changes the rows of c",
+        ),
+        ("DROP TABLE c; CREATE TABLE d(id REFERENCES o); INSERT INTO d VALUES (1)", "--no-foreign"),
         (
             "CREATE TABLE s AS SELECT * FROM c WHERE id = 2; DROP TABLE p;
              ALTER TABLE q RENAME TO p; INSERT INTO c SELECT * FROM s",

@@ -234,14 +234,18 @@ pub(super) async fn children(
     rows(tx, query, params![parent]).await
 }
 
-/// Returns the other tables in which dropping `parent` fires an ON DELETE action.
+/// Returns the other tables in which dropping `parent` fires an ON DELETE action, also at the end
+/// of a chain of cascades.
 pub(super) async fn changed_by_drop(
     tx: &mut dyn Tx,
     parent: &str,
 ) -> Result<Vec<String>, DatabaseError> {
-    let query = "SELECT DISTINCT t.name FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
-                 WHERE t.type = 'table' AND k.\"table\" = ?1 COLLATE NOCASE \
-                 AND t.name <> ?1 COLLATE NOCASE AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
+    let query = "WITH RECURSIVE quire_reached(name, is_deleted) AS (SELECT ?1, 1 UNION \
+                 SELECT t.name, k.on_delete = 'CASCADE' \
+                 FROM quire_reached r, sqlite_master t, pragma_foreign_key_list(t.name) k \
+                 WHERE r.is_deleted AND t.type = 'table' AND k.\"table\" = r.name COLLATE NOCASE \
+                 AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')) \
+                 SELECT DISTINCT name FROM quire_reached WHERE name <> ?1 COLLATE NOCASE";
     rows(tx, query, params![parent]).await
 }
 

@@ -38,6 +38,7 @@
 //! | `schema` | the schema engine, which applies the updates |
 //! | `migrate` | `quire migrate`: the engine without a gate |
 //! | `sections` | the up and down sections of a file |
+//! | `placeholders`, `as_written` | a file's placeholders; files that run despite objections |
 //! | `database` | the database, replicated or an SQLite file; its transactions and retries |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `foreign_keys` | foreign keys off and on within a migration |
@@ -50,6 +51,7 @@
 
 #![warn(missing_docs, unreachable_pub)]
 
+mod as_written;
 mod backup;
 mod builder;
 mod database;
@@ -62,6 +64,7 @@ mod handle;
 pub mod migrate;
 pub mod nodes;
 mod old_names;
+mod placeholders;
 mod schema;
 mod sections;
 mod statement;

@@ -83,6 +83,32 @@ async fn each_form_of_a_rebuild_keeps_the_child_rows() {
     trio.stop_all().await;
 }
 
+/// An update seemed to save the child rows, so its rebuild fired the cascade. But it did not put
+/// them back, or the cascade reached a third table.
+#[tokio::test(start_paused = true)]
+async fn a_rebuild_that_would_lose_rows_is_refused() {
+    let saves = format!("CREATE TABLE saved AS SELECT * FROM child; {REBUILD}");
+    let derives = format!("{saves} INSERT INTO child SELECT 1 FROM saved");
+    let filters = format!("{saves} INSERT INTO child SELECT * FROM saved WHERE id = 1");
+    let reaches = format!(
+        "CREATE UNIQUE INDEX one ON child(id);
+         CREATE TABLE toy(id REFERENCES child(id) ON DELETE CASCADE); INSERT INTO toy VALUES (1);
+         {saves} INSERT INTO child SELECT * FROM saved"
+    );
+    let trio = Trio::start().await;
+    for database in both(&trio, "lossy").await {
+        for update in [&derives, &filters, &reaches] {
+            let error = upgrade(&database, &[update]).await.unwrap_err();
+            assert!(error.contains("to keep them, switch foreign keys off"), "{error}");
+            assert_eq!(children(&database).await, ALL);
+        }
+        let accepted = app(&[TABLES, &filters]).running_as_written("0002_a.sql").unwrap();
+        ensure(node(&database, 1, accepted)).await.unwrap();
+        assert_eq!(children(&database).await, ["1"]);
+    }
+    trio.stop_all().await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn updates_of_both_kinds_are_one_transaction() {
     let off = format!("PRAGMA foreign_keys = OFF; {REBUILD} {REPLACE}");

@@ -110,3 +110,93 @@ async fn the_first_start_names_the_baseline_of_another_tool() {
         assert_eq!(select(&*database, ROWS).await, [price]);
     }
 }
+
+/// Any baseline switched the comparison off. With too low a baseline, 250 became 25000.
+#[tokio::test]
+async fn a_baseline_must_fit_the_history_of_another_tool() {
+    let updates = ["CREATE TABLE IF NOT EXISTS stock(n)", "UPDATE stock SET n = n * 100"];
+    let existing = async |version: u8| {
+        let database = local();
+        let tables = format!(
+            "CREATE TABLE stock(n); INSERT INTO stock VALUES (250);
+             CREATE TABLE schema_migrations(version, dirty);
+             INSERT INTO schema_migrations VALUES ({version}, 0)"
+        );
+        execute(&*database, &tables).await;
+        database
+    };
+
+    for (version, wrong, price) in [(2, 1, "250"), (1, 2, "25000")] {
+        let database = existing(version).await;
+        let start = |baseline| ensure(node(&database, 1, app(&updates).with_baseline(baseline)));
+        let error = start(wrong).await.unwrap_err();
+        assert!(error.contains(&format!("pass --schema-baseline {version} to")), "{error}");
+        start(version.into()).await.unwrap();
+        assert_eq!(select(&*database, ROWS).await, [price]);
+    }
+
+    // The first build stands for all old files, and a later one brings the tool's second file.
+    let database = existing(2).await;
+    ensure(node(&database, 1, app(&updates[..1]).with_baseline(1))).await.unwrap();
+    let error = ensure(node(&database, 1, app(&updates).with_baseline(1))).await.unwrap_err();
+    assert!(error.contains("pass --schema-baseline 2 to"), "{error}");
+    ensure(node(&database, 1, app(&updates).with_baseline(2))).await.unwrap();
+    assert_eq!(select(&*database, ROWS).await, ["250"]);
+}
+
+/// A tool had only created its table. The gate took that for the application's, and ran nothing.
+#[tokio::test]
+async fn an_empty_history_takes_no_baseline() {
+    let database = local();
+    execute(&*database, "CREATE TABLE schema_migrations(version, dirty)").await;
+    ensure(node(&database, 1, app(&[STOCK, FILL]).with_baseline(2))).await.unwrap();
+    assert_eq!(select(&*database, ROWS).await, ["1"]);
+}
+
+/// The gate ran down files that `quire migrate` refuses.
+#[tokio::test]
+async fn a_down_file_is_refused_unless_it_is_applied() {
+    for (first, second) in
+        [("0001_a_up.sql", "0002_a_down.sql"), ("0001_a.sql", "0002_a.rollback.sql")]
+    {
+        let module = Module::files("app", [(first, STOCK), (second, FILL)]).unwrap();
+        let database = local();
+        let error = ensure(node(&database, 1, module.clone())).await.unwrap_err();
+        assert!(error.contains("its name is that of a down file"), "{error}");
+
+        let settled = module.clone().with_down_section(second, None).unwrap();
+        ensure(node(&database, 1, settled)).await.unwrap();
+        assert_eq!(ensure(node(&database, 1, module)).await, Ok(Status::Ready));
+        assert_eq!(select(&*database, ROWS).await, ["1"]);
+    }
+}
+
+/// The gate stored goose's placeholder as text, and NULL for a parameter.
+#[tokio::test]
+async fn an_update_without_its_values_is_refused() {
+    let error = ensure(node(&local(), 1, app(&[STOCK, "INSERT INTO stock VALUES (:n)"]))).await;
+    assert!(error.unwrap_err().contains("the parameter :n would be NULL"));
+
+    let module = app(&[STOCK, "-- +goose ENVSUB ON\nINSERT INTO stock VALUES ('${N}')"]);
+    let database = local();
+    let error = ensure(node(&database, 1, module.clone())).await.unwrap_err();
+    assert!(error.contains("the placeholder ${N} would stay as it is"), "{error}");
+
+    let accepted = module.clone().running_as_written("0002_a.sql").unwrap();
+    ensure(node(&database, 1, accepted)).await.unwrap();
+    assert_eq!(ensure(node(&database, 1, module)).await, Ok(Status::Ready), "it is applied");
+    assert_eq!(select(&*database, ROWS).await, ["${N}"]);
+}
+
+/// The second update also saw the rows of the first, but only if both ran at one start.
+#[tokio::test]
+async fn a_temporary_table_ends_with_its_update() {
+    let adds = "CREATE TEMP TABLE IF NOT EXISTS ids(id); INSERT INTO ids VALUES (1);
+        INSERT INTO stock SELECT count(*) FROM ids";
+    let database = local();
+    ensure(node(&database, 1, app(&[STOCK, adds, adds]))).await.unwrap();
+    assert_eq!(select(&*database, ROWS).await, ["1", "1"]);
+
+    let error = ensure(node(&local(), 1, app(&[STOCK, adds, "DELETE FROM ids"]))).await;
+    assert!(error.unwrap_err().contains("add the line `0002_a.sql`"));
+}

@@ -208,3 +208,78 @@ async fn a_repeatable_file_of_flyway_is_taken_over() -> Result<()> {
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }
+
+/// Another branch had applied its own file under the number 2. The command advised `--baseline 2`,
+/// so our file never ran.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_history_of_another_file_implies_no_baseline() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let flyway = format!(
+        "{FLYWAY} ('1', 'SQL', 1), ('1.1', 'SQL', 1);
+         UPDATE flyway_schema_history SET checksum = 938800604 WHERE version = '1.1'"
+    );
+    let sqlx = format!(
+        "{SQLX} (1, TRUE), (2, TRUE); UPDATE _sqlx_migrations SET checksum = unhex(
+         '5b5cfc3f45573d19788d55c6e58070b0fb4d18f16f508c9a' ||
+         '2ec72b2756ab357eb4f2de60289edfde2592fd1353f29147') WHERE version = 2"
+    );
+    let prisma = format!("{PRISMA}, ('20240102120000_b', 5, NULL)");
+
+    for (at, (history, names, baseline)) in (0..).zip([
+        (flyway, FLYWAY_NAMES, "1.1"),
+        (sqlx, PLAIN, "2"),
+        (prisma, PRISMA_NAMES, "20240102120000"),
+    ]) {
+        let name = &format!("m_branch{at}");
+        run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {history}")])?;
+        let dir = &folder(cluster, name, &files(names))?;
+        refused(&cluster.quire(&["migrate", name, dir])?, &format!("pass --baseline {baseline}"))?;
+
+        let renamed = names.replace("_b/", "_other/");
+        let mut ours = files(&renamed);
+        ours[1].1 = "UPDATE t SET n = -n";
+        folder(cluster, name, &ours)?;
+        for options in [&[][..], &["--baseline", baseline]] {
+            let output = cluster.quire(&[&["migrate", name, dir], options].concat())?;
+            refused(&output, "implies no baseline, because it has another name or checksum")?;
+        }
+        assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    }
+    Ok(())
+}
+
+/// A script kept its `--baseline`. A database that was behind recorded a file, and never ran it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_baseline_skips_no_file_that_a_history_lacks() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let dir = &folder(cluster, "m_behind", &files(PLAIN)[..1])?;
+    run(cluster, &["migrate", "m_behind", dir])?;
+    let goose = format!("{AGAIN}; {GOOSE}, (1, 1)");
+    run(cluster, &["sql", "--create", "m_behind_goose", &goose])?;
+
+    folder(cluster, "m_behind", &files(PLAIN))?;
+    for name in ["m_behind", "m_behind_goose"] {
+        let command = ["migrate", name, dir, "--baseline", "2"];
+        refused(&cluster.quire(&command)?, "the baseline covers 0002_b.sql, but")?;
+        run(cluster, &["sql", name, SECOND])?;
+        run(cluster, &[&command[..], &["--ignore-history"]].concat())?;
+        run(cluster, &command)?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
+    Ok(())
+}
+
+/// The user follows the advice for a dirty file: completes it by hand, or undoes it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dirty_file_is_completed_or_undone() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    for (baseline, trace) in [("1", 1), ("2", 12)] {
+        let name = &format!("m_dirty{baseline}");
+        let dir = &folder(cluster, name, &files(PLAIN))?;
+        let tables = format!("CREATE TABLE t AS SELECT {trace} AS n; {GOLANG_MIGRATE} (2, 1)");
+        run(cluster, &["sql", "--create", name, &tables])?;
+        run(cluster, &["migrate", name, dir, "--baseline", baseline])?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
+    Ok(())
+}

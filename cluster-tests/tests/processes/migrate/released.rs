@@ -117,7 +117,8 @@ async fn the_journal_of_drizzle_orders_files_with_one_number() -> Result<()> {
         {"when": 3, "tag": "0001_c"}]}"#;
     let files = [("meta/_journal.json", journal), ("0000_a.sql", FIRST), ("0001_z.sql", SECOND)];
     let dir = &folder(cluster, name, &files)?;
-    run(cluster, &["migrate", name, dir])?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "lists 0001_c.sql, which is missing")?;
+    run(cluster, &["migrate", name, dir, "--skip", "0001_c.sql"])?;
     fs::write(format!("{dir}/0001_c.sql"), THIRD)?;
     run(cluster, &["migrate", name, dir])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
@@ -214,8 +215,16 @@ async fn a_placeholder_is_filled_or_named() -> Result<()> {
     command.extend(["--placeholder", "first-n=100"]);
     refused(&cluster.quire(&command)?, "pass --placeholder 'N=VALUE'")?;
     command.extend(["--placeholder", "N=20"]);
-    warned(&cluster.quire(&command)?, "V3__c.sql: the placeholder ${x} has no value")?;
+    refused(&cluster.quire(&command)?, "V3__c.sql: the placeholder ${x} has no value")?;
+    fs::write(format!("{dir}/run-as-written"), "V3__c.sql")?;
+    command.extend(["--placeholder", "onwer=1"]);
+    warned(&cluster.quire(&command)?, "no file has the placeholder \"onwer\"")?;
     assert_eq!(integer(cluster, name, TRACE).await?, 124);
+
+    // Without any value, the project may have no placeholders at all.
+    fs::write(format!("{dir}/V4__d.sql"), text.1)?;
+    warned(&cluster.quire(&command[..3])?, "V4__d.sql: the placeholder ${x} has no value")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 128);
     Ok(())
 }
 

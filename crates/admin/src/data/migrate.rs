@@ -2,13 +2,13 @@
 //!
 //! *Invariant*: `status` and `--dry-run` commit nothing, and create no database.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
 
+use quire_client::Client;
 use quire_output::table::with_header;
 use quire_schema::migrate::{self, Entry, Folder, Migration, Number, Selection, Step};
 use quire_schema::{Database, Local, Replicated};
@@ -38,7 +38,7 @@ pub struct MigrateArgs {
     #[arg(long, value_name = "NUMBER")]
     #[arg(value_parser = parse_baseline)]
     baseline: Option<String>,
-    /// Run files even if the history of another tool, such as goose, lists them as applied
+    /// Run the pending files after the baseline and no others, whatever a history says
     #[arg(long, conflicts_with = "third")]
     ignore_history: bool,
     /// Leave out this file or directory; one * stands for any text; may be repeated
@@ -92,6 +92,7 @@ pub(crate) async fn run(
         skip: args.skip.clone(),
         is_recursive: args.recursive,
         is_numeric: args.numeric_order,
+        placeholders: args.placeholder.iter().cloned().collect(),
     };
     let folder = &Folder::read(Path::new(dir), &selection)?;
     let find = |version| folder.find(version).context("no file has the number of --baseline");
@@ -109,18 +110,24 @@ pub(crate) async fn run(
         let database: Box<dyn Database> = if args.dry_run && !exists {
             Box::new(Local::in_memory_with(functions)?)
         } else {
-            Box::new(Replicated::new(client, name))
+            Box::new(Replicated::new(client.clone(), name))
         };
         let migration = Migration {
             folder,
             baseline,
             ignores_history: args.ignore_history,
             has_foreign_keys: !args.no_foreign_keys,
-            placeholders: &BTreeMap::from_iter(args.placeholder.iter().cloned()),
             is_dry: args.dry_run,
             timeout: args.cluster.timeout,
         };
-        let report = migration.run(&*database).await?;
+        let report = match migration.run(&*database).await {
+            Ok(report) => report,
+            // It is not dropped again, because another command may be migrating it by now.
+            Err(error) if !exists && !args.dry_run && is_listed(&client, name).await => {
+                bail!("{error}; the database {name} was created, and stays")
+            }
+            Err(error) => return Err(error.into()),
+        };
 
         for step in &report.steps {
             print_step(step, args.dry_run);
@@ -140,6 +147,10 @@ pub(crate) async fn run(
         eprintln!("not run: {}", folder.skipped.join(", ").escape_debug());
     }
     Ok(())
+}
+
+async fn is_listed(client: &Client, name: &str) -> bool {
+    client.databases().await.is_ok_and(|all| all.iter().any(|known| known == name))
 }
 
 fn warn(warnings: &[String]) {

@@ -3,6 +3,7 @@
 //! *Invariant*: each entry is listed, itself or by its content. Only hidden files and editors'
 //! copies are ignored.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::number::{self, Number};
@@ -15,8 +16,12 @@ const DEPTH_MAX: usize = 8;
 
 const DOWN: &str = "down undo rollback revert";
 
+/// Last words that give a direction if another file has the same name but for that word.
+const PAIRED_DOWN: &str = "back backward backwards dn down downgrade reverse revert rollback undo";
+const PAIRED_UP: &str = "apply do forward forwards up upgrade";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// SQL that runs once.
     Up,
     /// Flyway's `R__name.sql`, which runs again whenever it has changed.
@@ -26,17 +31,26 @@ pub(super) enum Kind {
 }
 
 /// Tells the kinds of the files of one folder.
-pub(super) struct Kinds {
+pub(crate) struct Kinds {
     /// True when the folder names files by their direction, as in `1_a_up.sql`.
     has_directions: bool,
+    /// Number and words of each SQL file, without a last word such as `up`.
+    up_names: BTreeSet<(Option<Number>, Vec<String>)>,
 }
 
 impl Kinds {
-    pub(super) fn of(paths: &[String]) -> Kinds {
-        Kinds { has_directions: paths.iter().any(|path| ends_with(path, "up")) }
+    pub(crate) fn of<'a>(paths: impl IntoIterator<Item = &'a str>) -> Kinds {
+        let mut kinds = Kinds { has_directions: false, up_names: BTreeSet::new() };
+        for path in paths {
+            kinds.has_directions |= ends_with(path, "up");
+            if has_sql_extension(number::file_name(path)) && !ends_with(path, PAIRED_DOWN) {
+                kinds.up_names.insert(name_without(path, PAIRED_UP));
+            }
+        }
+        kinds
     }
 
-    pub(super) fn kind(&self, path: &str) -> Kind {
+    pub(crate) fn kind(&self, path: &str) -> Kind {
         if !has_sql_extension(number::file_name(path)) {
             Kind::Other
         } else if is_repeatable(path) {
@@ -48,13 +62,16 @@ impl Kinds {
         }
     }
 
-    /// A last word such as in `2_scale_down.sql` counts only if it is the only word, or if the
-    /// folder names files by their direction.
+    /// A last word such as in `2_scale_down.sql` counts only if it is the only word, if the
+    /// folder names files by their direction, or if `2_scale.sql` exists.
     fn is_down(&self, path: &str) -> bool {
         let name = number::file_name(path);
         let is_flyway_undo = name.strip_prefix('U').and_then(Number::of).is_some();
         let is_last_word_enough = self.has_directions || words(path).count() == 1;
-        path.split(['.', '/']).any(|part| is_listed(part, DOWN))
+        let is_paired = ends_with(path, PAIRED_DOWN)
+            && self.up_names.contains(&name_without(path, PAIRED_DOWN));
+        is_paired
+            || path.split(['.', '/']).any(|part| is_listed(part, DOWN))
             || is_flyway_undo && name.contains("__")
             || ends_with(path, DOWN) && is_last_word_enough
     }
@@ -71,6 +88,13 @@ fn words(path: &str) -> impl Iterator<Item = &str> {
 
 fn ends_with(path: &str, list: &str) -> bool {
     words(path).last().is_some_and(|word| is_listed(word, list))
+}
+
+/// Returns the number and the words of a path, without its last word if that is in `list`.
+fn name_without(path: &str, list: &str) -> (Option<Number>, Vec<String>) {
+    let mut all: Vec<String> = words(path).map(str::to_lowercase).collect();
+    all.pop_if(|last| is_listed(last, list));
+    (Number::of(path), all)
 }
 
 /// Lists a folder. A numbered directory, as Prisma and Diesel write it, stands for its content.

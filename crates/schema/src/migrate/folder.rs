@@ -8,11 +8,14 @@ use std::path::Path;
 use super::entries::{self, Kind, Kinds};
 use super::number::{self, Number};
 use super::order::{self, Journal};
+use super::settings;
 use super::versions::Versions;
+use crate::as_written;
 use crate::error::{Error, failed};
+use crate::placeholders::{self, Values};
 use crate::sections::{DownSection, overrides};
 
-/// Which entries of a folder count, and in which order.
+/// Which entries of a folder count, in which order, and with which values.
 #[derive(Default)]
 pub struct Selection {
     /// Patterns of the entries to leave out.
@@ -21,6 +24,8 @@ pub struct Selection {
     pub is_recursive: bool,
     /// Orders dates of different widths as plain numbers.
     pub is_numeric: bool,
+    /// Value of each placeholder `${NAME}`.
+    pub placeholders: BTreeMap<String, String>,
 }
 
 pub(super) struct File {
@@ -31,6 +36,10 @@ pub(super) struct File {
     /// `None` for a migration in another language, which a baseline can cover but we cannot run.
     pub(super) text: Option<String>,
     pub(super) down: DownSection,
+    /// Why the file must not run, in words that follow its name. An applied file is not judged.
+    pub(super) objection: Option<String>,
+    /// True when the file is listed in `run-as-written`.
+    pub(super) is_as_written: bool,
 }
 
 #[derive(Default)]
@@ -40,6 +49,7 @@ pub struct Folder {
     /// Files that run after the numbered ones, whenever they have changed.
     pub(super) repeatables: Vec<File>,
     pub(super) journal: Journal,
+    pub(super) placeholders: Values,
     /// True when the order by date differs from that by number.
     pub(super) is_reordered: bool,
     /// Down files, and entries that do not look like a migration.
@@ -49,15 +59,28 @@ pub struct Folder {
 
 impl Folder {
     pub fn read(dir: &Path, selection: &Selection) -> Result<Folder, Error> {
-        let mut folder = Folder { journal: Journal::read(dir)?, ..Folder::default() };
+        let mut folder = Folder {
+            journal: Journal::read(dir)?,
+            placeholders: selection.placeholders.clone(),
+            ..Folder::default()
+        };
         let paths = folder.select(dir, selection)?;
-        let kinds = Kinds::of(&paths);
+        let (beside, paths): (Vec<_>, Vec<_>) =
+            paths.into_iter().partition(|path| settings::is_settings(path));
+        folder.skipped.extend(beside);
+
+        // A down file stays one when its up file is left out.
+        let kinds = Kinds::of(paths.iter().chain(&folder.skipped).map(String::as_str));
         let downs = overrides::read(dir)?;
 
         let mut others = Vec::new();
         for path in paths {
             let down = downs.get(&path).copied().unwrap_or_default();
-            match kinds.kind(&path) {
+            let kind = match kinds.kind(&path) {
+                Kind::Down if downs.contains_key(&path) => Kind::Up,
+                kind => kind,
+            };
+            match kind {
                 Kind::Up => {
                     let number = Number::of(&path);
                     let number = number.ok_or_else(|| refused(&path, "begins with no number"))?;
@@ -68,13 +91,49 @@ impl Folder {
             }
         }
         folder.check_numbers(dir)?;
-        folder.add_others(others)?;
+        folder.add_others(dir, others)?;
         if folder.all().all(|file| file.text.is_none()) {
             return Err(folder.has_no_files(dir));
         }
 
+        let as_written = as_written::read(dir)?;
+        for file in folder.files.iter_mut().chain(&mut folder.repeatables) {
+            file.is_as_written = as_written.contains(&file.name);
+        }
+        order::check_journal(&mut folder, selection)?;
         order::sort(&mut folder, selection);
+        folder.warn_of_placeholders();
         Ok(folder)
+    }
+
+    /// Returns `text`, which is all or a part of `file`, with the values of its placeholders.
+    pub(super) fn fill(&self, file: &File, text: &str) -> String {
+        if file.is_as_written {
+            return text.to_owned();
+        }
+        placeholders::fill(text, &self.placeholders)
+    }
+
+    fn warn_of_placeholders(&mut self) {
+        let mut warnings = Vec::new();
+        let mut unused: BTreeSet<&str> = self.placeholders.keys().map(String::as_str).collect();
+        for file in self.all() {
+            for found in placeholders::find(file.text.as_deref().unwrap_or_default()) {
+                unused.remove(found.name);
+
+                // Projects put this into a comment, so that Flyway runs the file each time.
+                let is_clock = file.number.is_none() && found.name == "flyway:timestamp";
+                if is_clock && !self.placeholders.contains_key(found.name) {
+                    warnings.push(format!(
+                        "{} runs each time, as with Flyway, only if you pass a new value in \
+                         --placeholder flyway:timestamp=VALUE",
+                        file.name.escape_debug()
+                    ));
+                }
+            }
+        }
+        warnings.extend(unused.iter().map(|name| format!("no file has the placeholder {name:?}")));
+        self.warnings.extend(warnings);
     }
 
     /// Returns the numbered files, and then the repeatable ones.
@@ -105,7 +164,7 @@ impl Folder {
         let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
         let mut paths = Vec::new();
         for path in entries::list(dir)? {
-            if path == overrides::FILE {
+            if path == overrides::FILE || path == as_written::FILE {
                 continue;
             }
             if is_left_out(&path) {
@@ -137,7 +196,7 @@ impl Folder {
 
     /// Names a migration among the SQL files of a directory that is not read.
     fn check_unread(&mut self, directory: &str, files: &[String]) -> Result<(), Error> {
-        let kinds = Kinds::of(files);
+        let kinds = Kinds::of(files.iter().map(String::as_str));
         let is_flyway = |path: &&String| match kinds.kind(path) {
             Kind::Up => number::is_flyway(path),
             kind => kind == Kind::Repeatable,
@@ -172,15 +231,21 @@ impl Folder {
             if let Some(other) = seen.insert(&file.number, &file.name)
                 && !(is_ordered(other) && is_ordered(&file.name))
             {
-                let cause = format!("has the same number as {}", other.escape_debug());
-                return Err(refused(&file.name, &cause));
+                // One of the two may be a down file, and we cannot tell which.
+                return Err(Error::File(format!(
+                    "{} has the same number as {}: if both migrate up, give the one that no \
+                     database has applied a new number; if one of them undoes the other, leave \
+                     that one out with --skip",
+                    file.name.escape_debug(),
+                    other.escape_debug()
+                )));
             }
         }
         Ok(())
     }
 
     /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
-    fn add_others(&mut self, mut others: Vec<(String, Kind)>) -> Result<(), Error> {
+    fn add_others(&mut self, dir: &Path, mut others: Vec<(String, Kind)>) -> Result<(), Error> {
         let numbers = self.files.iter().filter_map(|file| file.number.as_ref());
         let mut taken: BTreeSet<Number> = numbers.map(Number::outer).collect();
 
@@ -193,10 +258,11 @@ impl Folder {
             if number.is_none() {
                 self.skipped.push(path);
             } else if kind == Kind::Down {
-                return Err(refused(&path, NOT_UP));
+                // It is refused when it is about to run. A database may have applied it before a
+                // later name made it look like a down file.
+                self.files.push(File::read(dir, path, number, DownSection::ByName)?);
             } else {
-                let down = DownSection::Absent;
-                self.files.push(File { name: path, number, text: None, down });
+                self.files.push(File::without_text(path, number));
             }
         }
         Ok(())
@@ -211,9 +277,6 @@ impl Folder {
     }
 }
 
-pub(super) const NOT_UP: &str =
-    "has a number, but its name is not that of an SQL file that migrates up";
-
 impl File {
     fn read(
         dir: &Path,
@@ -226,11 +289,19 @@ impl File {
             return Err(refused(&name, "is no file that ends in .sql"));
         }
         let text = quire_text::read(&path).map_err(|error| failed(&path, &error))?;
-        Ok(File { name, number, text: Some(text), down })
+        let objection = settings::objection(dir, &name)?;
+        Ok(File { text: Some(text), down, objection, ..File::without_text(name, number) })
+    }
+
+    fn without_text(name: String, number: Option<Number>) -> File {
+        let down = DownSection::Absent;
+        File { name, number, text: None, down, objection: None, is_as_written: false }
     }
 }
 
 fn refused(name: &str, cause: &str) -> Error {
     let name = name.escape_debug();
-    Error::File(format!("{name} {cause}: rename it, or leave it out with --skip {name}"))
+    Error::File(format!(
+        "{name} {cause}: if it migrates up, rename it; otherwise leave it out with --skip {name}"
+    ))
 }

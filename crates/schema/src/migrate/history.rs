@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 
 use super::entries::is_repeatable;
-use super::folder::{File, Folder, NOT_UP};
+use super::folder::{File, Folder};
 use super::number::Number;
 use crate::database::Tx;
 use crate::database::query::{has_table, rows};
 use crate::error::{Context, Error};
 use crate::old_names;
 use crate::schema::digest;
+use crate::sections::DownSection;
 use quire_client::params;
 
 /// Format of the row of a numbered SQL file.
@@ -83,8 +84,9 @@ impl Entry {
                 folder.order_hint()
             ),
             State::NotSql => format!(
-                "{NOT_UP}: if the database already contains it, cover it with --baseline; if it is \
-                 not needed, leave it out with --skip {name}"
+                "has a number, but its name is not that of an SQL file that migrates up: if the \
+                 database already contains it, cover it with --baseline; if it is not needed, \
+                 leave it out with --skip {name}"
             ),
         };
         Err(Error::other(format!("{name} {cause}")))
@@ -122,17 +124,22 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<Applied>, Error> {
     Ok(applied)
 }
 
-pub(super) async fn insert(tx: &mut dyn Tx, file: &File) -> Result<(), Error> {
+pub(super) async fn insert(tx: &mut dyn Tx, folder: &Folder, file: &File) -> Result<(), Error> {
     let is_numbered_sql = file.number.is_some() && file.text.is_some();
     let format = if is_numbered_sql { FORMAT_SQL } else { FORMAT_OTHER };
     tx.execute(TABLE, params![]).await?;
     let sql = "REPLACE INTO quire_migrations VALUES (?, ?, strftime('%s'), ?)";
-    tx.execute(sql, params![&file.name, digest_of(file), format]).await?;
+    tx.execute(sql, params![&file.name, digest_of(folder, file), format]).await?;
     Ok(())
 }
 
-fn digest_of(file: &File) -> String {
-    file.text.as_deref().map(digest::of_tidy).unwrap_or_default()
+/// The digest of a repeatable file covers its values, so a new value runs the file again.
+fn digest_of(folder: &Folder, file: &File) -> String {
+    match &file.text {
+        Some(text) if file.number.is_none() => digest::of_tidy(&folder.fill(file, text)),
+        Some(text) => digest::of_tidy(text),
+        None => String::new(),
+    }
 }
 
 /// A folder, compared with a history.
@@ -153,7 +160,8 @@ impl Comparison {
 
         let mut unmatched = BTreeMap::new();
         for (place, file) in folder.files.iter().enumerate().rev() {
-            if rows[place].is_none() {
+            // A down file must not pass for its up file, which has the same number.
+            if rows[place].is_none() && file.down != DownSection::ByName {
                 unmatched.insert(&file.number, place);
             }
         }
@@ -170,7 +178,7 @@ impl Comparison {
         let last_applied = rows[..folder.files.len()].iter().rposition(Option::is_some);
         let entry = |(place, (file, row)): (usize, (&File, Option<Applied>))| Entry {
             file: file.name.clone(),
-            state: state_of(file, row.as_ref(), Some(place) < last_applied),
+            state: state_of(folder, file, row.as_ref(), Some(place) < last_applied),
             applied_at: row.map(|row| row.at),
         };
         let missing_entry = |row: Applied| Entry {
@@ -198,10 +206,12 @@ impl Comparison {
     }
 }
 
-fn state_of(file: &File, row: Option<&Applied>, precedes_applied: bool) -> State {
+fn state_of(folder: &Folder, file: &File, row: Option<&Applied>, precedes_applied: bool) -> State {
     match row {
         // A recorded migration in another language may since have been translated to SQL.
-        Some(row) if row.digest.is_empty() || row.digest == digest_of(file) => State::Applied,
+        Some(row) if row.digest.is_empty() || row.digest == digest_of(folder, file) => {
+            State::Applied
+        }
         Some(_) if file.number.is_none() => State::Pending,
         Some(_) => State::Changed,
         None if file.text.is_none() => State::NotSql,

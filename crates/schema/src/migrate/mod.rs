@@ -5,37 +5,43 @@
 //! | `folder`, `entries` | finds the files, and tells their kinds |
 //! | `number`, `order` | the number or date in a name, and the order of the files |
 //! | `versions` | the file that a version means |
-//! | `body`, `placeholders` | the SQL of a file that runs |
+//! | `settings` | Flyway's settings for one file |
+//! | `body` | the SQL of a file that runs |
 //! | `history` | the table of applied files, compared with the folder |
 //! | `other_tools`, `takeover` | the histories of other tools, and the baseline that they imply |
+//! | `proof` | whether a row of such a history is about our file |
+//! | `baseline` | whether a baseline fits the histories |
 //! | `plan` | the files that a run records or runs |
 //!
 //! *Invariant*: one transaction reads the history, runs all pending files and records them. So a
 //! retry or a second command never applies a file twice.
 
+pub(crate) mod baseline;
 mod body;
-mod entries;
+pub(crate) mod entries;
 mod folder;
 mod history;
 mod number;
 pub(crate) mod order;
 mod other_tools;
-mod placeholders;
 mod plan;
+mod proof;
+mod settings;
 pub(crate) mod takeover;
 pub(crate) mod versions;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
+use crate::as_written;
 use crate::database::retry::{Deadline, RealSleeper, Retries};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, DatabaseError, Error};
 use crate::foreign_keys::ForeignKeys;
-use crate::schema::{BOOKKEEPING_MAX, Schema, Script, allow_long_change};
+use crate::placeholders::{self, Need};
+use crate::schema::{BOOKKEEPING_MAX, Schema, Script, allow_long_change, temporary};
 use folder::File;
 use history::Comparison;
 use plan::{Others, Pending, Plan};
@@ -52,12 +58,10 @@ pub struct Migration<'a> {
     /// Position of the last file that the database already contains, from [`Folder::find`]. An
     /// empty database still gets all files.
     pub baseline: Option<usize>,
-    /// Runs files even if another tool has applied them.
+    /// Runs the files after the baseline and no others, whatever a history says.
     pub ignores_history: bool,
     /// Begins each file with foreign keys on. Otherwise a broken reference is only a warning.
     pub has_foreign_keys: bool,
-    /// Value of each placeholder `${NAME}`.
-    pub placeholders: &'a BTreeMap<String, String>,
     /// Rolls back instead of committing.
     pub is_dry: bool,
     /// Limit of the wait for a leader and for the write lock.
@@ -106,7 +110,7 @@ async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<Status, Error> 
     let is_first_run = applied.is_empty();
     let comparison = Comparison::of(folder, applied);
     let others = Others::read(tx, folder, &comparison).await?;
-    let warning = others.would_repeat(None, is_first_run).then(|| others.explain());
+    let warning = others.judge(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
     Ok(Status { entries: comparison.into_entries(), warning })
 }
 
@@ -159,7 +163,7 @@ impl Migration<'_> {
         let mut unsound = Vec::new();
         for Pending { file, is_baseline } in pending {
             allow_long_change(tx).await?;
-            history::insert(tx, file).await?;
+            history::insert(tx, self.folder, file).await?;
             if is_baseline {
                 let file = file.name.clone();
                 report.steps.push(Step { file, is_baseline, has_down_section: false });
@@ -193,25 +197,66 @@ impl Migration<'_> {
         let name = &file.name;
         let text = file.text.as_deref().unwrap_or_default();
         let Body { sql, has_down_section } = Body::of_file(name, text, file.down).within(name)?;
-        let filled = placeholders::fill(name, &sql, self.placeholders).within(name)?;
+        let unfilled = self.check_placeholders(file, &sql).within(name)?;
 
-        let script = Script::new(tx, name, true);
-        let ran = script.run_migration(&filled.sql, self.has_foreign_keys).await?;
+        let script = Script::new(tx, name, true).released(file.is_as_written);
+        let ran =
+            script.run_migration(&self.folder.fill(file, &sql), self.has_foreign_keys).await?;
 
-        for warning in filled.warning.into_iter().chain(ran.warnings) {
+        for warning in unfilled.into_iter().chain(ran.warnings) {
             report.warnings.push(format!("{}: {warning}", name.escape_debug()));
         }
         report.steps.push(Step { file: name.clone(), is_baseline: false, has_down_section });
         Ok(ran.keys.damage(tx).await.within(name)?.map(|_| ran.keys))
     }
 
+    /// Refuses a placeholder without a value, or returns a warning if it may be meant as text.
+    fn check_placeholders(&self, file: &File, sql: &str) -> Result<Option<String>, Error> {
+        if file.is_as_written {
+            return Ok(None);
+        }
+
+        // A user who gives values has files with placeholders, and may have misspelled a name. A
+        // repeatable file would replace the value of its last run.
+        let values = &self.folder.placeholders;
+        let expects_values = !values.is_empty() || file.number.is_none();
+
+        let mut warning = None;
+        for found in placeholders::find(sql) {
+            if found.need == Need::Never || values.contains_key(found.name) {
+                continue;
+            }
+            let cause = format!(
+                "the placeholder {} has no value: pass --placeholder '{}=VALUE'",
+                found.text.escape_debug(),
+                found.name.escape_debug()
+            );
+            if found.need == Need::Always || expects_values {
+                let advice = as_written::advice(&file.name);
+                return Err(Error::other(format!("{cause}; {advice}")));
+            }
+            if number::is_flyway(&file.name) {
+                warning.get_or_insert_with(|| format!("{cause}, unless it is text"));
+            }
+        }
+        Ok(warning)
+    }
+
     /// Adds the option that may get past a failed statement.
     fn advise(&self, error: Error, lacks_history: bool, has_broken_keys: bool) -> Error {
-        let Error::Statement { cause, .. } = &error else { return error };
+        let Error::Statement { file, cause, .. } = &error else { return error };
         if error.fate() != Fate::Reject {
             return error;
         }
+        let texts = self.folder.all().filter_map(|it| Some((&*it.name, it.text.as_deref()?)));
+        let earlier = texts.take_while(|(name, _)| name != file);
+        if let Some(advice) = temporary::explain_missing(&error, earlier) {
+            return Error::other(format!("{error}; {advice}"));
+        }
+
+        // SQLite names the schema when it misses the parent table of a foreign key.
         let is_about_keys = cause.text.to_ascii_lowercase().contains("foreign key")
+            || cause.text.starts_with("no such table: main.")
             || has_broken_keys && cause.text.contains("no such table");
         let advice = if lacks_history {
             "if the database already contains the first files, name the last of them with \

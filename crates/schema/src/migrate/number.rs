@@ -139,6 +139,25 @@ impl Date {
     }
 }
 
+/// Returns the three parts of a date such as `15-02-2024` or `02152024` at the start of a name.
+pub(super) fn date_with_year_last(path: &str) -> Option<[u32; 3]> {
+    let name = numbered_components(path).next().filter(|_| Date::of(path).is_none())?;
+    let mut groups = name.trim_start_matches(['V', 'v']).split(|c: char| !c.is_ascii_digit());
+    let first = groups.next()?;
+    let [one, other, year] = if matches!(first.len(), 8 | 12 | 14) {
+        [&first[..2], &first[2..4], &first[4..8]]
+    } else {
+        [first, groups.next()?, groups.next()?]
+    };
+
+    // `0001_02_2024_report.sql` has a counter, and no date.
+    let day_or_month = |digits: &str| {
+        digits.parse().ok().filter(|part| digits.len() <= 2 && (1..=31).contains(part))
+    };
+    let year = year.parse().ok().filter(|year| (2000..2100).contains(year))?;
+    Some([day_or_month(one)?, day_or_month(other)?, year])
+}
+
 /// Turns seconds or milliseconds since 1970 into YYYYMMDDHHMMSS and milliseconds.
 fn calendar_digits(epoch: &str) -> Option<String> {
     let millis = format!("{epoch:0<13}").parse().ok()?;

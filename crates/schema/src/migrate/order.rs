@@ -3,13 +3,15 @@
 //! *Invariant*: only files that have a date, or only files of the journal, change places with each
 //! other. Any other file keeps the place that its number gives it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::Deserialize;
 
+use super::entries;
 use super::folder::{File, Folder, Selection};
 use super::number::{self, Date};
+use crate::as_written;
 use crate::error::{Error, failed};
 
 const JOURNAL: &str = "meta/_journal.json";
@@ -76,13 +78,67 @@ pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
         number::file_name(&file.name).trim_end_matches(".sql").replace('_', " ")
     });
 
-    let last_listed = files.iter().rposition(|file| journal.position(&file.name).is_some());
-    for file in &files[..last_listed.unwrap_or(0)] {
-        if journal.position(&file.name).is_none() {
-            let name = file.name.escape_debug();
-            folder.warnings.push(format!(
-                "{name} is not in {JOURNAL}, so drizzle does not run it: to do the same, pass \
-                 --skip {name}"
+    if !selection.is_numeric {
+        check_years_last(folder);
+    }
+}
+
+/// Compares drizzle's journal with the folder. drizzle runs exactly the files that it lists.
+pub(super) fn check_journal(folder: &mut Folder, selection: &Selection) -> Result<(), Error> {
+    let Folder { files, journal, .. } = folder;
+    if journal.positions.is_empty() {
+        return Ok(());
+    }
+
+    let present: BTreeSet<&String> = files.iter().map(|file| &file.name).collect();
+    let is_left_out = |name: &str| selection.skip.iter().any(|it| entries::matches(it, name));
+    let mut listed = journal.positions.keys();
+    if let Some(name) = listed.find(|name| !present.contains(name) && !is_left_out(name)) {
+        let name = name.escape_debug();
+        return Err(Error::File(format!(
+            "{JOURNAL} lists {name}, which is missing in the folder: put it back; only if no \
+             database needs it, pass --skip {name}"
+        )));
+    }
+
+    for file in files.iter_mut().filter(|file| journal.position(&file.name).is_none()) {
+        file.objection = Some(format!(
+            "would run, although drizzle does not run it, because it is not in {JOURNAL}: pass \
+             --skip {}; {}",
+            file.name.escape_debug(),
+            as_written::advice(&file.name)
+        ));
+    }
+    Ok(())
+}
+
+/// Looks at names such as `15-02-2024_a.sql`. Their numbers do not give the order of their dates.
+/// We cannot sort them, because the day or the month may come first.
+fn check_years_last(folder: &mut Folder) {
+    let dates = folder.files.iter().filter_map(|file| number::date_with_year_last(&file.name));
+    let dates: Vec<[u32; 3]> = dates.collect();
+    let day_first: Vec<[u32; 3]> = dates.iter().map(|&[a, b, year]| [year, b, a]).collect();
+    let month_first: Vec<[u32; 3]> = dates.iter().map(|&[a, b, year]| [year, a, b]).collect();
+
+    let mut readings = vec![day_first, month_first];
+    readings.retain(|reading| reading.iter().all(|[_, month, _]| *month <= 12));
+    let in_order = readings.iter().filter(|reading| reading.is_sorted()).count();
+    if in_order == readings.len() {
+        return;
+    }
+
+    let cure = "begin the names of new files with the year, or accept the order of the numbers \
+                with --numeric-order";
+    if in_order > 0 {
+        let doubt = "files with dates that end with the year may not run in the order of the dates";
+        folder.warnings.push(format!("{doubt}: {cure}"));
+        return;
+    }
+    for file in &mut folder.files {
+        if number::date_with_year_last(&file.name).is_some() {
+            file.objection = Some(format!(
+                "has a date that ends with the year, so the files would not run in the order of \
+                 their dates: {cure}"
             ));
         }
     }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::proof::Proof;
 use crate::database::Tx;
 use crate::database::query::rows;
 use crate::error::{Context, Error};
@@ -46,6 +47,7 @@ pub(super) struct History {
     pub(super) tool: &'static str,
     pub(super) table: String,
     pub(super) key: Key,
+    pub(super) proof: Proof,
     /// Rows that are in force, from the oldest version to the newest.
     pub(super) rows: Vec<Row>,
 }
@@ -56,6 +58,7 @@ struct Shape {
     name: &'static str,
     columns: &'static str,
     key: Key,
+    proof: Proof,
     /// Returns version, outcome and checksum, from the table `{}`.
     query: &'static str,
 }
@@ -67,7 +70,9 @@ const SHAPES: [Shape; 13] = [
         name: "quire_migrations",
         columns: "file digest format",
         key: Key::Version,
-        query: "SELECT file, 'applied', '' FROM {} WHERE file NOT GLOB '*R__*' ORDER BY rowid",
+        proof: Proof::Quire,
+        query: "SELECT file, 'applied', digest FROM {} WHERE '/' || file NOT GLOB '*/R__*' \
+                ORDER BY rowid",
     },
     Shape { tool: "micrate", name: "micrate", ..GOOSE },
     GOOSE,
@@ -77,6 +82,7 @@ const SHAPES: [Shape; 13] = [
         name: "migrat",
         columns: "version dirty",
         key: Key::Version,
+        proof: Proof::Nothing,
         query: "SELECT version, iif(dirty IN (0, 'false', 'f'), 'up to', 'failed'), '' FROM {} \
                 ORDER BY version",
     },
@@ -87,6 +93,7 @@ const SHAPES: [Shape; 13] = [
         name: "",
         columns: "installed_rank version type script checksum success",
         key: Key::Version,
+        proof: Proof::Flyway,
         query: "SELECT coalesce(version, script), \
                 CASE WHEN success IN (0, 'false') THEN 'failed' \
                 WHEN version IS NULL THEN 'repeated' \
@@ -101,14 +108,16 @@ const SHAPES: [Shape; 13] = [
         name: "",
         columns: "version description installed_on success checksum",
         key: Key::Version,
-        query: "SELECT version, iif(success IN (0, 'false'), 'failed', 'applied'), '' FROM {} \
-                ORDER BY version",
+        proof: Proof::Sqlx,
+        query: "SELECT version, iif(success IN (0, 'false'), 'failed', 'applied'), \
+                lower(hex(checksum)) FROM {} ORDER BY version",
     },
     Shape {
         tool: "Diesel",
         name: "migrat",
         columns: "version run_on",
         key: Key::Version,
+        proof: Proof::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY version",
     },
     // `prisma migrate resolve` marks a failed row as rolled back, and may add a finished one.
@@ -117,6 +126,7 @@ const SHAPES: [Shape; 13] = [
         name: "",
         columns: "migration_name finished_at rolled_back_at",
         key: Key::Version,
+        proof: Proof::Name,
         query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), '' FROM {} \
                 WHERE rolled_back_at IS NULL ORDER BY migration_name",
     },
@@ -125,6 +135,7 @@ const SHAPES: [Shape; 13] = [
         name: "migrat",
         columns: "id hash created_at",
         key: Key::Drizzle,
+        proof: Proof::Nothing,
         query: "SELECT created_at, 'applied', hash FROM {} ORDER BY created_at",
     },
     Shape {
@@ -132,6 +143,7 @@ const SHAPES: [Shape; 13] = [
         name: "gorp_migrations",
         columns: "id applied_at",
         key: Key::Version,
+        proof: Proof::Name,
         query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
     },
     // Rails and many programs of their own have this table too.
@@ -140,6 +152,7 @@ const SHAPES: [Shape; 13] = [
         name: "migrations",
         columns: "version",
         key: Key::Version,
+        proof: Proof::Nothing,
         query: "SELECT version, 'applied', '' FROM {} ORDER BY CAST(version AS INTEGER), version",
     },
     // These may be large tables of the application, with any values. So only their start is read.
@@ -148,6 +161,7 @@ const SHAPES: [Shape; 13] = [
         name: "migrat",
         columns: "name",
         key: Key::Guess,
+        proof: Proof::Nothing,
         query: "SELECT name, 'applied', '' FROM (SELECT name FROM {} LIMIT 10000) \
                 WHERE typeof(name) = 'text' ORDER BY CAST(name AS INTEGER), name",
     },
@@ -156,6 +170,7 @@ const SHAPES: [Shape; 13] = [
         name: "migrat",
         columns: "id",
         key: Key::Guess,
+        proof: Proof::Nothing,
         query: "SELECT id, 'applied', '' FROM (SELECT id FROM {} LIMIT 10000) \
                 WHERE typeof(id) = 'text' ORDER BY CAST(id AS INTEGER), id",
     },
@@ -168,6 +183,7 @@ const GOOSE: Shape = Shape {
     name: "",
     columns: "id version_id is_applied",
     key: Key::Version,
+    proof: Proof::Nothing,
     query: "SELECT version_id, 'applied', '' FROM {} \
             WHERE id IN (SELECT max(id) FROM {} GROUP BY version_id) \
             AND is_applied NOT IN (0, 'false', 'f') AND version_id <> 0 ORDER BY version_id",
@@ -195,7 +211,13 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
         };
         let Some(shape) = SHAPES.iter().find(fits) else { continue };
         let rows = read_rows(tx, shape, &table).await.within(format!("the table {table:?}"))?;
-        histories.push(History { tool: shape.tool, table, key: shape.key, rows });
+        histories.push(History {
+            tool: shape.tool,
+            table,
+            key: shape.key,
+            proof: shape.proof,
+            rows,
+        });
     }
     Ok(histories)
 }

@@ -1,16 +1,14 @@
 //! Decides which files a run records, and which it runs, before any of them runs.
 //!
-//! *Invariant*: no file runs that another tool's history lists as applied, unless the user says so.
+//! *Invariant*: a file that a database has applied is only compared, and never judged again.
 
 use super::Migration;
+use super::baseline::{Start, warn_of_tables};
 use super::folder::{File, Folder};
 use super::history::{self, Comparison, State};
 use super::takeover::{Advice, Files, Takeover};
 use crate::database::Tx;
-use crate::database::query::rows;
 use crate::error::Error;
-use crate::tables;
-use quire_client::params;
 
 pub(super) struct Plan<'a> {
     pub(super) pending: Vec<Pending<'a>>,
@@ -34,16 +32,16 @@ impl<'a> Plan<'a> {
         let others = Others::read(tx, folder, &comparison).await?;
 
         // An empty database gets all files, so that one command line serves old and new ones.
-        let tables = tables::of_application(tx).await?;
-        let has_tables = tables.iter().any(|table| !others.takeover.tables.contains(table));
-        let baseline = run.baseline.filter(|_| has_tables || others.takeover.has_history());
+        let has_content = !is_first_run || others.takeover.has_content(tx).await?;
+        let baseline = run.baseline.filter(|_| has_content);
 
         let is_settled = |entry: &&history::Entry| !matches!(entry.state, State::NotSql);
         for entry in comparison.missing.iter().chain(comparison.files.iter().filter(is_settled)) {
             entry.check(folder)?;
         }
-        if !run.ignores_history && others.would_repeat(baseline, is_first_run) {
-            return Err(Error::other(others.explain()));
+        let mut warnings = Vec::new();
+        if !run.ignores_history {
+            warnings.extend(others.judge(baseline, is_first_run)?);
         }
 
         let mut pending = Vec::new();
@@ -51,25 +49,29 @@ impl<'a> Plan<'a> {
             let is_baseline = match (&file.number, &file.text) {
                 (None, Some(text)) => {
                     let is_taken_over = baseline.is_some() && entry.applied_at.is_none();
-                    is_taken_over && others.takeover.is_repeated(&file.name, text)
+                    let is_repeated = |text: &str| others.takeover.is_repeated(&file.name, text);
+                    is_taken_over && (is_repeated(&folder.fill(file, text)) || is_repeated(text))
                 }
                 _ => Some(place) <= baseline,
             };
             if !is_baseline {
                 entry.check(folder)?;
             }
-            if entry.state != State::Applied {
-                pending.push(Pending { file, is_baseline });
+            if entry.state == State::Applied {
+                continue;
             }
+            if let Some(objection) = &file.objection
+                && !is_baseline
+                && !file.is_as_written
+            {
+                return Err(Error::other(format!("{} {objection}", file.name.escape_debug())));
+            }
+            pending.push(Pending { file, is_baseline });
         }
 
-        let lacks_history = is_first_run && has_tables && baseline.is_none();
-        let mut warnings = Vec::new();
+        let lacks_history = is_first_run && has_content && baseline.is_none();
         if lacks_history && !run.ignores_history {
-            warnings.push(warn_of_tables(tx).await?);
-        }
-        if !run.ignores_history {
-            warnings.extend(others.warn_of_gap(&comparison, baseline));
+            warnings.push(warn_of_tables(tx, "--baseline").await?);
         }
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
         Ok(Plan { pending, lacks_history, warnings })
@@ -81,8 +83,8 @@ pub(super) struct Others<'a> {
     folder: &'a Folder,
     files: Files<'a>,
     takeover: Takeover,
-    /// Position of the first numbered file that our own history lacks.
-    first_pending: usize,
+    /// Positions of the numbered files that our own history lacks.
+    pending: Vec<usize>,
 }
 
 impl<'a> Others<'a> {
@@ -94,56 +96,25 @@ impl<'a> Others<'a> {
         let texts = folder.files.iter().map(|file| file.text.as_deref()).collect();
         let files = Files { versions: folder.versions(), texts, journal: &folder.journal };
         let takeover = Takeover::read(tx, &files, "quire_migrations").await?;
-        let numbered = &comparison.files[..folder.files.len()];
-        let first_pending = numbered.iter().take_while(|it| it.applied_at.is_some()).count();
-        Ok(Others { folder, files, takeover, first_pending })
+        let is_pending = |place: &usize| comparison.files[*place].applied_at.is_none();
+        let pending = (0..folder.files.len()).filter(is_pending).collect();
+        Ok(Others { folder, files, takeover, pending })
     }
 
-    /// True when a run could repeat what another tool has done. That may also happen after the
-    /// first run, if a deployment still uses the other tool.
-    pub(super) fn would_repeat(&self, baseline: Option<usize>, is_first_run: bool) -> bool {
-        let first_to_run = self.first_pending.max(baseline.map_or(0, |last| last + 1));
-        let lacks_baseline = is_first_run && baseline.is_none() && self.takeover.has_history();
-
-        // A project that has merged its old files uses their numbers again, for new ones.
-        let is_comparable = is_first_run || self.takeover.fits_files();
-        lacks_baseline || is_comparable && self.takeover.last_certain() >= Some(first_to_run)
-    }
-
-    pub(super) fn explain(&self) -> String {
-        let baseline = |place| format!("--baseline {}", self.files.versions.baseline(place));
-        let run_all = format!(
-            "--ignore-history runs all pending files, even if that tool has applied them{}",
-            self.folder.order_hint()
-        );
-        let advice = Advice { baseline: &baseline, run_all: &run_all };
-        self.takeover.explain(&self.files, self.first_pending, &advice)
-    }
-
-    /// Names a file that the baseline covers, although the other tool has not applied it.
-    fn warn_of_gap(&self, comparison: &Comparison, baseline: Option<usize>) -> Option<String> {
-        let baseline = baseline.filter(|_| self.takeover.last_applied().is_some())?;
-        let is_absent = |place: &usize| {
-            !self.takeover.is_applied(*place) && comparison.files[*place].applied_at.is_none()
+    /// See [`Takeover::judge`].
+    pub(super) fn judge(
+        &self,
+        baseline: Option<usize>,
+        is_first_run: bool,
+    ) -> Result<Option<String>, Error> {
+        let advice = Advice {
+            baseline: &|place| format!("--baseline {}", self.files.versions.baseline(place)),
+            ignore_history: "add --ignore-history",
         };
-        let place = (self.first_pending..=baseline).find(is_absent)?;
-        Some(format!(
-            "--baseline covers {}, which the other tool's history does not list as applied",
-            self.files.versions.path(place).escape_debug()
-        ))
+        let start = Start { pending: self.pending.clone(), is_first_run, baseline };
+        let judged = self.takeover.judge(&self.files, &start, &advice);
+        judged.map_err(|error| Error::other(format!("{error}{}", self.folder.order_hint())))
     }
-}
-
-async fn warn_of_tables(tx: &mut dyn Tx) -> Result<String, Error> {
-    let mut warning = "the database had tables, but no history of migrations, so all files run: \
-                       if it contains the first ones, that needs --baseline"
-        .to_owned();
-    // Programs without a tool often count their migrations there.
-    let version = rows::<i64>(tx, "PRAGMA user_version", params![]).await?.pop().unwrap_or(0);
-    if version != 0 {
-        warning += &format!(" (its user_version is {version})");
-    }
-    Ok(warning)
 }
 
 /// Names two files that most other tools would run in the opposite order.

@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::order::Journal;
 use super::other_tools::{self, History, Key, Outcome, Row};
+use super::proof::{flyway_checksum, hex};
 use super::versions::Versions;
 use crate::database::Tx;
 use crate::error::Error;
@@ -24,7 +25,8 @@ pub(crate) struct Files<'a> {
 pub(crate) struct Advice<'a> {
     /// Returns the option that makes the file at this position the baseline.
     pub(crate) baseline: &'a (dyn Fn(usize) -> String + Sync),
-    pub(crate) run_all: &'a str,
+    /// Says how to go on whatever the histories say.
+    pub(crate) ignore_history: &'a str,
 }
 
 /// What other tools have done to a database.
@@ -36,6 +38,8 @@ pub(crate) struct Takeover {
     sources: Vec<String>,
     /// Positions of the applied files.
     applied: BTreeSet<usize>,
+    /// Positions of the applied files for which a history has another name or checksum.
+    different: BTreeSet<usize>,
     /// A version that has failed, with the position of its file.
     failed: Option<(String, Option<usize>)>,
     /// The newest version of a history, if no file has it.
@@ -90,6 +94,12 @@ impl Takeover {
                     let first = if outcome == Outcome::AppliedUpTo { 0 } else { place };
                     self.applied.extend(first..=place);
                     unknown = None;
+
+                    if let Some(text) = files.texts[place].filter(|_| outcome == Outcome::Applied)
+                        && history.proof.refutes(row, files.versions.path(place), text)
+                    {
+                        self.different.insert(place);
+                    }
                 }
             }
         }
@@ -102,7 +112,7 @@ impl Takeover {
     }
 
     /// Returns the position of the last file that another tool has applied.
-    pub(super) fn last_applied(&self) -> Option<usize> {
+    fn last_applied(&self) -> Option<usize> {
         self.applied.last().copied()
     }
 
@@ -117,26 +127,55 @@ impl Takeover {
         self.unknown.is_none()
     }
 
-    pub(super) fn is_applied(&self, place: usize) -> bool {
+    fn is_applied(&self, place: usize) -> bool {
         self.applied.contains(&place)
+    }
+
+    /// True when another tool has applied something else under the number of this file.
+    pub(super) fn differs(&self, place: usize) -> bool {
+        self.different.contains(&place)
+    }
+
+    /// True when another tool has applied this file, as far as its history can tell.
+    pub(crate) fn has_same(&self, place: usize) -> bool {
+        self.is_applied(place) && !self.differs(place)
+    }
+
+    pub(super) fn has_failed(&self, place: usize) -> bool {
+        self.failed.as_ref().is_some_and(|(_, failed)| *failed == Some(place))
+    }
+
+    /// True for the files before a dirty version, where the history is only that one row.
+    pub(super) fn precedes_failed(&self, place: usize) -> bool {
+        self.applied.is_empty() && Some(place) <= self.last_certain()
     }
 
     /// True when Flyway has applied the repeatable file `name` with this text.
     pub(super) fn is_repeated(&self, name: &str, text: &str) -> bool {
-        // Flyway's checksum leaves out the line ends.
-        let checksum = crc32fast::hash(text.replace(['\r', '\n'], "").as_bytes()).cast_signed();
-        self.repeated.get(name) == Some(&checksum.to_string())
+        self.repeated.get(name) == Some(&flyway_checksum(text))
+    }
+
+    pub(super) fn sources(&self) -> String {
+        self.sources.join(" and ")
     }
 
     /// Says which baseline the history implies, or why it implies none. The files before the
     /// position `first` are in our own history.
-    pub(crate) fn explain(&self, files: &Files<'_>, first: usize, advice: &Advice<'_>) -> String {
+    pub(super) fn explain(&self, files: &Files<'_>, first: usize, advice: &Advice<'_>) -> String {
         let name = |place: usize| files.versions.path(place).escape_debug();
         let baseline = advice.baseline;
         let last = self.last_applied();
         let hole = (first..last.unwrap_or(0)).find(|place| !self.is_applied(*place));
 
-        let finding = match (&self.failed, &self.unknown, hole, last) {
+        let different = self.different.range(first..).next();
+
+        let finding = match (&self.failed, &self.unknown, hole, last, different) {
+            (.., Some(place)) => format!(
+                "which implies no baseline, because it has another name or checksum than {}: use \
+                 the files that the tool has applied, or find out which of yours the database \
+                 contains, and give the last as the baseline",
+                name(*place)
+            ),
             (Some((_, Some(place))), ..) => {
                 let undone = match place.checked_sub(1) {
                     Some(before) => format!("pass {}", baseline(before)),
@@ -158,22 +197,26 @@ impl Takeover {
                  folder that has it, or give the last file that the database contains as the \
                  baseline"
             ),
-            (_, _, Some(hole), Some(last)) => format!(
+            (_, _, Some(hole), Some(last), _) => format!(
                 "which implies no baseline, because {} is applied, but the earlier {} is not: \
                  apply the missing files with that tool, and then pass {}",
                 name(last),
                 name(hole),
                 baseline(last),
             ),
-            (.., Some(last)) => format!(
+            (.., Some(last), _) => format!(
                 "which has applied the files up to {}: pass {} to run only the later ones",
                 name(last),
                 baseline(last),
             ),
-            (.., None) => "which has applied none of the numbered files".to_owned(),
+            (.., None, _) => "which has applied none of the numbered files".to_owned(),
         };
-        let sources = self.sources.join(" and ");
-        format!("the database has the history of {sources}, {finding}; {}", advice.run_all)
+        format!(
+            "the database has the history of {}, {finding}; only if you know better than that \
+             history, {}: then the pending files after the baseline run, or all without one",
+            self.sources(),
+            advice.ignore_history
+        )
     }
 }
 
@@ -196,9 +239,7 @@ impl Files<'_> {
         let mut by_hash: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (place, text) in self.texts.iter().enumerate().rev() {
             let Some(text) = text else { continue };
-            let hash = Sha256::digest(text.as_bytes());
-            let hex: Vec<String> = hash.iter().map(|byte| format!("{byte:02x}")).collect();
-            by_hash.entry(hex.concat()).or_default().push(place);
+            by_hash.entry(hex(&Sha256::digest(text.as_bytes()))).or_default().push(place);
         }
         by_hash
     }

@@ -1,11 +1,12 @@
-//! The gate's first start on a database that another tool has migrated.
+//! The gate on a database that was there before it, and that another tool may have migrated.
 //!
-//! *Invariant*: no update runs on such a database until the operator says what it contains.
+//! *Invariant*: missing updates are judged by the same rules as the files of `quire migrate`.
 
 use super::files::IGNORE_HISTORY;
-use super::{Module, OWN_MODULE, Schema, Update};
+use super::{Module, OWN_MODULE, Schema, Update, book};
 use crate::database::Tx;
 use crate::error::Error;
+use crate::migrate::baseline::{Start, warn_of_tables};
 use crate::migrate::order::Journal;
 use crate::migrate::takeover::{Advice, Files, Takeover};
 use crate::migrate::versions::Versions;
@@ -13,18 +14,37 @@ use crate::migrate::versions::Versions;
 /// Name of the module of `quire-events`, which no other tool has applied.
 const EVENTS_MODULE: &str = "events";
 
-impl Schema {
-    /// Fails if the updates could repeat what another tool has done.
-    pub(super) async fn check_other_tools(&self, tx: &mut dyn Tx) -> Result<(), Error> {
-        let is_applications = |module: &&Module| {
-            ![OWN_MODULE, EVENTS_MODULE].contains(&module.name())
-                && module.updates().iter().any(|update| update.text().is_some())
-        };
-        let Some(module) = self.modules.iter().find(is_applications) else { return Ok(()) };
+/// Says for which modules the baseline counts.
+#[derive(Clone, Copy)]
+pub(super) enum Baseline<'a> {
+    /// The database is empty, and gets all updates.
+    Unused,
+    /// It counts for a module without a recorded update.
+    AtFirst,
+    /// It also counts for this module, because another tool has applied its next updates.
+    AlsoLater(&'a str),
+}
 
-        // A baseline is not compared with the history: one update may stand for many old files.
-        if self.modules.iter().any(|module| module.baseline > 0 || module.ignores_history) {
-            return Ok(());
+impl Baseline<'_> {
+    /// Returns how many updates of `module` do not run, if `applied` of them are recorded.
+    pub(super) fn of(self, module: &Module, applied: u64) -> u64 {
+        match self {
+            Baseline::AlsoLater(name) if name == module.name() => module.baseline,
+            Baseline::AtFirst | Baseline::AlsoLater(_) if applied == 0 => module.baseline,
+            _ => 0,
+        }
+    }
+}
+
+impl Schema {
+    /// Compares the missing updates with the histories of other tools, in a database that has
+    /// tables and the version `initial`. Fails if an update could run twice, or never.
+    pub(super) async fn adopt(&self, tx: &mut dyn Tx, initial: u64) -> Result<Baseline<'_>, Error> {
+        let Some(module) = self.adopting_module() else { return Ok(Baseline::AtFirst) };
+        let versions = book::Versions::read(tx, &self.modules, initial, initial == 0).await?;
+        let applied = versions.of(module.name());
+        if applied == module.len() {
+            return Ok(Baseline::AtFirst);
         }
 
         let updates = module.updates();
@@ -34,16 +54,47 @@ impl Schema {
             journal: &Journal::default(),
         };
         let takeover = Takeover::read(tx, &files, "").await?;
-        if !takeover.has_history() {
-            return Ok(());
+        if !takeover.has_content(tx).await? {
+            return Ok(Baseline::Unused);
+        }
+        if self.modules.iter().any(|module| module.ignores_history) {
+            return Ok(Baseline::AtFirst);
         }
 
-        let baseline = |place: usize| format!("--schema-baseline {}", place + 1);
-        let run_all = format!(
-            "--schema-baseline counts the updates that the database contains; to run all updates, \
-             put an empty file named {IGNORE_HISTORY} beside them"
-        );
-        let advice = Advice { baseline: &baseline, run_all: &run_all };
-        Err(Error::other(takeover.explain(&files, 0, &advice)))
+        // Once the gate has recorded an update, only another tool's history lets a baseline count.
+        let pending: Vec<usize> = (position(applied)..updates.len()).collect();
+        let covered = position(applied)..position(module.baseline);
+        let is_first_run = applied == 0;
+        let counts = is_first_run || covered.clone().all(|place| takeover.has_same(place));
+        let baseline = covered.max().filter(|_| counts);
+
+        let advice = Advice {
+            baseline: &|place: usize| format!("--schema-baseline {}", place + 1),
+            ignore_history: &format!("put an empty file named {IGNORE_HISTORY} beside the updates"),
+        };
+        let start = Start { pending, is_first_run, baseline };
+        let mut warning = takeover.judge(&files, &start, &advice)?;
+        if initial == 0 && baseline.is_none() {
+            warning = Some(warn_of_tables(tx, "--schema-baseline").await?);
+        }
+        if let Some(warning) = warning {
+            tracing::warn!(module = module.name(), "{warning}");
+        }
+        Ok(if counts { Baseline::AlsoLater(module.name()) } else { Baseline::AtFirst })
     }
+
+    /// Returns the module that another tool may have applied: that with a baseline, or the first.
+    fn adopting_module(&self) -> Option<&Module> {
+        let is_applications = |module: &&Module| {
+            ![OWN_MODULE, EVENTS_MODULE].contains(&module.name())
+                && module.updates().iter().any(|update| update.text().is_some())
+        };
+        let with_baseline = self.modules.iter().find(|module| module.baseline > 0);
+        with_baseline.or_else(|| self.modules.iter().find(is_applications))
+    }
+}
+
+/// Returns the position of the update that follows the first `count`.
+fn position(count: u64) -> usize {
+    usize::try_from(count).unwrap_or(usize::MAX)
 }

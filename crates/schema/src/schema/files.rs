@@ -9,10 +9,10 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use super::update::Module;
-use crate::Extensions;
 use crate::error::{Context, Error, failed};
 use crate::sections::overrides;
 use crate::statement::is_listed;
+use crate::{Extensions, as_written};
 
 const FILES_MAX: usize = 9999;
 
@@ -79,8 +79,9 @@ impl Module {
     /// Reads the SQL files of a directory as a module, like [`Module::files`]. Skips hidden files,
     /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`].
     ///
-    /// The file `down-sections` stands for calls of [`Module::with_down_section`], and the file
-    /// `ignore-history` for [`Module::ignoring_history`].
+    /// The file `down-sections` stands for calls of [`Module::with_down_section`], the file
+    /// `run-as-written` for [`Module::running_as_written`], and the file `ignore-history` for
+    /// [`Module::ignoring_history`].
     ///
     /// # Errors
     ///
@@ -108,6 +109,9 @@ impl Module {
         let mut module = Module::files(name, files)?;
         for (file, down) in overrides::read(dir)? {
             module.set_down_section(&file, down).within(overrides::FILE)?;
+        }
+        for file in as_written::read(dir)? {
+            module = module.running_as_written(&file).within(as_written::FILE)?;
         }
         module.ignores_history = dir.join(IGNORE_HISTORY).exists();
         Ok(module)

@@ -9,9 +9,11 @@
 //! | `files` | updates as numbered SQL files in a directory |
 //! | `script` | runs the statements of one update, its PRAGMAs among them |
 //! | `rebuild` | finds the rebuilds of tables in a file |
+//! | `refill` | checks that a file puts back the child rows that it has saved |
+//! | `temporary` | ends a file's temporary tables with the file |
 //! | `old_tables` | updates that use the tables of Quire 0.1 |
 //! | `old_nodes` | keeps nodes of Quire 0.15 from running a down section |
-//! | `adoption` | the first start on a database of another tool |
+//! | `adoption` | baselines, and the histories of other tools |
 //! | `book` | the tables that record updates and patches |
 //! | `digest` | hashes by which a file is recognised |
 //! | `patch` | the patch file, which runs once |
@@ -33,7 +35,9 @@ mod old_nodes;
 mod old_tables;
 mod patch;
 mod rebuild;
+mod refill;
 mod script;
+pub(crate) mod temporary;
 mod update;
 
 use std::collections::BTreeMap;
@@ -49,6 +53,7 @@ use super::sections::overrides;
 use super::tables;
 use quire_disk::Disk;
 
+use adoption::Baseline;
 pub use files::stray_files;
 use patch::PatchFile;
 pub(crate) use script::Script;
@@ -301,10 +306,11 @@ impl Schema {
         if initial < self.len() {
             old_nodes::allow_migration(tx).await?;
         }
-        let has_tables = initial < self.len() && tables::has_application(tx).await?;
-        if initial == 0 && has_tables {
-            self.check_other_tools(tx).await?;
+        let mut baseline = Baseline::Unused;
+        if initial < self.len() && tables::has_application(tx).await? {
+            baseline = self.adopt(tx, initial).await?;
         }
+        let has_tables = !matches!(baseline, Baseline::Unused);
         let has_baseline = has_tables && self.modules.iter().any(|module| module.baseline > 0);
         let mut current = initial;
         if let Some(fresh) = &self.fresh
@@ -326,7 +332,7 @@ impl Schema {
         }
         let fresh = initial == 0;
         let versions = book::Versions::read(tx, &self.modules, current, fresh).await?;
-        match self.update(tx, current, versions, has_baseline).await {
+        match self.update(tx, current, versions, baseline).await {
             Err(error) if fresh && has_tables && !has_baseline && !error.is_transient() => {
                 return Err(error.context(
                     "the database had tables before its gate; if it already contains the first N \
@@ -367,13 +373,13 @@ impl Schema {
         tx: &mut dyn Tx,
         mut current: u64,
         mut versions: book::Versions,
-        has_baseline: bool,
+        baseline: Baseline<'_>,
     ) -> Result<(), Error> {
-        let mut texts = Vec::new();
+        let mut ran = Vec::new();
         let mut skipped_down = None;
         for module in &self.modules {
             let applied = versions.of(module.name());
-            let baseline = if has_baseline && applied == 0 { module.baseline } else { 0 };
+            let baseline = baseline.of(module, applied);
             for (version, update) in (1..).zip(module.updates()).skip_while(|(v, _)| *v <= applied)
             {
                 allow_long_change(tx).await?;
@@ -384,9 +390,9 @@ impl Schema {
                 } else {
                     tracing::info!(module = of, update = name, "an update is applied");
                     let done = update.run(tx, self.is_strict).await;
-                    done.map_err(|error| suspect_down_section(error, skipped_down))
+                    done.map_err(|error| explain_failure(error, &ran, skipped_down))
                         .within(format!("failed to apply update {current}"))?;
-                    texts.extend(update.up_section());
+                    ran.extend(update.up_section().map(|text| (name, text)));
                     if update.has_down_section() {
                         skipped_down = Some(name);
                     }
@@ -396,6 +402,7 @@ impl Schema {
                 versions.set(module.name(), version);
             }
         }
+        let texts: Vec<&str> = ran.iter().map(|(_, text)| *text).collect();
         self.check_references(tx, &texts).await?;
         versions.write(tx).await
     }
@@ -403,6 +410,14 @@ impl Schema {
     async fn call_hook(&self, change: Change, tx: &mut dyn Tx) -> Result<(), Error> {
         let Some(hook) = &self.hook else { return Ok(()) };
         hook(change, tx).await.within(format!("failed to execute hook (version {change})"))
+    }
+}
+
+/// Adds a hint to the error of an update that may rely on one that `ran` before it.
+fn explain_failure(error: Error, ran: &[(&str, &str)], skipped_down: Option<&str>) -> Error {
+    match temporary::explain_missing(&error, ran.iter().copied()) {
+        Some(hint) => error.context(hint),
+        None => suspect_down_section(error, skipped_down),
     }
 }
 

@@ -9,7 +9,7 @@
 use std::ops::RangeBounds;
 
 use crate::statement::{self, Use};
-use quire_client::sql;
+use quire_client::sql::{self, Verb, lexer};
 
 pub(super) struct Rebuilds<'a> {
     /// Uses of tables in a file, each with the number of its statement, from 1.
@@ -46,10 +46,30 @@ impl<'a> Rebuilds<'a> {
         self.subject(number).filter(|(how, _)| *how == Use::Drop).map(|(_, table)| table)
     }
 
-    /// True when the file has no use for the rows that `child` has after a statement.
+    pub(super) fn inserts(&self, number: usize, table: &str) -> bool {
+        self.has(number..=number, Use::Insert, table)
+    }
+
+    /// True when the file drops `child` after a statement, without using it.
     pub(super) fn discards(&self, number: usize, child: &str) -> bool {
-        self.has(number.., Use::Drop, child) && !self.has(number.., Use::Read, child)
-            || self.refills(number, child)
+        let dropped = self.uses.iter().find(|&&(at, how, name)| {
+            at > number && how == Use::Drop && name.eq_ignore_ascii_case(child)
+        });
+        dropped.is_some_and(|(at, ..)| !self.is_used_between(number, *at, child))
+    }
+
+    /// True when a statement between two others may read or change `table`. Any word with its name
+    /// counts, because `uses` misses some. Emptying the table does not, and nor does a definition.
+    pub(super) fn is_used_between(&self, first: usize, last: usize, table: &str) -> bool {
+        let is_table = |token: &str| lexer::unquote(token).eq_ignore_ascii_case(table);
+        let uses = |text: &&str| {
+            let has_rows = sql::words(text).any(|word| statement::is_listed(word, "SELECT RENAME"));
+            let is_definition =
+                sql::words(text).take(4).any(|word| statement::is_listed(word, "TRIGGER VIEW"));
+            (has_rows && !is_definition || Verb::of(text) == Verb::Update)
+                && sql::tokens(text).any(is_table)
+        };
+        self.texts.iter().take(last.saturating_sub(1)).skip(first).any(uses)
     }
 
     /// Returns the table that a statement drops as a step of a rebuild.
@@ -95,18 +115,21 @@ impl<'a> Rebuilds<'a> {
             && !self.has(.., Use::Drop, child)
     }
 
-    /// True when the file saves all rows of `child` before a statement, and inserts them all again.
-    fn refills(&self, number: usize, child: &str) -> bool {
-        let comes_back = |(text, copy): (&str, &str)| {
-            statement::copies_all(text)
-                && self.uses.iter().any(|&(at, how, name)| {
-                    at > number
-                        && how == Use::Insert
-                        && name.eq_ignore_ascii_case(child)
-                        && self.has(at..=at, Use::Read, copy)
-                        && statement::copies_all(self.texts[at - 1])
-                })
+    /// Returns the last statement that inserts into `child`, if the file seems to save all its rows
+    /// before a statement, and to insert them all again.
+    pub(super) fn refilled_at(&self, number: usize, child: &str) -> Option<usize> {
+        let is_insert = |&&(at, how, name): &&(usize, Use, &str)| {
+            at > number && how == Use::Insert && name.eq_ignore_ascii_case(child)
         };
-        self.may_refill(number, child) && self.copies(number, child).into_iter().any(comes_back)
+        let inserts: Vec<usize> = self.uses.iter().filter(is_insert).map(|it| it.0).collect();
+        let comes_back = |(text, copy): (&str, &str)| {
+            let takes_copy = |&at: &usize| {
+                self.has(at..=at, Use::Read, copy) && statement::copies_all(self.texts[at - 1])
+            };
+            statement::copies_all(text) && inserts.iter().any(takes_copy)
+        };
+        let is_refilled = self.may_refill(number, child)
+            && self.copies(number, child).into_iter().any(comes_back);
+        inserts.last().copied().filter(|_| is_refilled)
     }
 }

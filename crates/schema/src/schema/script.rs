@@ -7,10 +7,14 @@
 //! *Invariant*: no statement begins or ends a transaction. Each statement takes effect, fails, or
 //! is named in the log.
 
+mod objections;
+
 use std::borrow::Cow;
 use std::time::Duration;
 
 use super::rebuild::Rebuilds;
+use super::refill::Refill;
+use super::temporary::Temporary;
 use crate::database::{Answer, Tx};
 use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
 use crate::foreign_keys::{self, ForeignKeys, foreign_keys_switch};
@@ -63,6 +67,11 @@ pub(crate) struct Script<'a> {
     is_migration: bool,
     /// Parts of such a file that were skipped, or that need a look.
     warnings: Vec<String>,
+    /// True for an update or a migration, which cannot be edited once a database has applied it.
+    is_released: bool,
+    /// True when such a file runs in spite of objections.
+    is_as_written: bool,
+    refills: Vec<Refill>,
     keys: ForeignKeys,
     /// PRAGMAs to switch off at the end, such as the [`LASTING`] ones that are on.
     lasting: Vec<String>,
@@ -83,9 +92,17 @@ impl<'a> Script<'a> {
             is_strict,
             is_migration: false,
             warnings: Vec::new(),
+            is_released: false,
+            is_as_written: false,
+            refills: Vec::new(),
             keys: ForeignKeys::default(),
             lasting: Vec::new(),
         }
+    }
+
+    /// Marks the text as an update or a migration, which may be listed in `run-as-written`.
+    pub(crate) fn released(self, is_as_written: bool) -> Script<'a> {
+        Script { is_released: true, is_as_written, ..self }
     }
 
     /// Runs a file, without the down section that its comments mark.
@@ -197,9 +214,26 @@ impl<'a> Script<'a> {
             }
             self.doubt(unused).within(self.file)?;
         }
+        self.check_text(text).within(self.file)?;
+
+        let mut temporary = None;
+        if self.is_released && !self.is_as_written {
+            temporary = Temporary::before(self.tx, text).await.within(self.file)?;
+        }
+        self.run_pieces(text).await?;
+        if let Some(temporary) = temporary {
+            temporary.drop_later(self.tx).await.within(self.file)?;
+        }
+        Ok(())
+    }
+
+    async fn run_pieces(&mut self, text: &str) -> Result<(), Error> {
         let rebuilds = Rebuilds::of(text);
         for (number, piece) in (1..).zip(sql::pieces(text)) {
-            let done = self.run_piece(piece.text, number, &rebuilds).await;
+            let mut done = self.run_piece(piece.text, number, &rebuilds).await;
+            if done.is_ok() {
+                done = self.check_refills(number).await;
+            }
             done.map_err(|cause| Error::Statement {
                 file: self.file.to_owned(),
                 number,
@@ -222,6 +256,7 @@ impl<'a> Script<'a> {
             let text = "the file already runs in a transaction: remove BEGIN, COMMIT and ROLLBACK";
             return Err(DatabaseError::refused(text));
         }
+        self.check_parameters(text)?;
         if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::children(self.tx, Some(table)).await?;
             let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
@@ -233,22 +268,7 @@ impl<'a> Script<'a> {
             }
         }
         if let Some(table) = rebuilds.drops(number).filter(|_| !self.keys.wants_off()) {
-            let children = foreign_keys::changed_by_drop(self.tx, table).await?;
-            for child in children.iter().filter(|it| !rebuilds.discards(number, it)) {
-                let cause = format!(
-                    "this DROP TABLE deletes or changes the rows of {child} that refer to {table}: \
-                     rebuild a table within one file, or put PRAGMA foreign_keys = OFF first"
-                );
-                // An old file must be able to create a new database, where it has nothing to lose.
-                if self.is_migration && !foreign_keys::has_rows(self.tx, child).await? {
-                    self.warnings.push(format!("{cause} (here {child} was empty)"));
-                    continue;
-                }
-                if self.is_strict {
-                    return Err(DatabaseError::refused(cause));
-                }
-                tracing::warn!(file = self.file, "{cause}");
-            }
+            self.check_drop(table, number, rebuilds).await?;
         }
         // Alembic records its version with INSERT ... RETURNING.
         if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete)

@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 
 use super::files::parse_name;
 use super::script::Script;
+use crate::migrate::entries::{Kind, Kinds};
 use crate::sections::{DownSection, Sections};
 use crate::{Error, Tx};
 
@@ -19,6 +20,7 @@ type Function =
 pub struct Update {
     name: String,
     work: UpdateBody,
+    is_as_written: bool,
 }
 
 #[derive(Clone)]
@@ -38,7 +40,8 @@ impl Update {
 
     fn with_down_section(name: &str, text: &str, down: DownSection) -> Update {
         let sections = Arc::new(Sections::of(name, text, down));
-        Update { name: name.to_owned(), work: UpdateBody::Sql(text.into(), sections) }
+        let work = UpdateBody::Sql(text.into(), sections);
+        Update { name: name.to_owned(), work, is_as_written: false }
     }
 
     /// Creates an update in Rust:
@@ -67,7 +70,8 @@ impl Update {
         + Sync
         + 'static,
     ) -> Update {
-        Update { name: name.to_owned(), work: UpdateBody::Function(Arc::new(work)) }
+        let work = UpdateBody::Function(Arc::new(work));
+        Update { name: name.to_owned(), work, is_as_written: false }
     }
 
     /// Returns the name of the update.
@@ -106,7 +110,9 @@ impl Update {
     pub(super) async fn run(&self, tx: &mut dyn Tx, is_strict: bool) -> Result<(), Error> {
         let mut script = Script::new(tx, &self.name, is_strict);
         match &self.work {
-            UpdateBody::Sql(_, sections) => script.run_sections(sections).await,
+            UpdateBody::Sql(_, sections) => {
+                script.released(self.is_as_written).run_sections(sections).await
+            }
             UpdateBody::Function(work) => {
                 let done = work(&mut script).await;
                 script.finish(done).await
@@ -145,10 +151,16 @@ impl Module {
         name: &str,
         files: impl IntoIterator<Item = (N, T)>,
     ) -> Result<Module, Error> {
+        let files: Vec<(N, T)> = files.into_iter().collect();
+        let kinds = Kinds::of(files.iter().map(|(file, _)| file.as_ref()));
+
         let mut numbered = Vec::new();
-        for (file, text) in files {
+        for (file, text) in &files {
             let file = file.as_ref();
-            numbered.push((parse_name(file)?, Update::sql(file, text.as_ref())));
+            let is_down = kinds.kind(file) == Kind::Down;
+            let down = if is_down { DownSection::ByName } else { DownSection::ByComments };
+            numbered
+                .push((parse_name(file)?, Update::with_down_section(file, text.as_ref(), down)));
         }
         Module::numbered(name, numbered)
     }
@@ -184,16 +196,16 @@ impl Module {
     /// Sets the *baseline*: the number of this module's updates that an existing database already
     /// contains when it first uses the gate.
     ///
-    /// The baseline counts only if the database has tables of an application, but no recorded
-    /// update of this module. Then these updates are recorded as applied, without being run. An
-    /// empty database still gets all updates.
+    /// The baseline counts if the database has tables of an application, but no recorded update of
+    /// this module. Then these updates are recorded as applied, without being run. Later, it counts
+    /// only for updates that another tool has applied. An empty database still gets all updates.
     #[must_use]
     pub fn with_baseline(self, updates: u64) -> Module {
         Module { baseline: updates, ..self }
     }
 
-    /// Runs all updates even on a database that has the history of another tool, such as goose.
-    /// By default, the gate's first start on such a database fails unless there is a baseline.
+    /// Runs all updates after the baseline, whatever the history of another tool says, such as that
+    /// of goose. By default, the gate fails unless the baseline fits such a history.
     #[must_use]
     pub fn ignoring_history(self) -> Module {
         Module { ignores_history: true, ..self }
@@ -211,10 +223,27 @@ impl Module {
     }
 
     pub(super) fn set_down_section(&mut self, name: &str, down: DownSection) -> Result<(), Error> {
-        let missing = || Error::other(format!("there is no update in SQL named {name:?}"));
-        let update = self.updates.iter_mut().find(|it| it.name == name).ok_or_else(missing)?;
-        *update = Update::with_down_section(name, update.text().ok_or_else(missing)?, down);
+        let update = self.sql_update(name)?;
+        let text = update.text().unwrap_or_default();
+        update.work = Update::with_down_section(name, text, down).work;
         Ok(())
+    }
+
+    /// Runs the update `name` as it is written, where the gate would refuse it because its result
+    /// may not be the intended one: a placeholder stays text, a rebuild may lose child rows, and
+    /// later updates see its temporary tables. Use it for a released update.
+    ///
+    /// # Errors
+    ///
+    /// The module has no update in SQL with this name.
+    pub fn running_as_written(mut self, name: &str) -> Result<Module, Error> {
+        self.sql_update(name)?.is_as_written = true;
+        Ok(self)
+    }
+
+    fn sql_update(&mut self, name: &str) -> Result<&mut Update, Error> {
+        let found = self.updates.iter_mut().find(|it| it.name == name && it.text().is_some());
+        found.ok_or_else(|| Error::other(format!("there is no update in SQL named {name:?}")))
     }
 
     /// Returns the name of the module.

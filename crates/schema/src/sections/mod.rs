@@ -29,6 +29,8 @@ pub(crate) enum DownSection {
     Absent,
     /// The section runs from this line, counted from 1, to the end of the file.
     FromLine(usize),
+    /// The name is that of a down file, so the file is refused.
+    ByName,
 }
 
 /// Reason to think that SQL which would run is a down section.
@@ -61,6 +63,10 @@ impl Sections {
     /// Reads the text of the file `name`.
     pub(crate) fn of(name: &str, text: &str, down: DownSection) -> Sections {
         match down {
+            DownSection::ByName => Sections::of_down_file(name, text),
+            DownSection::ByComments if name.to_ascii_lowercase().ends_with(".down.sql") => {
+                Sections::of_down_file(name, text)
+            }
             DownSection::ByComments => Sections::by_comments(name, text),
             DownSection::Absent => Sections::without(text, &[]),
             DownSection::FromLine(line) => {
@@ -101,15 +107,17 @@ impl Sections {
         }
 
         sections.doubt = suspect.map(|suspect| suspect.explain(name, text));
-        if name.to_ascii_lowercase().ends_with(".down.sql") {
-            let text = format!(
-                "its name is that of a down file: move it out of the folder, or to run it, write \
-                 `{name} none` into the file {} beside it",
-                overrides::FILE
-            );
-            sections.doubt = Some(Doubt { text, is_likely: true });
-        }
         sections
+    }
+
+    fn of_down_file(name: &str, text: &str) -> Sections {
+        let cause = format!(
+            "its name is that of a down file: if it undoes a change, put the file that migrates up \
+             in its place; if it migrates up, write `{name} none` into the file {} beside it",
+            overrides::FILE
+        );
+        let doubt = Some(Doubt { text: cause, is_likely: true });
+        Sections { doubt, ..Sections::without(text, &[]) }
     }
 
     fn until(text: &str, end: usize) -> Sections {

@@ -1,0 +1,47 @@
+//! The file `run-as-written` of a folder, which has the name of one SQL file on each line.
+//!
+//! The gate and `quire migrate` refuse a file that may not do what its author or its tool meant. A
+//! released file cannot be edited to settle that. Listed here, it runs as it is written.
+//!
+//! *Invariant*: each line names a file, or is an error.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use crate::error::{Error, failed};
+
+pub(crate) const FILE: &str = "run-as-written";
+
+/// Returns the listed names. A folder without the file lists none.
+pub(crate) fn read(dir: &Path) -> Result<BTreeSet<String>, Error> {
+    let path = dir.join(FILE);
+    let text = match quire_text::read_lines(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+        Err(error) => return Err(failed(&path, &error)),
+    };
+
+    let mut listed = BTreeSet::new();
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        if !dir.join(line).is_file() {
+            return Err(Error::File(format!(
+                "{}: line {number} names {line:?}, which is no file of the folder",
+                path.display()
+            )));
+        }
+        listed.insert(line.trim_start_matches("./").to_owned());
+    }
+    Ok(listed)
+}
+
+/// Returns the end of a refusal, for a user who has checked that the file `name` is right.
+pub(crate) fn advice(name: &str) -> String {
+    let name = name.escape_debug();
+    format!(
+        "only if you are sure that it may run as it is, add the line `{name}` to the folder's file \
+         {FILE}"
+    )
+}

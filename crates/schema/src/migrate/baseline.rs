@@ -1,0 +1,113 @@
+//! Judges a baseline by what the histories in a database say, for the gate and for `quire migrate`.
+//!
+//! *Invariant*: unless the user says to ignore the histories, no file runs that one of them lists,
+//! and no file is recorded without running that they show to be missing.
+
+use super::takeover::{Advice, Files, Takeover};
+use crate::database::Tx;
+use crate::database::query::rows;
+use crate::error::Error;
+use crate::tables;
+use quire_client::params;
+
+/// What a run is about to do with the numbered files.
+pub(crate) struct Start {
+    /// Positions of the files that our own history lacks, in order.
+    pub(crate) pending: Vec<usize>,
+    /// True when our own history is empty.
+    pub(crate) is_first_run: bool,
+    /// Position of the last file that is only recorded.
+    pub(crate) baseline: Option<usize>,
+}
+
+impl Start {
+    fn recorded(&self) -> impl Iterator<Item = usize> {
+        self.pending.iter().copied().filter(|place| Some(*place) <= self.baseline)
+    }
+
+    fn first_to_run(&self) -> Option<usize> {
+        self.pending.iter().copied().find(|place| Some(*place) > self.baseline)
+    }
+}
+
+impl Takeover {
+    /// False for an empty database, which gets all files whatever the baseline is. The empty table
+    /// of another tool does not count.
+    pub(crate) async fn has_content(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
+        let tables = tables::of_application(tx).await?;
+        Ok(self.has_history() || tables.iter().any(|table| !self.tables.contains(table)))
+    }
+
+    /// Fails if a history contradicts the run. Returns a warning if one leaves a doubt.
+    pub(crate) fn judge(
+        &self,
+        files: &Files<'_>,
+        start: &Start,
+        advice: &Advice<'_>,
+    ) -> Result<Option<String>, Error> {
+        let name = |place: usize| files.versions.path(place).escape_debug();
+        let first_pending = start.pending.first().copied().unwrap_or(files.texts.len());
+        let explained = || self.explain(files, first_pending, advice);
+        if start.is_first_run && start.baseline.is_none() && self.has_history() {
+            return Err(Error::other(explained()));
+        }
+
+        // A deployment may still use the other tool, so this is also checked after the first run.
+        // But a project that has merged its old files uses their numbers again, for new ones.
+        let mut warning = None;
+        if let Some(place) = start.first_to_run().filter(|it| Some(*it) <= self.last_certain()) {
+            if start.is_first_run || self.fits_files() && !self.differs(place) {
+                return Err(Error::other(explained()));
+            }
+            warning = Some(format!(
+                "{} runs as a new file, although the history of {} has its number",
+                name(place),
+                self.sources()
+            ));
+        }
+
+        // The user may have completed a failed file by hand, as we advise.
+        if let Some(place) = start.recorded().find(|place| self.has_failed(*place)) {
+            warning = Some(format!("the baseline covers {}, which had failed", name(place)));
+        }
+
+        let is_proven = |place: usize| {
+            self.has_same(place) || self.precedes_failed(place) || self.has_failed(place)
+        };
+        let Some(place) = start.recorded().find(|place| !is_proven(*place)) else {
+            return Ok(warning);
+        };
+        let covers = format!("the baseline covers {}", name(place));
+        if !start.is_first_run {
+            return Err(Error::other(format!(
+                "{covers}, but this database is migrated by Quire, and has not run that file: to \
+                 run it, leave the baseline out; only if you have applied it by hand, {}",
+                advice.ignore_history
+            )));
+        }
+        if !self.has_history() {
+            return Ok(warning);
+        }
+
+        // A history that ends with an unknown version may be that of files which were merged.
+        if self.fits_files() {
+            return Err(Error::other(format!("{covers}, but {}", explained())));
+        }
+        Ok(Some(format!("{covers}, which the history of {} does not confirm", self.sources())))
+    }
+}
+
+/// Returns the warning for a database that has tables, but no history and no baseline.
+pub(crate) async fn warn_of_tables(tx: &mut dyn Tx, option: &str) -> Result<String, Error> {
+    let mut warning = format!(
+        "the database had tables, but no history of migrations, so all files run: if it contains \
+         the first ones, that needs {option}"
+    );
+
+    // Programs without a tool often count their migrations there.
+    let version = rows::<i64>(tx, "PRAGMA user_version", params![]).await?.pop().unwrap_or(0);
+    if version != 0 {
+        warning += &format!(" (its user_version is {version})");
+    }
+    Ok(warning)
+}

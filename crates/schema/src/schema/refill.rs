@@ -1,0 +1,75 @@
+//! Checks a file that saves the rows of a child table, drops the parent, and inserts them again.
+//!
+//! Such a file may rely on the ON DELETE action that empties the child, so the action fires. But
+//! the text does not prove that. The file may be written for foreign keys off, and only add rows.
+//!
+//! *Invariant*: the check passes only if each row that the child had before the DROP TABLE is back.
+
+use crate::database::Tx;
+use crate::error::DatabaseError;
+use crate::statement::is_listed;
+use quire_client::params;
+use quire_client::sql::{self, lexer};
+
+/// A temporary copy of a child table.
+pub(super) struct Refill {
+    pub(super) child: String,
+    /// Number of the statement after which the rows must be back.
+    pub(super) due: usize,
+    copy: String,
+}
+
+impl Refill {
+    /// Copies `child` before the statement `number` drops its parent.
+    pub(super) async fn begin(
+        tx: &mut dyn Tx,
+        child: &str,
+        number: usize,
+        due: usize,
+    ) -> Result<Refill, DatabaseError> {
+        let copy = format!("quire_before_{number}_{child}");
+        let create = format!(
+            "CREATE TEMP TABLE {} AS SELECT * FROM main.{}",
+            lexer::quoted(&copy),
+            lexer::quoted(child)
+        );
+        tx.execute(&create, params![]).await?;
+        Ok(Refill { child: child.to_owned(), due, copy })
+    }
+
+    /// Returns true if all rows are back, in the columns that the child still has.
+    pub(super) async fn finish(&self, tx: &mut dyn Tx) -> Result<bool, DatabaseError> {
+        let shared = "SELECT name FROM pragma_table_info(?) \
+                      WHERE name IN (SELECT name FROM pragma_table_info(?))";
+        let columns: Vec<String> =
+            tx.query(shared, params![&self.copy, &self.child]).await?.to()?;
+        let columns: Vec<String> = columns.iter().map(|name| lexer::quoted(name)).collect();
+        let columns = if columns.is_empty() { "*".to_owned() } else { columns.join(", ") };
+
+        // EXCEPT alone would miss one of two equal rows.
+        let copy = format!("temp.{}", lexer::quoted(&self.copy));
+        let child = format!("main.{}", lexer::quoted(&self.child));
+        let query = format!(
+            "SELECT (SELECT count(*) FROM {copy}) <= (SELECT count(*) FROM {child}) AND NOT EXISTS \
+             (SELECT {columns} FROM {copy} EXCEPT SELECT {columns} FROM {child})"
+        );
+        let is_back: Vec<i64> = tx.query(&query, params![]).await?.to()?;
+
+        tx.execute(&format!("DROP TABLE {copy}"), params![]).await?;
+        Ok(is_back == [1])
+    }
+}
+
+/// True when deleting rows of `table` fires a trigger. No refill takes its effects back.
+pub(super) async fn has_delete_trigger(
+    tx: &mut dyn Tx,
+    table: &str,
+) -> Result<bool, DatabaseError> {
+    let query = "SELECT sql FROM sqlite_master WHERE type = 'trigger' \
+                 AND tbl_name = ? COLLATE NOCASE";
+    let triggers: Vec<String> = tx.query(query, params![table]).await?.to()?;
+    Ok(triggers.iter().any(|trigger| {
+        let mut head = sql::words(trigger).take_while(|word| !is_listed(word, "ON"));
+        head.any(|word| is_listed(word, "DELETE"))
+    }))
+}

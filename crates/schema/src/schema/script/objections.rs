@@ -1,0 +1,184 @@
+//! Refuses SQL that would run without an error, but perhaps not as its author or its tool meant it.
+//!
+//! Such a refusal is an *objection*. It stops a node as it stops `quire migrate`, unless the file
+//! is listed in `run-as-written`.
+//!
+//! *Invariant*: no rebuild loses a child row, and no value is left out, without an objection.
+
+use super::Script;
+use crate::as_written;
+use crate::error::DatabaseError;
+use crate::foreign_keys;
+use crate::placeholders::{self, Need};
+use crate::schema::rebuild::Rebuilds;
+use crate::schema::refill::{self, Refill};
+use crate::statement::is_listed;
+use quire_client::sql::{self, lexer};
+
+/// Attributes with which Liquibase runs a changeset only sometimes, or more than once.
+const CONDITIONS: [&str; 7] =
+    ["context:", "contextfilter:", "dbms:", "ignore:", "labels:", "runalways:", "runonchange:"];
+
+/// The cure for a rebuild that would lose rows.
+const KEEP_ROWS: &str =
+    "to keep them, switch foreign keys off first with PRAGMA foreign_keys = OFF";
+
+impl Script<'_> {
+    fn object(&mut self, cause: String) -> Result<(), DatabaseError> {
+        if self.is_as_written {
+            self.warn(cause);
+            return Ok(());
+        }
+        if !self.is_released {
+            return Err(DatabaseError::refused(cause));
+        }
+        Err(DatabaseError::refused(format!("{cause}; {}", as_written::advice(self.file))))
+    }
+
+    fn warn(&mut self, cause: String) {
+        if self.is_migration {
+            self.warnings.push(cause);
+        } else {
+            tracing::warn!(file = self.file, "{cause}");
+        }
+    }
+
+    /// Objects to the parts of a file that its tool would have evaluated before SQLite sees them.
+    pub(super) fn check_text(&mut self, text: &str) -> Result<(), DatabaseError> {
+        // `quire migrate` has filled them, and a value may look like a placeholder.
+        if !self.is_migration
+            && let Some(found) = placeholders::find(text).iter().find(|it| it.need == Need::Always)
+        {
+            self.object(format!(
+                "the placeholder {} would stay as it is, because the gate has no value for it: \
+                 write the value into the file",
+                found.text.escape_debug()
+            ))?;
+        }
+
+        let comments = || lexer::with_comments(text).filter(|token| token.starts_with("--"));
+        if comments().any(|comment| comment.to_ascii_lowercase().contains("liquibase formatted"))
+            && let Some(comment) = comments().find(|comment| is_condition(comment))
+        {
+            self.object(format!(
+                "the SQL after {:?} would run once, whatever this condition of Liquibase says: \
+                 keep only the SQL that must run",
+                comment.trim_end()
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// Objects to a parameter, which SQLite would take as NULL.
+    pub(super) fn check_parameters(&mut self, statement: &str) -> Result<(), DatabaseError> {
+        // The arguments of a module are only text.
+        if sql::words(statement).take(2).filter(|it| is_listed(it, "CREATE VIRTUAL")).count() == 2 {
+            return Ok(());
+        }
+
+        let listed = sql::parameter_list(statement).first().map(|(name, _)| *name);
+        let Some(name) = listed.or_else(|| sql::tokens(statement).find(|token| *token == "#"))
+        else {
+            return Ok(());
+        };
+        let cure = if self.is_migration { ", or ${NAME} for --placeholder" } else { "" };
+        self.object(format!(
+            "the parameter {} would be NULL: write its value{cure}",
+            name.escape_debug()
+        ))
+    }
+
+    /// Looks at each table that the statement `number` changes by dropping `table` with foreign
+    /// keys on.
+    pub(super) async fn check_drop(
+        &mut self,
+        table: &str,
+        number: usize,
+        rebuilds: &Rebuilds<'_>,
+    ) -> Result<(), DatabaseError> {
+        let is_rebuild = rebuilds.dropped_by(number).is_some();
+        for child in foreign_keys::changed_by_drop(self.tx, table).await? {
+            if rebuilds.discards(number, &child) {
+                continue;
+            }
+            let has_rows = foreign_keys::has_rows(self.tx, &child).await?;
+            if let Some(due) = rebuilds.refilled_at(number, &child) {
+                if has_rows {
+                    self.expect_refill(&child, number, due, rebuilds).await?;
+                }
+                continue;
+            }
+
+            let cure = if is_rebuild {
+                KEEP_ROWS
+            } else {
+                "rebuild a table within one file, or put PRAGMA foreign_keys = OFF first"
+            };
+            let cause = format!(
+                "this DROP TABLE deletes or changes the rows of {child} that refer to {table}, \
+                 directly or through another table: {cure}"
+            );
+            if self.is_migration && !has_rows {
+                // An old file must be able to create a new database, where it has nothing to lose.
+                self.warn(format!("{cause} (here {child} was empty)"));
+            } else if self.is_strict || is_rebuild && has_rows {
+                self.object(cause)?;
+            } else {
+                self.warn(cause);
+            }
+        }
+        Ok(())
+    }
+
+    async fn expect_refill(
+        &mut self,
+        child: &str,
+        number: usize,
+        due: usize,
+        rebuilds: &Rebuilds<'_>,
+    ) -> Result<(), DatabaseError> {
+        let is_refill = |at: &usize| rebuilds.inserts(*at, child);
+        let first_refill = (number..due).find(is_refill).unwrap_or(due);
+        if rebuilds.is_used_between(number, first_refill, child) {
+            self.object(format!(
+                "this DROP TABLE deletes the rows of {child}, which the file uses before it puts \
+                 them back: {KEEP_ROWS}"
+            ))?;
+        }
+        if refill::has_delete_trigger(self.tx, child).await? {
+            self.object(format!(
+                "this DROP TABLE deletes the rows of {child}, which fires its triggers: {KEEP_ROWS}"
+            ))?;
+        }
+        self.refills.push(Refill::begin(self.tx, child, number, due).await?);
+        Ok(())
+    }
+
+    /// Checks the tables that the statement `number` should have filled again.
+    pub(super) async fn check_refills(&mut self, number: usize) -> Result<(), DatabaseError> {
+        let due: Vec<Refill> = self.refills.extract_if(.., |it| it.due == number).collect();
+        for refill in due {
+            if !refill.finish(self.tx).await? {
+                self.object(format!(
+                    "a DROP TABLE has deleted or changed rows of {}, and this statement does not \
+                     put them back as they were: {KEEP_ROWS}",
+                    refill.child
+                ))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// True for a comment by which Liquibase decides whether SQL runs.
+fn is_condition(comment: &str) -> bool {
+    let comment = comment.trim_start_matches('-').to_ascii_lowercase();
+    let mut words = comment.split_whitespace();
+    match words.next() {
+        Some("changeset") => {
+            words.skip(1).any(|word| CONDITIONS.iter().any(|it| word.starts_with(it)))
+        }
+        Some(first) => first.starts_with("precondition-") || first.starts_with("ignorelines:"),
+        None => false,
+    }
+}
