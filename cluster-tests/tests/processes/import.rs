@@ -4,6 +4,8 @@
 mod doubts;
 mod dumps;
 mod exports;
+mod losses;
+mod parts;
 mod refusals;
 mod runs;
 mod tables;

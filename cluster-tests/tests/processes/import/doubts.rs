@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::tables::{Desk, NEW, REAL, T};
 
 /// A file with a second reading.
-struct Doubt<'a> {
+pub struct Doubt<'a> {
     schema: &'a str,
     /// `import` or `.import`, with its options.
     command: &'a str,
@@ -18,19 +18,19 @@ struct Doubt<'a> {
 }
 
 impl<'a> Doubt<'a> {
-    fn new(schema: &'a str, text: &'a str, kind: &'a str, rows: &'a str) -> Doubt<'a> {
+    pub fn new(schema: &'a str, text: &'a str, kind: &'a str, rows: &'a str) -> Doubt<'a> {
         Doubt { schema, command: "import", text, usual: (kind, rows), other: None }
     }
 
-    fn by(self, command: &'a str) -> Doubt<'a> {
+    pub fn by(self, command: &'a str) -> Doubt<'a> {
         Doubt { command, ..self }
     }
 
-    fn or(self, options: &'a str, rows: &'a str) -> Doubt<'a> {
+    pub fn or(self, options: &'a str, rows: &'a str) -> Doubt<'a> {
         Doubt { other: Some((options, rows)), ..self }
     }
 
-    async fn check(&self, desk: &Desk) -> Result<()> {
+    pub async fn check(&self, desk: &Desk) -> Result<()> {
         let Doubt { schema, command, text, usual: (kind, rows), other } = *self;
         let strict = format!("{command} --strict");
         desk.check(schema, &strict, text, Err("--strict allows no warning")).await?;
@@ -49,7 +49,7 @@ impl<'a> Doubt<'a> {
     }
 }
 
-async fn check_all(database: &'static str, doubts: &[Doubt<'_>]) -> Result<()> {
+pub async fn check_all(database: &'static str, doubts: &[Doubt<'_>]) -> Result<()> {
     let desk = Desk::new(database).await?;
     for doubt in doubts {
         doubt.check(&desk).await?;
@@ -95,7 +95,7 @@ async fn a_number_that_differs_from_its_text_gets_a_warning() -> Result<()> {
     let any = "CREATE TABLE t(name TEXT, qty ANY)";
     let blob = "CREATE TABLE t(name TEXT, qty BLOB)";
     let doubts = [
-        Doubt::new(NEW, "id\ttags\n1\t3,10\n2\t3,1\n", "same-number", "1,3.1 2,3.1")
+        Doubt::new(NEW, "id;tags\n1;3,10\n2;3,1\n", "same-number", "1,3.1 2,3.1")
             .or("--type tags=TEXT", "1,'3,10' 2,'3,1'"),
         Doubt::new(NEW, "v\n1.1\n1.10\n", "same-number", "1.1 1.1")
             .or("--type v=TEXT", "'1.1' '1.10'"),

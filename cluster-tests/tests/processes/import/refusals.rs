@@ -27,7 +27,7 @@ async fn a_refusal_of_csv_names_the_option_that_loads_it() -> Result<()> {
         (NEW, "name,qty\n\"a \\\"b\\\"\",1\n", "--escapes", "'a \"b\"',1"),
         (NEW, "name,qty\ntea\",1\n\"a,b\",2\n", "--stray-quotes", "'tea\"',1 'a,b',2"),
         (NEW, "a,b\n\"a, \"b\"\" c\",1\n", "--stray-quotes", "'a, \"b\"\" c',1"),
-        (NEW, "price\n1,5\n", "--separator tab", "1.5"),
+        (NEW, "price\n1,5\n", "--separator tab --decimal comma", "1.5"),
         (NEW, "<html>\n<p>\n", "--format csv", "'<p>'"),
         (keyed, "tea,1\nsalt,2\n", "--columns name,qty", "1,'tea',1 2,'salt',2"),
         (strict, "name,qty\ntea,NA\n", "--null NA", "'tea',NULL"),
@@ -59,7 +59,12 @@ async fn a_refusal_of_json_names_the_option_that_loads_it() -> Result<()> {
         (NEW, nan, "--allow-nan", "NULL,-9.0e+999,'\"NaN'"),
         (T, "[[\"tea\",1],\n[\"salt\",2]]", "--columns name,qty", CLEAN),
         (NEW, "[[\"name\",\"qty\"],[\"tea\",1],[\"salt\",2]]", "--header", CLEAN),
-        (T, r#"{"page":1,"data":[{"name":"tea","qty":1}]}"#, "--rows-in data", "'tea',1"),
+        (
+            T,
+            r#"{"page":1,"data":[{"name":"tea","qty":1}]}"#,
+            "--rows-in data --ignore page",
+            "'tea',1",
+        ),
     ] {
         follow(&desk, schema, text, options, rows).await?;
     }

@@ -1,16 +1,17 @@
 //! What an import stores, and when: `--dry-run`, `--strict`, and commits in parts.
 
 use std::fs::{self, File};
-use std::process::{Command, Output};
+use std::io::Write as _;
+use std::process::{Command, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use cluster_tests::{Cluster, Options, program};
 use rusqlite::Connection;
 
 use super::tables::{Desk, NEW, T};
-use super::{CLUSTER, ROWS, SUM, file, integer, refused_at_last, run, state};
+use super::{CLUSTER, ROWS, SUM, file, integer, refused, refused_at_last, run, state};
 
 /// Checks that a command has succeeded, and has printed each of `words`.
 fn shows(output: &Output, words: &[&str]) -> Result<()> {
@@ -91,7 +92,10 @@ async fn a_pipe_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     let piped = |option: &str| {
         let mut command = Command::new(program()?);
         command.args(["import", "--server", &cluster.servers(), option, "piped", "-"]);
-        anyhow::Ok(command.stdin(File::open(&path)?).output()?)
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn()?;
+        child.stdin.take().context("no pipe")?.write_all(&fs::read(&path)?)?;
+        anyhow::Ok(child.wait_with_output()?)
     };
 
     refused_at_last(&piped("--strict")?, "nothing was changed")?;
@@ -100,6 +104,23 @@ async fn a_pipe_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     run(&cluster, &["import", "--strict", "--replace", "piped", &path])?;
     assert_eq!(integer(&cluster, "piped", SUM).await?, 1005);
     Ok(())
+}
+
+/// A program has crashed in a transaction. With `< FILE`, the import stored half of it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redirected_file_is_read_with_its_journal() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let used = cluster.scratch("used.db");
+    let crashed = cluster.scratch("crashed.db");
+    let open = Connection::open(&used)?;
+    open.execute_batch(&format!("{ROWS} PRAGMA cache_size = 5; BEGIN; UPDATE t SET n = 2"))?;
+    for end in ["", "-journal"] {
+        fs::copy(format!("{used}{end}"), format!("{crashed}{end}"))?;
+    }
+
+    let mut command = Command::new(program()?);
+    command.args(["import", "--server", &cluster.servers(), "crashed", "-"]);
+    refused(&command.stdin(File::open(&crashed)?).output()?, "has an unfinished transaction")
 }
 
 /// An import in parts fails half-way. The user corrects the row and goes on as the message says.

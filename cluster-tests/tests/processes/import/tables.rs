@@ -93,8 +93,8 @@ async fn a_file_gives_the_rows_of_its_clean_twin() -> Result<()> {
         ("\nname,qty\n\ntea,1\n  \nsalt,2\n\n", "header in line 2"),
         ("name,qty\ntea,1\nsalt,2\n,\n,\n", "empty rows were skipped (2, first in line 4)"),
         (",name,qty,\n,tea,1,\n,salt,2,\n", ""),
-        ("Stock,\nname,qty\ntea,1\nsalt,2\n", "skipped the title \"Stock\""),
-        ("Stock, May\n# all shops\n\nname;qty\ntea;1\nsalt;2\n", "header in line 4"),
+        ("Stock,\nname,qty\ntea,1\nsalt,2\n", "warning: lines above the header were skipped"),
+        ("Stock, May\n# all shops\n\nname;qty\ntea;1\nsalt;2\n", "warning: lines above the header"),
         ("name,qty\ntea,1\n\u{feff}name,qty\nsalt,2\n", "warning: repeated headers"),
         ("name,qty\ntea,1\nNAME,Qty\nsalt,2\n", "warning: repeated headers"),
     ];

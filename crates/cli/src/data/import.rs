@@ -4,19 +4,23 @@
 //! |---|---|
 //! | `database` | the steps for a whole database |
 //! | `source`, `dump` | reads an SQLite file; first turns a dump into one |
+//! | `literals` | the values of a dump that SQLite would change |
 //! | `contents` | the tables of that file, and what a replacement would lose |
 //! | `load` | the steps for the rows of a table |
 //! | `table`, `rows` | the table in the cluster; the passes over the file |
 //! | `insert`, `references` | one transaction; the row that breaks a foreign key |
+//! | `bookmark` | how far an import in parts has got |
 //! | `report` | `--dry-run` and `--strict` |
 //!
 //! *Invariant*: the cluster's databases change in one step at the end, or not at all, unless the
 //! user asks for `--commit-every`. The user's file is only read.
 
+mod bookmark;
 mod contents;
 mod database;
 mod dump;
 mod insert;
+mod literals;
 pub(crate) mod load;
 mod references;
 pub(crate) mod report;
@@ -107,7 +111,9 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
 
     let file = (&*args.file, args.format);
     let options = (args.options.clone(), args.run);
-    let load = Load::check(file, table, options, &mut quire_output::escape::stdout()).await?;
+    let present = (!is_missing).then_some(&mut session);
+    let out = &mut quire_output::escape::stdout();
+    let load = Load::check(present, file, table, options, out).await?;
     if args.run.dry_run {
         let rows =
             if is_missing { load.rehearsed_rows() } else { load.insert(&mut session).await? };
@@ -121,7 +127,12 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
         client.create_database(database).await.map_err(explain)?;
         eprintln!("created the database {database}");
     }
-    let rows = count_of_rows(load.insert(&mut session).await?);
+    let rows = if args.run.commit_every.is_some() {
+        load.insert_until_signal(&mut session).await?
+    } else {
+        load.insert(&mut session).await?
+    };
+    let rows = count_of_rows(rows);
     say(format_args!("{database}: imported {rows} into {name}"));
     Ok(())
 }

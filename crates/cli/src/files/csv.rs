@@ -77,7 +77,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         }
         let column = &columns[at];
 
-        let mut watch = Watch::new(&columns, at, &seen.digits, decimal, options);
+        let mut watch = Watch::new(&columns, at, &seen.digits, decimal, is_guessed[at], options);
         let hints = PointHints {
             is_usual: separator == b',',
             is_in_other_column: shows_point,
@@ -85,6 +85,9 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         };
         if has_found_comma && !seen.has_comma {
             watch.mark = Some(Remark::BorrowedMark);
+        } else if has_found_comma && is_guessed[at] && separator != b';' {
+            // Semicolons go with decimal commas. Tabs and bars are also chosen to allow lists.
+            watch.mark = Some(Remark::DecimalComma);
         } else if decimal.is_none() && seen.digits.may_be_thousands(column, hints)? {
             watch.mark = Some(Remark::Thousands);
         }

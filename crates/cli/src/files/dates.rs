@@ -63,8 +63,12 @@ fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)
     } else {
         parsed.to_naive_date().ok()?.to_string()
     };
-    // `%Y` also reads the year 24.
-    (!date.starts_with("00")).then_some((date, remark))
+
+    // SQLite reads neither a year with a sign, as milliseconds give it by `%s`, nor a leap second.
+    let is_readable = !date.starts_with(['+', '-']) && date.get(17..19) != Some("60");
+    // `%Y` also reads the years 24 and 202, where digits are missing.
+    let is_cut = date.starts_with("00") || date.starts_with('0') && !text.contains(&date[..4]);
+    (is_readable && !is_cut).then_some((date, remark))
 }
 
 /// Also returns the text for `%Z`, which chrono would skip.

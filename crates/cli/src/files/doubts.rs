@@ -20,6 +20,9 @@ const NUMBERS_MAX: usize = 1 << 20;
 /// Most shapes of dates that are remembered for a column.
 const SHAPES_MAX: usize = 8;
 
+/// The ends of names of columns in which `9.30` is seldom an amount.
+const LABEL_WORDS: [&str; 6] = ["code", "time", "chapter", "section", "release", "number"];
+
 /// A value of the file, with its line.
 type Example = (u64, String);
 
@@ -38,6 +41,8 @@ pub(super) struct Digits {
     /// A bit for each length of a fraction.
     fraction_lengths: u32,
     has_padded_fraction: bool,
+    /// True after a fraction such as that of `2.50` or `0.99`, which is no month and no version.
+    has_amount: bool,
 }
 
 impl Digits {
@@ -51,6 +56,7 @@ impl Digits {
 
         self.fraction_lengths |= 1 << plain.fraction.len().min(31);
         self.has_padded_fraction |= plain.is_padded();
+        self.has_amount = self.has_amount || !plain.may_be_label();
         if plain.may_group_by_point() {
             self.has_group = true;
             self.has_group_with_zero |= text.ends_with('0');
@@ -107,7 +113,10 @@ pub(super) struct Watch {
     pub mark: Option<Remark>,
     /// A plus among negative numbers is a sign. Otherwise it may begin a telephone number.
     doubts_plus: bool,
-    is_version: bool,
+    /// The remark for each number that loses a zero at the end of its fraction.
+    last_zero: Option<Remark>,
+    /// True when blanks between digits may be those of a telephone number.
+    doubts_blanks: bool,
     /// The length of the fraction of each number so far, if two spellings are possible.
     spellings: Option<HashMap<u64, usize>>,
     spellings_max: usize,
@@ -120,18 +129,32 @@ impl Watch {
         at: usize,
         digits: &Digits,
         decimal: Option<Decimal>,
+        is_guessed: bool,
         options: &Options,
     ) -> Watch {
         let column = &columns[at];
         let is_padded = column.takes_numbers() && digits.has_padded_fraction;
         let has_spellings = is_padded && digits.fraction_lengths.count_ones() > 1;
         let has_dates = !options.date_format.is_empty();
+
+        // A type that the user has chosen says that the values are amounts.
+        let name = column.name.to_ascii_lowercase();
+        let is_named_label = LABEL_WORDS.iter().any(|word| name.ends_with(word));
+        let may_be_labels = is_guessed && (is_named_label || !digits.has_amount);
+        let last_zero = if !is_padded {
+            None
+        } else if may_be_labels || name.contains("version") {
+            Some(Remark::SameNumber)
+        } else {
+            is_guessed.then_some(Remark::LastZero)
+        };
         Watch {
             at,
             decimal,
             mark: None,
             doubts_plus: column.kind == Kind::Number && !digits.has_negative,
-            is_version: is_padded && column.name.to_ascii_lowercase().contains("version"),
+            last_zero,
+            doubts_blanks: is_guessed && column.is_integer && decimal.is_some(),
             spellings: has_spellings.then(HashMap::new),
             spellings_max: NUMBERS_MAX / columns.len(),
             dates: has_dates.then(|| Dates::new(column, options)),
@@ -148,18 +171,38 @@ impl Watch {
         (value, remark): (&Value, Option<Remark>),
         remarks: &mut Remarks,
     ) -> Result<()> {
-        let remark = match &mut self.dates {
-            Some(dates) if *value != Value::Null => dates.see(line, text.trim(), remark)?,
-            _ => remark,
-        };
-        if let Some(remark) = remark {
-            remarks.add(remark, Some(self.at), line, text);
-        }
+        self.see_date(line, text, (value, remark), remarks)?;
 
         let has_plus = self.doubts_plus && remark.is_none() && text.starts_with('+');
-        let is_watched = self.mark.is_some() || self.is_version || self.spellings.is_some();
-        if (has_plus || is_watched) && *value != Value::Null {
+        let loses_zero = self.last_zero.is_some() && text.trim_end().ends_with('0');
+        let is_watched = self.mark.is_some() || self.doubts_blanks || self.spellings.is_some();
+        if (has_plus || loses_zero || is_watched) && *value != Value::Null {
             self.see_number(line, text.trim(), has_plus, remarks);
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::see`], for a value that has only one reading as a number.
+    #[inline]
+    pub(super) fn see_date(
+        &mut self,
+        line: u64,
+        text: &str,
+        (value, mut remark): (&Value, Option<Remark>),
+        remarks: &mut Remarks,
+    ) -> Result<()> {
+        if let Some(dates) = &mut self.dates
+            && *value != Value::Null
+        {
+            let text = text.trim();
+            remark = dates.see(line, text, remark)?;
+            let is_settled = remark.is_some_and(|it| it.is_of_date() || it == Remark::OtherDate);
+            if !is_settled && !text.is_empty() && !spelling::is_iso_date(text) {
+                remarks.add(Remark::NoDate, Some(self.at), line, text);
+            }
+        }
+        if let Some(remark) = remark {
+            remarks.add(remark, Some(self.at), line, text);
         }
         Ok(())
     }
@@ -169,12 +212,15 @@ impl Watch {
         if has_plus && number.may_be_code {
             remarks.add(Remark::Code, Some(self.at), line, text);
         }
-        if let Some(remark) = self.mark.filter(|_| text.contains(['.', ','])) {
+        let has_marks = text.contains(|c: char| !c.is_ascii_alphanumeric() && !"+-".contains(c));
+        let has_blanks = self.doubts_blanks && text.contains(char::is_whitespace);
+        if let Some(remark) = self.mark.filter(|_| has_marks).or(has_blanks.then_some(Remark::Code))
+        {
             remarks.add(remark, Some(self.at), line, &format!("{text} as {}", number.amount));
         }
 
         let (Amount::Float(float), Some(plain)) = (number.amount, Plain::of(text)) else { return };
-        let mut has_twin = self.is_version && plain.is_padded();
+        let mut has_twin = false;
         if let Some(spellings) = self.spellings.as_mut().filter(|_| float.fract() != 0.0) {
             match spellings.get(&float.to_bits()) {
                 Some(length) => has_twin |= *length != plain.fraction.len(),
@@ -186,6 +232,8 @@ impl Watch {
         }
         if has_twin {
             remarks.add(Remark::SameNumber, Some(self.at), line, text);
+        } else if let Some(remark) = self.last_zero.filter(|_| plain.is_padded()) {
+            remarks.add(remark, Some(self.at), line, text);
         }
     }
 }
@@ -228,9 +276,7 @@ impl Dates {
 
         let is_unread = self.is_named && !text.is_empty() && !spelling::is_iso_date(text);
         let (examples, remark) = match remark {
-            Some(Remark::Date | Remark::Century | Remark::Zone | Remark::TwoForms) => {
-                (&mut self.fitting, remark)
-            }
+            Some(kind) if kind.is_of_date() => (&mut self.fitting, remark),
             Some(Remark::NullWord) => return Ok(remark),
             Some(Remark::OtherDate) => (&mut self.misfits, remark),
             _ if is_unread => (&mut self.misfits, Some(Remark::OtherDate)),

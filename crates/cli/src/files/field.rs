@@ -133,7 +133,7 @@ pub(super) fn read(
 
 /// Reads a number for `column`, with the remark for what that changes.
 #[inline]
-pub(super) fn number(
+pub(crate) fn number(
     text: &str,
     column: &Column,
     decimal: Option<Decimal>,
@@ -147,6 +147,7 @@ pub(super) fn number(
             (spelling::is_rounded(text, float), column.is_integer && float.fract().abs() > 0.0)
         }
     };
+    let is_float = matches!(number.amount, Amount::Float(_));
     let is_code = match column.kind {
         _ if decimal.is_some() && text.parse::<Ipv4Addr>().is_ok() => true,
         // SQLite converts `+49` and `1.10` even in a column of the type STRING.
@@ -160,6 +161,8 @@ pub(super) fn number(
         Some(Remark::OtherMark)
     } else if is_code {
         Some(Remark::Code)
+    } else if is_float && spelling::is_shortened(text, column.is_integer) {
+        Some(Remark::Shortened)
     } else if has_fraction {
         Some(Remark::Fraction)
     } else if column.kind == Kind::Blob && !text.starts_with(['+', '-']) {

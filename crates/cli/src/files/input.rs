@@ -65,6 +65,14 @@ pub struct Input {
     rest: Box<dyn Read + Send>,
     /// True when the bytes can be read again at `path`.
     is_plain: bool,
+    is_compressed: bool,
+}
+
+/// Returns the path of a database's `-wal` or `-journal`.
+pub fn beside(database: &Path, suffix: &str) -> PathBuf {
+    let mut path = database.as_os_str().to_owned();
+    path.push(suffix);
+    path.into()
 }
 
 /// Returns the name of an input for messages.
@@ -92,7 +100,13 @@ impl Input {
         let begin = |mut rest: Box<dyn Read + Send>, is_plain: bool| {
             let mut head = Vec::new();
             rest.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-            io::Result::Ok(Input { path: path.to_owned(), head, rest, is_plain })
+            io::Result::Ok(Input {
+                path: path.to_owned(),
+                head,
+                rest,
+                is_plain,
+                is_compressed: false,
+            })
         };
         let input = if path == "-" {
             let style = indicatif::ProgressStyle::with_template("{bytes} read");
@@ -103,25 +117,39 @@ impl Input {
             let metadata = file.metadata()?;
             begin(Box::new(progress_bar(metadata.len()).wrap_read(file)), metadata.is_file())?
         };
-        match input.head[..] {
+        let decoder = match input.head[..] {
             [0x1F, 0x8B, ..] => {
-                let decoder = flate2::read::MultiGzDecoder::new(input.into_stream());
-                begin(Box::new(Compressed("gzip", Box::new(decoder))), false)
+                Compressed("gzip", Box::new(flate2::read::MultiGzDecoder::new(input.into_stream())))
             }
             [0x28, 0xB5, 0x2F, 0xFD, ..] | [0x50, 0x2A, 0x4D, 0x18, ..] => {
-                let decoder = zstd::Decoder::new(input.into_stream())?;
-                begin(Box::new(Compressed("zstd", Box::new(decoder))), false)
+                Compressed("zstd", Box::new(zstd::Decoder::new(input.into_stream())?))
             }
-            _ => Ok(input),
-        }
+            _ => return Ok(input),
+        };
+        Ok(Input { is_compressed: true, ..begin(Box::new(decoder), false)? })
     }
 
     pub fn is_empty(&self) -> bool {
         self.head.is_empty()
     }
 
-    pub fn is_plain(&self) -> bool {
-        self.is_plain
+    /// Returns the path at which SQLite must open the file, unless its bytes are all there is.
+    pub fn path_of_database(&self) -> Option<PathBuf> {
+        if !self.is_database() || self.is_compressed {
+            return None;
+        }
+        if self.is_plain {
+            return Some(self.path.clone());
+        }
+
+        if self.path != Path::new("-") {
+            return None;
+        }
+
+        // After `< FILE`, the system knows the file. Only with these is its content complete.
+        let path = Path::new("/dev/stdin").canonicalize().ok()?;
+        let is_used = |suffix| beside(&path, suffix).metadata().is_ok_and(|file| file.len() > 0);
+        (is_used("-journal") || is_used("-wal")).then_some(path)
     }
 
     pub fn is_database(&self) -> bool {

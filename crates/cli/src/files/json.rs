@@ -17,7 +17,7 @@ use quire_client::wire::ValueRef;
 
 use super::column::{self, COLUMNS_MAX, Column, Finder, Kind};
 use super::doubts::{Digits, PointHints, Watch};
-use super::objects::scan;
+use super::objects::{LABELS, scan};
 use super::plan::{Emit, Open, Options, Plan};
 use super::remarks::{Remark, Remarks, excerpt};
 use super::spelling::Plain;
@@ -59,7 +59,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let mut keys = HashMap::<String, usize>::new();
     let mut names = Vec::<String>::new();
     let mut rows = 0;
-    scan(&mut *open()?, options, &mut |line, object| {
+    let other_keys = scan(&mut *open()?, options, &mut |line, object| {
         rows += 1;
         for (key, raw) in object {
             if options.ignores(key) {
@@ -102,7 +102,10 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         !columns.is_empty() || rows == 0 && !table.is_empty(),
         "the file is empty: it has no keys"
     );
+    names.extend(other_keys.iter().map(|(_, key)| key.clone()));
     options.check_ignored(&names)?;
+    let lost_keys: Vec<(u64, String)> =
+        other_keys.into_iter().filter(|(_, key)| !options.ignores(key)).collect();
 
     let mut is_mixed = Vec::new();
     for (column, seen) in columns.iter_mut().zip(&seen) {
@@ -121,7 +124,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     };
     let mut watches = Vec::new();
     for (at, Seen { digits, .. }) in seen.iter().enumerate() {
-        let mut watch = Watch::new(&columns, at, digits, options.decimal, options);
+        let mut watch = Watch::new(&columns, at, digits, options.decimal, false, options);
         if options.decimal.is_none() && digits.may_be_thousands(&columns[at], hints)? {
             watch.mark = Some(Remark::Thousands);
         }
@@ -135,6 +138,11 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let options = options.clone();
     let rows = move |input: &mut dyn BufRead, emit: Emit<'_>| {
         let mut remarks = Remarks::default();
+        let all_keys = lost_keys.iter().map(|(_, key)| key.as_str()).collect::<Vec<_>>().join(", ");
+        for (line, _) in &lost_keys {
+            remarks.add(Remark::OtherKeys, None, *line, &all_keys);
+        }
+
         let mut watches = watches.clone();
         let mut values = vec![None; targets.len()];
         let mut row = Vec::new();
@@ -158,8 +166,8 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
                 // A number of JSON has only one reading.
                 if raw.starts_with('"') {
                     watches[at].see(line, raw.trim_matches('"'), (&value, remark), &mut remarks)?;
-                } else if let Some(remark) = remark {
-                    remarks.add(remark, Some(at), line, raw);
+                } else {
+                    watches[at].see_date(line, raw, (&value, remark), &mut remarks)?;
                 }
                 values[at] = Some(value);
             }
@@ -180,6 +188,11 @@ fn column_of(key: &str, table: &[Column], finder: &Finder, options: &Options) ->
     match finder.find(key) {
         Some(at) => options.retyped(&table[at]),
         None if table.is_empty() => Ok(Column::new(key, options.type_of(key).unwrap_or(""))),
+        None if options.transpose && key == LABELS => bail!(
+            "the rows have labels, but the table's columns are {}: name their column with \
+             --labels COLUMN, or use --ignore {LABELS} to leave them out",
+            column::names(table)
+        ),
         None => bail!(
             "the row has the key {}, but the table's columns are {}: use --rows-in KEY if the key \
              has the rows, or --ignore KEY to leave its values out",

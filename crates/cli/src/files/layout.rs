@@ -22,8 +22,8 @@ pub(super) struct Layout {
     /// Line of the header, or else of the first row.
     pub first_line: u64,
     pub has_header: bool,
-    pub title: Option<String>,
-    pub has_doubtful_title: bool,
+    /// The rows above the header that are skipped, although the user has not asked for it.
+    pub titles: Vec<Record>,
     /// The warning if `has_header` is a guess that the first rows speak against.
     pub doubt: Option<Remark>,
 }
@@ -66,12 +66,11 @@ pub(super) fn detect(
     let first = sample.rows.get(titles).filter(|_| has_header);
     let is_guess = !options.header && !options.no_header;
     Ok(Layout {
-        has_doubtful_title: sample.has_doubtful_title(titles),
         doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
         separator: sample.separator,
         first_line: first.map_or(above + 1, |row| row.line),
         has_header,
-        title: (0..titles).map(|at| sample.show(at)).reduce(|all, line| all + " " + &line),
+        titles: sample.rows[..titles].to_vec(),
     })
 }
 
@@ -199,7 +198,7 @@ impl<'a> Sample<'a> {
     }
 
     fn show(&self, at: usize) -> String {
-        excerpt(&self.rows[at].filled().collect::<Vec<_>>().join(", "))
+        excerpt(&self.rows[at].shown())
     }
 
     /// True when a field has a word in row `at`, and numbers or dates in most rows below.
@@ -227,16 +226,6 @@ impl<'a> Sample<'a> {
         let is_spare =
             |row: &Record| row.width() > first.width() && row.used_width() <= first.width();
         is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
-    }
-
-    /// True when the rows above row `at` may be a header with too few names.
-    fn has_doubtful_title(&self, at: usize) -> bool {
-        let (Some(title), Some(header)) = (self.rows.first(), self.rows.get(at)) else {
-            return false;
-        };
-        let is_adjacent = at == 1 && header.line == title.line + 1;
-        let is_comment = title.field(0).0.starts_with('#');
-        is_adjacent && title.filled().count() > 1 && !is_comment && self.named(header) == 0
     }
 
     /// Returns a warning if row `at` looks like the opposite of what it was taken for.

@@ -17,6 +17,7 @@
 //! | `types` | finds the type and the decimal mark of a CSV column |
 //! | `doubts` | finds values with a second reading, by their whole column |
 //! | `table` | the rows of data in a CSV file |
+//! | `skipped` | the lines that `--skip-first` and `--skip-last` leave out |
 //! | `objects` | the rows of a JSON file |
 //! | `csv`, `json` | the two passes over a file of rows |
 //!
@@ -39,7 +40,8 @@ mod objects;
 pub mod plan;
 mod records;
 pub mod remarks;
-mod spelling;
+mod skipped;
+pub(crate) mod spelling;
 pub mod statements;
 mod table;
 mod types;

@@ -21,15 +21,28 @@ use super::remarks::excerpt;
 type Entry = (String, Box<RawValue>);
 type Visit<'a> = &'a mut dyn FnMut(u64, &[Entry]) -> Result<()>;
 
+/// The default column for the labels of transposed rows. pandas has the same name for it.
+pub(super) const LABELS: &str = "index";
+
+/// The keys beside that of `--rows-in`, each with its first line.
+type OtherKeys = Vec<(u64, String)>;
+
+/// Most of those keys that are remembered, apart from those that the user ignores.
+const OTHER_KEYS_MAX: usize = 100;
+
 /// Calls `visit` with each row and its line.
-pub(super) fn scan(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<()> {
+pub(super) fn scan(
+    input: &mut dyn BufRead,
+    options: &Options,
+    visit: Visit<'_>,
+) -> Result<OtherKeys> {
     if options.allow_nan {
         return scan_json(&mut json_without_nan(input), options, visit);
     }
     scan_json(input, options, visit)
 }
 
-fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<()> {
+fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<OtherKeys> {
     let position = Position::default();
     let input = BufReader::new(input as &mut dyn BufRead).bytes();
     let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
@@ -39,6 +52,8 @@ fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Re
         visit,
         names: options.columns.clone(),
         awaits_header: options.header,
+        other_keys: Vec::new(),
+        has_labels: None,
         failure: None,
     };
     while let Err(more) = parser.end() {
@@ -49,7 +64,7 @@ fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Re
             None => anyhow!("wrong JSON: {error}{}", cause(&error, position.last_byte.get())),
         })?;
     }
-    Ok(())
+    Ok(objects.other_keys)
 }
 
 /// Explains an error of the parser by the byte at which it has stopped.
@@ -110,6 +125,9 @@ struct Objects<'a> {
     /// The columns of rows that are lists.
     names: Vec<String>,
     awaits_header: bool,
+    other_keys: OtherKeys,
+    /// True when the transposed objects so far have labels for their rows.
+    has_labels: Option<bool>,
     failure: Option<anyhow::Error>,
 }
 
@@ -121,11 +139,33 @@ impl Objects<'_> {
     /// Visits the rows of an outer object.
     fn object(&mut self, line: u64, object: &[Entry]) -> Result<()> {
         let Some(key) = &self.options.rows_in else { return self.rows(line, object) };
-        let Some((_, inner)) = object.iter().find(|(name, _)| name == key) else {
+        if !object.iter().any(|(name, _)| name == key) {
             let keys: Vec<String> = object.iter().take(20).map(|(name, _)| excerpt(name)).collect();
             bail!("--rows-in {} matches no key: the object has {}", excerpt(key), keys.join(", "));
-        };
+        }
 
+        // JSON allows a key twice.
+        for (name, inner) in object {
+            if name == key {
+                self.rows_in(line, key, inner)?;
+            } else {
+                self.remember(line, name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Remembers a key whose value is not stored.
+    fn remember(&mut self, line: u64, key: &str) {
+        let is_same = |(_, other): &(u64, String)| other.trim().eq_ignore_ascii_case(key.trim());
+        let has_room = self.other_keys.len() < OTHER_KEYS_MAX + self.options.ignore.len();
+        if (has_room || self.options.ignores(key)) && !self.other_keys.iter().any(is_same) {
+            self.other_keys.push((line, key.to_owned()));
+        }
+    }
+
+    /// Visits the rows in the value of `key`.
+    fn rows_in(&mut self, line: u64, key: &str, inner: &RawValue) -> Result<()> {
         if let Ok(Entries(object)) = serde_json::from_str(inner.get()) {
             return self.rows(line, &object);
         }
@@ -152,7 +192,33 @@ impl Objects<'_> {
         if !self.options.transpose {
             return (self.visit)(line, object);
         }
-        transposed(object)?.iter().try_for_each(|row| (self.visit)(line, row))
+
+        let rows = transposed(object)?;
+        if rows.is_empty() {
+            return Ok(());
+        }
+
+        // Labels that only count the rows say nothing that their order does not.
+        let only_counts = rows.iter().enumerate().all(|(at, (label, _))| *label == at.to_string());
+        let has_labels = self.options.labels.is_some() || !only_counts;
+        ensure!(
+            *self.has_labels.get_or_insert(has_labels) == has_labels,
+            "only some objects have labels for their rows: use --labels COLUMN to store all"
+        );
+        let column = self.options.labels.as_deref().unwrap_or(LABELS);
+        ensure!(
+            !has_labels || !object.iter().any(|(name, _)| name.eq_ignore_ascii_case(column)),
+            "the labels of the rows need a column, but {} is taken: use --labels COLUMN",
+            excerpt(column)
+        );
+
+        for (label, mut row) in rows {
+            if has_labels {
+                row.insert(0, (column.to_owned(), serde_json::value::to_raw_value(&label)?));
+            }
+            (self.visit)(line, &row)?;
+        }
+        Ok(())
     }
 
     /// Visits a row that is a list of values.
@@ -235,9 +301,9 @@ impl<'de> de::Visitor<'de> for &mut Objects<'_> {
     }
 }
 
-/// Turns columns into rows. A column is a list, or an object with a key for each row.
-fn transposed(columns: &[Entry]) -> Result<Vec<Vec<Entry>>> {
-    let mut rows: Vec<Vec<Entry>> = Vec::new();
+/// Turns columns into rows with labels. A column is a list, or an object with a label for each row.
+fn transposed(columns: &[Entry]) -> Result<Vec<(String, Vec<Entry>)>> {
+    let mut rows: Vec<(String, Vec<Entry>)> = Vec::new();
     let mut positions = HashMap::new();
     let mut length = None;
     for (name, raw) in columns {
@@ -258,11 +324,11 @@ fn transposed(columns: &[Entry]) -> Result<Vec<Vec<Entry>>> {
         };
 
         for (label, value) in cells {
-            let at = *positions.entry(label).or_insert(rows.len());
+            let at = *positions.entry(label.clone()).or_insert(rows.len());
             if at == rows.len() {
-                rows.push(Vec::new());
+                rows.push((label, Vec::new()));
             }
-            rows[at].push((name.clone(), value));
+            rows[at].1.push((name.clone(), value));
         }
     }
     Ok(rows)

@@ -54,10 +54,11 @@ pub struct Options {
     /// CSV: number of lines above the table [default: detected]
     #[arg(long, value_name = "LINES")]
     pub skip: Option<u64>,
-    /// CSV: leave out this many rows below the header, such as a row of units
+    /// CSV: leave out this many rows below the header, such as units; empty rows do not count
     #[arg(long, value_name = "ROWS", default_value_t, hide_default_value = true)]
     pub skip_first: u64,
-    /// CSV: leave out this many lines at the end, such as totals or notes
+    /// CSV: leave out this many lines at the end, such as totals or notes; empty rows after the
+    /// last text do not count
     #[arg(long, value_name = "LINES", default_value_t, hide_default_value = true)]
     pub skip_last: u64,
     /// CSV: fill up short rows with NULL, and a short header with names such as c5
@@ -102,6 +103,10 @@ pub struct Options {
     /// JSON: each key has the values of a whole column
     #[arg(long)]
     pub transpose: bool,
+    /// JSON: the column for the labels of the rows, with --transpose [default: index, unless the
+    /// labels are 0, 1, 2 and so on]
+    #[arg(long, value_name = "COLUMN", requires = "transpose")]
+    pub labels: Option<String>,
     /// JSON: read NaN as NULL, and Infinity as a number
     #[arg(long)]
     pub allow_nan: bool,
@@ -126,7 +131,7 @@ impl Options {
 
     /// Returns the options that are not for JSON alone.
     pub fn for_csv(&self) -> Options {
-        Options { rows_in: None, transpose: false, allow_nan: false, ..self.clone() }
+        Options { rows_in: None, transpose: false, labels: None, allow_nan: false, ..self.clone() }
     }
 
     /// Returns the options that are not for CSV alone.

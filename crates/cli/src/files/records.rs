@@ -74,6 +74,11 @@ impl Record {
         self.texts().map(str::trim).filter(|text| !text.is_empty())
     }
 
+    /// Returns the values for a message.
+    pub(super) fn shown(&self) -> String {
+        self.filled().collect::<Vec<_>>().join(", ")
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.text.chars().all(|c| c.is_whitespace() || quire_text::is_invisible(c))
             && self.ends.iter().all(|(_, is_quoted)| !is_quoted)

@@ -28,6 +28,15 @@ pub enum Remark {
     TruthWords,
     #[value(skip)]
     NestedValue,
+    #[value(skip)]
+    SkippedLine,
+    #[value(skip)]
+    LastZero,
+    #[value(skip)]
+    Journal,
+    /// A value that no form of dates fits. See [`Remarks::settle_dates`].
+    #[value(skip)]
+    NoDate,
 
     Encoding,
     NoHeader,
@@ -40,6 +49,7 @@ pub enum Remark {
     MergedRows,
     UnevenRows,
     LongRows,
+    SkippedData,
 
     NotNumber,
     NotBoolean,
@@ -49,9 +59,11 @@ pub enum Remark {
     Mixed,
     LostDigits,
     Code,
+    Shortened,
     Fraction,
     Thousands,
     BorrowedMark,
+    DecimalComma,
     OtherMark,
     SameNumber,
     BooleanText,
@@ -68,18 +80,33 @@ pub enum Remark {
     Century,
     Zone,
     TwoForms,
+    UnusedForm,
 
     Nested,
     Lists,
+    OtherKeys,
+
+    Rollback,
+    Damaged,
+    MysqlComment,
+    Temporary,
+    HexNumber,
 
     SkippedRows,
     ReplacedRows,
+    Unfinished,
+    MissingRows,
     Wal,
     LostTables,
     Erasures,
 }
 
 impl Remark {
+    /// True when the value was read by a form of dates.
+    pub(super) fn is_of_date(self) -> bool {
+        matches!(self, Remark::Date | Remark::Century | Remark::Zone | Remark::TwoForms)
+    }
+
     /// Returns what happened, and the way to another result. In the latter, `{column}` and `{text}`
     /// stand for the column's name and the first such value, and `{count}` for their number.
     fn words(self) -> (&'static str, &'static str) {
@@ -98,6 +125,14 @@ impl Remark {
                 ("true and false stayed text", "--type {column}=BOOLEAN stores 1 and 0")
             }
             Remark::NestedValue => ("lists of objects were stored as JSON text", ""),
+            Remark::SkippedLine => ("lines were left out", ""),
+            Remark::LastZero => ("fractions lost the zeros at their end", AS_TEXT),
+            Remark::Journal => (
+                "a pipe or a compressed copy lacks the file's -journal, and may then have half of \
+                 a transaction",
+                "import a file that is in use by its path",
+            ),
+            Remark::NoDate => ("values are no dates", ""),
 
             Remark::Encoding => (
                 "the file has UTF-8 characters, which --encoding turns into others",
@@ -110,8 +145,9 @@ impl Remark {
                 ("the first row names the columns, but may be data", "use --header or --no-header")
             }
             Remark::Title => (
-                "a line with several fields was skipped as a title, but may be the header",
-                "--skip 0 keeps it",
+                "lines above the header were skipped as a title",
+                "--no-header stores them as data, --skip 0 takes the first for the header, and \
+                 --skip LINES says how many to skip",
             ),
             Remark::Footnotes => (
                 "last lines that look like notes were stored",
@@ -138,6 +174,11 @@ impl Remark {
                  column",
                 "--columns names all columns",
             ),
+            Remark::SkippedData => (
+                "lines that look like data were left out",
+                "--skip-first does not count empty rows, nor does --skip-last those at the very \
+                 end, so lower the number",
+            ),
 
             Remark::NotNumber => ("values stayed text in a number column", NUMBERS),
             Remark::NotBoolean => (
@@ -158,6 +199,14 @@ impl Remark {
             }
             Remark::LostDigits => ("numbers lost leading zeros or last digits", AS_TEXT),
             Remark::Code => ("values that may be codes became numbers", AS_TEXT),
+            Remark::Shortened => (
+                "numbers with an exponent may be long ones that a spreadsheet has rounded",
+                "save the file again with all their digits",
+            ),
+            Remark::DecimalComma => (
+                "a comma was read as the decimal mark, but may separate the items of a list",
+                "--decimal comma confirms it, and --type {column}=TEXT keeps the texts",
+            ),
             Remark::Fraction => ("fractions were stored in an INTEGER column", ""),
             Remark::Thousands => {
                 ("a point was read as the decimal mark, but may group thousands", MARK)
@@ -169,7 +218,7 @@ impl Remark {
                 ("numbers were read with a decimal point, despite the decimal comma", AS_TEXT)
             }
             Remark::SameNumber => {
-                ("values such as 1.10 and 1.1 become one number, but may differ", AS_TEXT)
+                ("values such as 1.10 become 1.1, but may be versions, months or lists", AS_TEXT)
             }
             Remark::BooleanText => ("true and false became the texts 1 and 0", ""),
             Remark::NullWord => (
@@ -213,6 +262,10 @@ impl Remark {
                 "dates fit two forms, and were read by the first",
                 "give the column one form, with --date-format {column}=FORM",
             ),
+            Remark::UnusedForm => (
+                "--date-format fits no value of the file",
+                "correct the form, and name its column to see the values that do not fit",
+            ),
 
             Remark::Nested => (
                 "nested objects were stored as JSON text, not as rows",
@@ -223,9 +276,37 @@ impl Remark {
                 "the only row has a list in each column",
                 "--transpose makes a row of each position",
             ),
+            Remark::OtherKeys => ("the keys beside that of --rows-in were not stored", ""),
+
+            Remark::Rollback => ("ROLLBACK took back statements of the dump", ""),
+            Remark::Damaged => (
+                "the dump says that its database was damaged, so rows are missing",
+                "sqlite3's `.recover` may find more of them",
+            ),
+            Remark::MysqlComment => (
+                "SQL in comments for MySQL, such as that of views, was not run",
+                "create these objects with `quire sql`",
+            ),
+            Remark::Temporary => (
+                "temporary or attached tables were not stored",
+                "to keep them, let the dump create them as ordinary tables",
+            ),
+            Remark::HexNumber => (
+                "values such as 0x41 became numbers, but MySQL means bytes by them",
+                "--escapes reads them as MySQL does",
+            ),
 
             Remark::SkippedRows => ("ON CONFLICT IGNORE or a trigger took rows", ""),
             Remark::ReplacedRows => ("ON CONFLICT REPLACE removed rows with the same key", ""),
+            Remark::Unfinished => (
+                "another import into this table has not finished, and its rows may be in this \
+                 file too",
+                "go on with that import, or use --restart to forget it",
+            ),
+            Remark::MissingRows => (
+                "the table has fewer rows than the unfinished import has stored",
+                "to store all rows again, delete the others and use --restart",
+            ),
             Remark::Wal => (
                 "the file is in WAL mode, and the commits in its -wal file are missing from a pipe \
                  or a compressed copy",
@@ -284,7 +365,7 @@ struct Occurrences {
 pub struct Remarks(BTreeMap<(Remark, Option<usize>), Occurrences>);
 
 impl Remarks {
-    pub(super) fn add(&mut self, remark: Remark, column: Option<usize>, line: u64, text: &str) {
+    pub(crate) fn add(&mut self, remark: Remark, column: Option<usize>, line: u64, text: &str) {
         let first = || Occurrences {
             count: 0,
             first_line: line,
@@ -299,6 +380,29 @@ impl Remarks {
             && let Some(to) = to
         {
             self.0.insert((to, None), occurrences);
+        }
+    }
+
+    /// Judges the values that no form of dates fits, after the last row. They are wrong dates if
+    /// their column has right ones. If no column has, the form is wrong.
+    pub(crate) fn settle_dates(&mut self) {
+        let columns_with = |is_meant: fn(Remark) -> bool| -> Vec<Option<usize>> {
+            let keys = self.0.keys().filter(|(remark, _)| is_meant(*remark));
+            keys.map(|(_, column)| *column).collect()
+        };
+        let with_dates = columns_with(Remark::is_of_date);
+        let with_warning = columns_with(|remark| remark == Remark::OtherDate);
+        let is_unused = with_dates.is_empty() && with_warning.is_empty();
+
+        for column in columns_with(|remark| remark == Remark::NoDate) {
+            let Some(misfits) = self.0.remove(&(Remark::NoDate, column)) else { continue };
+            if is_unused {
+                self.0.entry((Remark::UnusedForm, None)).or_insert(misfits);
+            } else if with_dates.contains(&column) {
+                let count = misfits.count;
+                let others = self.0.entry((Remark::OtherDate, column));
+                others.and_modify(|others| others.count += count).or_insert(misfits);
+            }
         }
     }
 
@@ -319,6 +423,9 @@ impl Remarks {
                     .advice
                     .replace("{text}", &shell_word(first_text.trim()))
                     .replace("{column}", &shell_word(name));
+            } else if finding.advice.contains("{column}") {
+                // The types of a dump stand in its own SQL.
+                "a TEXT column keeps values that are in quotes".clone_into(&mut finding.advice);
             }
             findings.push(finding);
         }

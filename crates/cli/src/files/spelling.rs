@@ -16,7 +16,7 @@ pub enum Decimal {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Amount {
+pub(crate) enum Amount {
     Integer(i64),
     Float(f64),
 }
@@ -76,20 +76,52 @@ impl Plain<'_> {
         self.has_point && is_first_group && self.fraction.len() == 3
     }
 
+    /// True when the fraction may be a count of its own: of a version, a month, a day, or a week
+    /// after its year. It may also be the year after those.
+    pub(super) fn may_be_label(&self) -> bool {
+        let value = |digits: &[u8]| str::from_utf8(digits).ok()?.parse::<u16>().ok();
+        match (value(self.whole), value(self.fraction), self.fraction.len()) {
+            (_, Some(_), 1) | (_, Some(1..=31), 2) => true,
+            (Some(1900..2100), Some(week), 2) => (1..=53).contains(&week),
+            (Some(1900..2100), Some(day), 3) => (1..=366).contains(&day),
+            (Some(1..=53), Some(year), 4) => (1900..2100).contains(&year),
+            _ => false,
+        }
+    }
+
     /// True for `1.10`, but not for `1.00`.
     pub(super) fn is_padded(&self) -> bool {
         self.fraction.ends_with(b"0") && self.fraction.iter().any(|digit| *digit != b'0')
     }
 }
 
+/// Returns the digits of a number, without its leading zeros and its exponent.
+pub(crate) fn significant(text: &str) -> String {
+    let mantissa = text.chars().take_while(|c| !matches!(c, 'e' | 'E'));
+    mantissa.filter(char::is_ascii_digit).skip_while(|digit| *digit == '0').collect()
+}
+
+/// True for `4.00638E+12`, which a spreadsheet writes for any number of 13 digits that begins so.
+#[inline]
+pub(super) fn is_shortened(text: &str, is_for_integer: bool) -> bool {
+    // Spreadsheets shorten a number from 12 digits on, and a smaller one in a narrow column.
+    const EXPONENT_MIN: usize = 11;
+    let Some(at) = text.bytes().position(|byte| matches!(byte, b'e' | b'E')) else { return false };
+    let Ok(exponent) = text[at + 1..].parse::<usize>() else { return false };
+    if significant(text).len() > exponent {
+        return false;
+    }
+
+    if is_for_integer {
+        text[at..].starts_with('E') || exponent >= EXPONENT_MIN && text[at..].starts_with("e+")
+    } else {
+        text[at..].starts_with("E+") && exponent >= EXPONENT_MIN
+    }
+}
+
 /// True when `float`, which was read from `text`, gives other digits back.
 #[inline]
 pub(super) fn is_rounded(text: &str, float: f64) -> bool {
-    fn significant(text: &str) -> String {
-        let mantissa = text.chars().take_while(|c| !matches!(c, 'e' | 'E'));
-        mantissa.filter(char::is_ascii_digit).skip_while(|digit| *digit == '0').collect()
-    }
-
     // SQLite writes infinity as 9.0e999.
     if float.is_infinite() {
         return !(text.ends_with("999") && significant(text).trim_end_matches('0') == "9");
@@ -107,7 +139,7 @@ pub(super) fn is_rounded(text: &str, float: f64) -> bool {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Number {
+pub(crate) struct Number {
     pub amount: Amount,
     /// True for `007`, and for more digits than SQLite stores.
     pub loses_digits: bool,

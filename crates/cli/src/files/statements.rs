@@ -17,6 +17,8 @@ pub enum Part<'a> {
     Statement(Piece<'a>),
     /// The beginning of a statement. The whole statement follows later.
     Unfinished(Piece<'a>),
+    /// A comment in `/* */` between statements.
+    Comment(Piece<'a>),
 }
 
 /// Calls `visit` with each statement. `input` must return whole characters.
@@ -47,6 +49,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
             }
             let passed;
             (passed, rest) = rest.split_at(piece.start + setting.unwrap_or(piece.text.len()));
+            visit_comments(&passed[..piece.start], lines, visit)?;
             lines = pass(passed, lines)?;
             if setting.is_none() {
                 visit(Part::Statement(piece))?;
@@ -56,9 +59,27 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
         let blank = &rest[..rest.len() - sql::skip_blank(rest).len()];
         let last = lexer::with_comments(blank).last().filter(|_| !is_end);
         let (passed, rest) = rest.split_at(last.map_or(blank.len(), |it| lexer::offset(rest, it)));
+        visit_comments(passed, lines, visit)?;
         lines = pass(passed, lines)?;
         ensure!(rest.len() < STATEMENT_BYTES_MAX, "the statement in line {} has no end", lines + 1);
         text.drain(..text.len() - rest.len());
+    }
+    Ok(())
+}
+
+/// Visits the comments of `blank`, which follows `lines` line ends.
+fn visit_comments(
+    blank: &str,
+    lines: usize,
+    visit: &mut dyn FnMut(Part<'_>) -> Result<()>,
+) -> Result<()> {
+    let mut line = lines + 1;
+    let mut counted = 0;
+    for text in lexer::with_comments(blank).filter(|token| token.starts_with("/*")) {
+        let start = lexer::offset(blank, text);
+        line += blank[counted..start].matches('\n').count();
+        counted = start;
+        visit(Part::Comment(Piece { text, line, start, complete: true }))?;
     }
     Ok(())
 }
@@ -125,7 +146,8 @@ mod tests {
             let (mut scanned, mut statements) = (0, 0);
             split(&mut BufReader::with_capacity(100, dump.as_bytes()), &mut |part| {
                 statements += usize::from(matches!(part, Part::Statement(_)));
-                let (Part::Statement(piece) | Part::Unfinished(piece)) = part;
+                let (Part::Statement(piece) | Part::Unfinished(piece) | Part::Comment(piece)) =
+                    part;
                 scanned += piece.text.len();
                 Ok(())
             })

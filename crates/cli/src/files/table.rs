@@ -16,6 +16,7 @@ use super::layout::{self, Layout, separator_name};
 use super::plan::{Open, Options};
 use super::records::{Record, Records};
 use super::remarks::{Remark, Remarks};
+use super::skipped::{self, is_note, is_ruler, is_totals};
 
 /// Most rows at the end of a file that are taken for notes.
 const NOTES_MAX: usize = 30;
@@ -93,9 +94,8 @@ impl CsvFile {
     }
 
     pub(super) fn detected(&self) -> Vec<String> {
-        let Layout { separator, first_line, has_header, title, .. } = &self.layout;
+        let Layout { separator, first_line, has_header, .. } = &self.layout;
         let mut all = vec!["CSV".to_owned(), format!("separator {}", separator_name(*separator))];
-        all.extend(title.as_ref().map(|title| format!("skipped the title {title}")));
         all.push(if *has_header {
             format!("header in line {first_line}")
         } else {
@@ -114,21 +114,18 @@ impl CsvFile {
         let mut records = Records::new(input, layout.separator, options);
         let mut record = Record::default();
         let mut remarks = Remarks::default();
-        if layout.has_doubtful_title {
-            remarks.add(Remark::Title, None, first.line - 1, "");
+        for title in &layout.titles {
+            remarks.add(Remark::Title, None, title.line, &title.shown());
         }
         if let Some(doubt) = layout.doubt {
-            remarks.add(doubt, None, first.line, &first.filled().collect::<Vec<_>>().join(", "));
+            remarks.add(doubt, None, first.line, &first.shown());
         }
 
         records.skip_to(layout.first_line)?;
         if layout.has_header {
             records.read(&mut record)?;
         }
-        let mut skipped = 0;
-        while skipped < options.skip_first && records.read(&mut record)? {
-            skipped += u64::from(!record.is_empty());
-        }
+        skipped::first_rows(&mut records, options.skip_first, &mut remarks)?;
 
         let may_repeat = layout.has_header && !options.all_rows && field::is_telling(first.texts());
         // With one column, an empty line is NULL if a row follows.
@@ -182,6 +179,8 @@ impl CsvFile {
         for line in gap.map_or(0..0, |gap| gap..record.line + 1) {
             remarks.add(Remark::EmptyRow, None, line, "");
         }
+        let width_min = if options.pad { 1 } else { self.width_min };
+        skipped::last_lines(&mut records, width_min, &mut remarks);
         for line in notes.unwrap_or_default() {
             remarks.add(Remark::Footnotes, None, line, "");
         }
@@ -347,19 +346,4 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
 /// True when `record` has each text of `other`, at any position.
 fn has_all(record: &Record, other: &Record) -> bool {
     other.texts().all(|text| record.texts().any(|it| field::repeats(text, it)))
-}
-
-fn is_totals(text: &str) -> bool {
-    let words = ["total", "totals", "total:", "grand total", "sum"];
-    quire_base::sql::lexer::is_any(text.trim_ascii(), &words)
-}
-
-fn is_note(text: &str) -> bool {
-    text.contains(": ") || text.starts_with(['*', '©']) || text.split_whitespace().count() > 5
-}
-
-/// True for the line below the header of a table in Markdown, or of a database's shell.
-fn is_ruler(record: &Record) -> bool {
-    let is_dashes = |text: &str| text.len() > 1 && text.chars().all(|c| "-=:+".contains(c));
-    record.filled().next().is_some() && record.filled().all(is_dashes)
 }

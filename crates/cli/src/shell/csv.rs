@@ -66,7 +66,8 @@ pub(super) async fn import(
     let table = schema.map(|schema| schema + ".").unwrap_or_default() + &table;
     let table = Table::look_up(session, &table).await?;
     let format = (csv || format.is_some()).then_some(Format::Csv);
-    let load = Load::check((&file, format), table, (options, run), out).await?;
+    let load =
+        Load::check(Some(&mut *session), (&file, format), table, (options, run), out).await?;
 
     let rows = load.insert(session).await?;
     if run.dry_run {

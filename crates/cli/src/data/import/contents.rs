@@ -17,7 +17,7 @@ use super::report::{count_of_rows, first_rows, show_rows};
 const TABLES: &str = r"SELECT name FROM pragma_table_list
     WHERE schema = 'main' AND type IN ('table', 'virtual')
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND name NOT LIKE '\_quire\_%' ESCAPE '\'
-    ORDER BY name";
+    AND name != 'quire_imports' ORDER BY name";
 
 /// Most tables with their first rows in a dry run, and most tables that a message names.
 const SHOWN_TABLES: usize = 10;

@@ -119,16 +119,17 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
     let input = Input::open(&args.file)?;
     let name = name_of(&args.file);
     ensure!(!input.is_empty(), "{name} is empty");
+    let is_in_parts = run.commit_every.is_some() || run.resume > 0 || run.restart;
     ensure!(
-        *options == options.for_database() && run.commit_every.is_none() && run.resume == 0,
+        *options == options.for_database() && !is_in_parts,
         "the options for rows need --table NAME"
     );
 
     let is_dump = !input.is_database();
     let mut findings = Vec::new();
-    if input.is_database() && input.is_plain() {
+    if let Some(path) = input.path_of_database() {
         drop(input);
-        let source = Source::open(&args.file, &name, copy, functions)?;
+        let source = Source::open(&path, &name, copy, functions)?;
         return Ok(Opened { source, is_dump, findings });
     }
 
@@ -150,6 +151,8 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
     } else {
         if input.is_in_wal_mode() {
             findings.push(Finding::new(Remark::Wal, "if it has one"));
+        } else {
+            findings.push(Finding::new(Remark::Journal, "if it has one"));
         }
         let copied = std::io::copy(&mut input.into_stream(), &mut std::fs::File::create(copy)?);
         copied.with_context(|| name.clone())?;

@@ -5,6 +5,7 @@
 //!
 //! *Invariant*: one statement is in memory at a time. The dump can write no file but the target.
 
+use std::borrow::Cow;
 use std::io::BufRead;
 use std::path::Path;
 
@@ -16,9 +17,10 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use quire_admin::data::Functions;
 use quire_client::sql::{self, Piece, Verb, lexer};
 
+use super::literals::Literals;
 use crate::files::dialects;
 use crate::files::plan::Options;
-use crate::files::remarks::{Finding, Remark};
+use crate::files::remarks::{Finding, Remark, Remarks};
 use crate::files::statements::{self, Part};
 
 const CUT: &str = "the dump is cut short: it ends without COMMIT";
@@ -83,6 +85,23 @@ impl Reading<'_> {
         Ok(Some(Finding::new(Remark::Escapes, &format!("first near line {}", piece.line))))
     }
 
+    /// Remarks on a statement that takes back earlier ones. Fails if it is a whole transaction.
+    fn check_rollback(&self, piece: Piece<'_>, remarks: &mut Remarks) -> Result<()> {
+        if Verb::of(piece.text) != Verb::Rollback {
+            return Ok(());
+        }
+        let is_partial = lexer::tokens(piece.text).any(|token| lexer::is_any(token, &["TO"]));
+        ensure!(
+            is_partial || self.options.accept.contains(&Remark::Rollback),
+            "the ROLLBACK in line {} takes back what the dump has stored since its BEGIN, and \
+             sqlite3 writes it for a damaged database: put COMMIT in its place to keep what is \
+             there, or make the dump with `.recover`; if it is right, use --accept rollback",
+            piece.line
+        );
+        remarks.add(Remark::Rollback, None, piece.line as u64, "");
+        Ok(())
+    }
+
     /// Adds the cause to SQLite's error about `statement`.
     fn explain(&self, error: anyhow::Error, statement: &str) -> anyhow::Error {
         let message = error.to_string();
@@ -131,13 +150,13 @@ fn has_backslash_in_string(statement: &str) -> bool {
         && lexer::tokens(statement).any(|token| token.starts_with('\'') && token.contains('\\'))
 }
 
-/// Runs the statements of `dump` on a new database at `target`. Returns a warning, if it has one.
+/// Runs the statements of `dump` on a new database at `target`. Returns the warnings.
 pub(super) fn load(
     dump: &mut dyn BufRead,
     target: &Path,
     reading: &Reading<'_>,
     functions: Functions,
-) -> Result<Option<Finding>> {
+) -> Result<Vec<Finding>> {
     let mut sqlite = Connection::open(target)?;
     sqlite.execute_batch(
         "PRAGMA synchronous = OFF; PRAGMA locking_mode = EXCLUSIVE; PRAGMA foreign_keys = OFF",
@@ -151,17 +170,28 @@ pub(super) fn load(
     }))?;
 
     let mut finding = None;
+    let mut remarks = Remarks::default();
+    let mut literals = Literals::new(reading.origin == Origin::Mysql || reading.options.escapes);
     let mut visit = |part: Part<'_>| match part {
-        Part::Statement(piece) if reading.options.escapes && piece.text.contains('\\') => {
-            let text = dialects::decode_strings(piece.text)
-                .map_err(|error| anyhow!("near line {}: {error}", piece.line))?;
-            run(&sqlite, Piece { text: &text, ..piece }).map_err(|it| reading.explain(it, &text))
-        }
         Part::Statement(piece) => {
-            if finding.is_none() {
+            reading.check_rollback(piece, &mut remarks)?;
+            let mut text = Cow::from(piece.text);
+            if reading.options.escapes && text.contains('\\') {
+                text = dialects::decode_strings(piece.text)
+                    .map_err(|error| anyhow!("near line {}: {error}", piece.line))?
+                    .into();
+            } else if finding.is_none() {
                 finding = reading.check_backslashes(piece)?;
             }
-            run(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
+
+            let text = literals.read(&sqlite, Piece { text: &text, ..piece })?;
+            run(&sqlite, Piece { text: &text, ..piece }).map_err(|it| reading.explain(it, &text))
+        }
+        Part::Comment(piece) => {
+            if let Some(remark) = remark_on_comment(piece.text) {
+                remarks.add(remark, None, piece.line as u64, piece.text);
+            }
+            Ok(())
         }
         Part::Unfinished(piece) => {
             check_start(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
@@ -177,8 +207,37 @@ pub(super) fn load(
     if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
         bail!("the dump creates nothing: it is empty, or it ends with ROLLBACK");
     }
+
+    let mut findings = Vec::from_iter(finding);
+    findings.extend(remarks.findings(&[]));
+    findings.extend(literals.remarks.findings(&[]));
+    findings.extend(temporary_tables(&sqlite)?);
     sqlite.close().map_err(|(_, error)| error)?;
-    Ok(finding)
+    Ok(findings)
+}
+
+/// Finds the comments that stand for something that the database will lack.
+fn remark_on_comment(comment: &str) -> Option<Remark> {
+    let words = comment.trim_start_matches(['/', '*', ' ']);
+    let is_of_sqlite3 = comment.starts_with("/****")
+        && (words.starts_with("CORRUPTION ERROR") || words.starts_with("ERROR:"));
+    if is_of_sqlite3 {
+        return Some(Remark::Damaged);
+    }
+
+    // MySQL runs the SQL in such a comment. Its dumps have views and triggers there.
+    let is_for_mysql = comment.starts_with("/*!") || comment.starts_with("/*M!");
+    let mut words = comment.split(|c: char| !c.is_ascii_alphabetic());
+    (is_for_mysql && words.any(|word| lexer::is_any(word, &["CREATE", "INSERT"])))
+        .then_some(Remark::MysqlComment)
+}
+
+/// Returns a warning about the tables that end with this connection.
+fn temporary_tables(sqlite: &Connection) -> Result<Option<Finding>> {
+    const NAMES: &str = r"SELECT substr(group_concat(name, ', '), 1, 200) FROM pragma_table_list
+        WHERE schema != 'main' AND type != 'shadow' AND name NOT LIKE 'sqlite\_%' ESCAPE '\'";
+    let names: Option<String> = sqlite.query_row(NAMES, [], |row| row.get(0))?;
+    Ok(names.map(|names| Finding::new(Remark::Temporary, &names)))
 }
 
 /// Fails if the beginning of a long statement is wrong. After a stray quote, the rest of the dump
@@ -256,6 +315,11 @@ fn creates_shadow_table(sqlite: &Connection, statement: &str) -> bool {
 fn execute(sqlite: &Connection, text: &str) -> rusqlite::Result<()> {
     let mut statements = rusqlite::Batch::new(sqlite, text);
     while let Some(mut statement) = statements.next()? {
+        // SQLite would store NULL for each parameter.
+        if statement.parameter_count() > 0 {
+            let name = statement.parameter_name(1).unwrap_or("?");
+            return Err(rusqlite::Error::InvalidParameterName(name.to_owned()));
+        }
         statement.raw_query().map(|_| Ok(())).count()?;
     }
     Ok(())
@@ -263,6 +327,13 @@ fn execute(sqlite: &Connection, text: &str) -> rusqlite::Result<()> {
 
 /// Describes an error in `text`, which begins in `line`.
 fn explain(error: rusqlite::Error, line: usize, text: &str) -> anyhow::Error {
+    if let rusqlite::Error::InvalidParameterName(name) = &error {
+        return anyhow!(
+            "near line {line}: the parameter {name:.60} has no value: write the value in its \
+             place, or put it in quotes if it is a text"
+        );
+    }
+
     // The full error would repeat the statement, which may be very long.
     let rusqlite::Error::SqlInputError { msg, offset, .. } = error else {
         return anyhow!("near line {line}: {error}");

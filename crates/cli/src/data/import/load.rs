@@ -13,12 +13,13 @@ use anyhow::{Result, anyhow, bail, ensure};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-use quire_admin::process::note;
+use quire_admin::process::{note, unless_interrupted};
 use quire_client::{DriverError, Session};
 
+use super::bookmark::{self, Bookmark, Unfinished};
 use super::insert::{Part, definitions};
 use super::references;
-use super::report::{RunArgs, count_of_rows, show_rows};
+use super::report::{RunArgs, show_rows};
 use super::rows::{RowFile, advice, refusal};
 use super::table::Table;
 use crate::files::input::Format;
@@ -32,15 +33,28 @@ pub(crate) struct Load {
     run: RunArgs,
     /// The number of rows, if the file has been read to its end and its warnings are printed.
     rehearsed: Option<u64>,
+    unfinished: Unfinished,
+    /// The place after the rows that an earlier command has stored.
+    start: Bookmark,
 }
 
 /// How far the commits have got.
 #[derive(Clone, Copy)]
 struct Progress {
-    /// Number of the file's first rows that are stored, also by an earlier command.
-    committed: u64,
-    /// Number of rows in a commit with an unknown outcome.
-    in_doubt: Option<u64>,
+    /// The place after the file's rows that are stored, also by an earlier command.
+    committed: Bookmark,
+    /// Number of rows that this command has stored.
+    inserted: u64,
+    /// What a commit has whose answer is missing.
+    in_doubt: Option<Extent>,
+}
+
+/// The rows of one transaction.
+#[derive(Clone, Copy)]
+enum Extent {
+    /// More rows follow after this place.
+    UpTo(Bookmark),
+    Rest,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -54,17 +68,25 @@ enum Ending {
 
 impl Load {
     /// Reads the file without changing anything. A dry run writes the first rows to `out`.
+    /// There is no `session` if the database is missing.
     pub(crate) async fn check(
+        session: Option<&mut Session>,
         (path, format): (&Path, Option<Format>),
         table: Table,
         (options, run): (Options, RunArgs),
         out: &mut dyn Write,
     ) -> Result<Load> {
+        let unfinished = match session {
+            Some(session) => Unfinished::read(session, &table, run).await?,
+            None => Unfinished::default(),
+        };
+
         // Otherwise the second pass could stop an import that has already changed something.
         let needs_rehearsal = run.dry_run
             || run.strict
             || run.commit_every.is_some()
             || run.resume > 0
+            || !unfinished.bookmarks.is_empty()
             || !options.date_format.is_empty();
         let is_accepted = [Remark::SkippedRows, Remark::ReplacedRows]
             .iter()
@@ -80,7 +102,14 @@ impl Load {
         let columns = table.columns.clone();
         let file =
             spawn_blocking(move || RowFile::open(&path, format, &columns, options)).await??;
-        let mut load = Load { table, file: Arc::new(file), run, rehearsed: None };
+        let mut load = Load {
+            table,
+            file: Arc::new(file),
+            run,
+            rehearsed: None,
+            unfinished,
+            start: Bookmark::default(),
+        };
         if needs_rehearsal {
             load.rehearse(out).await.map_err(|error| refusal(&load.file.name, &error))?;
         }
@@ -90,12 +119,11 @@ impl Load {
     async fn rehearse(&mut self, out: &mut dyn Write) -> Result<()> {
         let file = self.file.clone();
         let resume = self.run.resume;
-        let rehearsal = spawn_blocking(move || file.rehearse(resume)).await??;
-        ensure!(
-            rehearsal.count >= resume,
-            "--resume {resume} is beyond the file, which has {}",
-            count_of_rows(rehearsal.count)
-        );
+        let bookmarks = self.unfinished.bookmarks.clone();
+        let mut rehearsal = spawn_blocking(move || file.rehearse(resume, &bookmarks)).await??;
+        let (start, warning) = self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
+        rehearsal.findings.extend(warning);
+        self.start = start;
         self.rehearsed = Some(rehearsal.count - resume);
 
         self.say_detected();
@@ -129,42 +157,59 @@ impl Load {
 
     /// Inserts the rows, and returns their number. A dry run rolls them back.
     pub(crate) async fn insert(&self, session: &mut Session) -> Result<u64> {
+        let mut progress = self.progress();
+        let result = self.insert_from(session, &mut progress).await;
+        result.map_err(|error| self.failure(&error, progress))
+    }
+
+    /// Like [`Self::insert`], but Ctrl-C and SIGTERM give an error that says what is stored.
+    pub(crate) async fn insert_until_signal(&self, session: &mut Session) -> Result<u64> {
+        let mut progress = self.progress();
+        let result = unless_interrupted(self.insert_from(session, &mut progress)).await;
+        result.map_err(|error| self.failure(&error, progress))
+    }
+
+    fn progress(&self) -> Progress {
+        Progress { committed: self.start, inserted: 0, in_doubt: None }
+    }
+
+    async fn insert_from(&self, session: &mut Session, progress: &mut Progress) -> Result<u64> {
         ensure!(
             self.run.commit_every.is_none() || !session.in_transaction(),
             "--commit-every cannot be used in a transaction"
         );
-        let mut progress = Progress { committed: self.run.resume, in_doubt: None };
         let ending = if self.run.dry_run { Ending::Trial } else { Ending::Commit };
-        let Err(mut error) = self.attempt(session, ending, &mut progress).await else {
-            return Ok(self.rehearsed.unwrap_or(progress.committed));
+        let Err(mut error) = self.attempt(session, ending, progress).await else {
+            return Ok(self.rehearsed.unwrap_or(progress.inserted));
         };
 
         // The failed commit has ended the transaction, so only another one can find the line.
         if error.to_string().starts_with("at the commit: FOREIGN KEY")
-            && let Err(found) = self.attempt(session, Ending::Diagnosis, &mut progress).await
+            && let Err(found) = self.attempt(session, Ending::Diagnosis, progress).await
             && found.to_string().contains("FOREIGN KEY")
         {
             error = found;
         }
-        Err(self.failure(&error, progress))
+        Err(error)
     }
 
     /// Says what is stored after an error, and how to go on.
     fn failure(&self, error: &anyhow::Error, progress: Progress) -> anyhow::Error {
         let name = &self.file.name;
-        let committed = progress.committed;
+        let committed = progress.committed.rows;
         match progress.in_doubt {
-            Some(_) if committed == 0 && self.run.commit_every.is_none() => anyhow!(
+            Some(Extent::Rest) if committed == 0 => anyhow!(
                 "{name}: all rows were imported, or none ({error:#}): look before you repeat it"
             ),
-            Some(rows) => {
-                let perhaps = committed + rows;
-                anyhow!(
-                    "{name}: the first {committed} rows are stored, or the first {perhaps} \
-                     ({error:#}): count them, and go on with --resume {committed} or --resume \
-                     {perhaps}"
-                )
-            }
+            Some(Extent::Rest) => anyhow!(
+                "{name}: the first {committed} rows are stored, or all ({error:#}): go on with \
+                 --resume {committed}, which is refused if the import has finished"
+            ),
+            Some(Extent::UpTo(perhaps)) => anyhow!(
+                "{name}: the first {committed} rows are stored, or {} ({error:#}): go on with \
+                 --resume {committed}, which names the right number if this one is wrong",
+                perhaps.rows
+            ),
             None if committed == 0 => refusal(name, error),
             None => anyhow!(
                 "{name}: {}; the first {committed} rows are stored, so go on with --resume \
@@ -203,31 +248,32 @@ impl Load {
 
         let (sender, mut batches) = mpsc::channel(4);
         let file = self.file.clone();
-        let skipped = progress.committed;
-        let part_rows = self.run.commit_every.unwrap_or(u64::MAX);
+        let skipped = progress.committed.rows;
+        let part_rows = self.run.commit_every;
         let reader = spawn_blocking(move || file.send(skipped, part_rows, &sender));
+        let mut part_end = None;
         while let Some(batch) = batches.recv().await {
-            if part.sent == part_rows {
+            if let Some(end) = part_end {
                 if ending == Ending::Trial {
-                    note(format_args!("note: constraints are tried on {part_rows} rows only"));
+                    note(format_args!("note: constraints are tried on {} rows only", part.sent));
                 }
-                self.finish(session, part, Vec::new(), ending, progress).await?;
+                self.finish(session, part, Extent::UpTo(end), ending, progress).await?;
                 if ending != Ending::Commit {
                     return Ok(());
                 }
-                note(format_args!("note: the first {} rows are stored", progress.committed));
+                note(format_args!("note: the first {} rows are stored", end.rows));
                 part.begin(session, false).await?;
             }
             part.insert(session, &batch).await?;
+            part_end = batch.end;
         }
 
-        let mut findings = reader.await??;
-        if self.rehearsed.is_some() || ending == Ending::Diagnosis {
-            findings.clear();
-        } else {
+        let findings = reader.await??;
+        if self.rehearsed.is_none() && ending != Ending::Diagnosis {
             self.say_detected();
+            self.report(&findings)?;
         }
-        self.finish(session, part, findings, ending, progress).await
+        self.finish(session, part, Extent::Rest, ending, progress).await
     }
 
     /// Prints the warnings of a part, and then commits or tries it.
@@ -235,27 +281,61 @@ impl Load {
         &self,
         session: &mut Session,
         part: &mut Part<'_>,
-        mut findings: Vec<Finding>,
+        extent: Extent,
         ending: Ending,
         progress: &mut Progress,
     ) -> Result<()> {
         if ending != Ending::Diagnosis {
-            findings.extend(part.losses(session).await?);
-            self.report(&findings)?;
+            self.report(&part.losses(session).await?)?;
         }
         if ending != Ending::Commit {
-            return self.check_references(session, progress.committed, part.sent).await;
+            return self.check_references(session, progress.committed.rows, part.sent).await;
         }
+        self.move_bookmark(session, extent, *progress).await?;
 
+        // A signal may end the wait for the answer.
+        progress.in_doubt = Some(extent);
         match part.commit(session).await {
-            Ok(()) => progress.committed += part.sent,
-            Err(DriverError::OutcomeUnknown { cause }) => {
-                progress.in_doubt = Some(part.sent);
-                bail!(cause);
+            Ok(()) => progress.in_doubt = None,
+            Err(DriverError::OutcomeUnknown { cause }) => bail!(cause),
+            Err(error) => {
+                progress.in_doubt = None;
+                bail!("at the commit: {error}");
             }
-            Err(error) => bail!("at the commit: {error}"),
+        }
+        progress.inserted += part.sent;
+        if let Extent::UpTo(end) = extent {
+            progress.committed = end;
         }
         Ok(())
+    }
+
+    /// Records in the open transaction what its commit will have stored.
+    async fn move_bookmark(
+        &self,
+        session: &mut Session,
+        extent: Extent,
+        progress: Progress,
+    ) -> Result<()> {
+        let table = &self.table;
+        let obsolete = &self.unfinished.obsolete;
+        if progress.inserted == 0 {
+            for old in obsolete {
+                bookmark::remove(session, table, *old).await?;
+            }
+        }
+
+        // The last commit of a killed command may have arrived after this one read the bookmark.
+        let has_bookmark = progress.committed.rows > 0;
+        if has_bookmark && !bookmark::remove(session, table, progress.committed).await? {
+            bail!("another command has gone on with this import, or has restarted it");
+        }
+
+        match extent {
+            Extent::UpTo(end) => bookmark::add(session, table, end).await,
+            Extent::Rest if has_bookmark || !obsolete.is_empty() => bookmark::tidy(session).await,
+            Extent::Rest => Ok(()),
+        }
     }
 
     /// Fails with the line of a row that the commit would refuse. The transaction has `count` rows,

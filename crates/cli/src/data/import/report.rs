@@ -29,9 +29,12 @@ pub(crate) struct RunArgs {
     /// Commit after this many rows, so that other writers wait less; a failure keeps those parts
     #[arg(long, value_name = "ROWS", value_parser = clap::value_parser!(u64).range(1..))]
     pub commit_every: Option<u64>,
-    /// Leave out this many first rows, which an import with --commit-every has stored
+    /// Go on after this many rows, which an unfinished import with --commit-every has stored
     #[arg(long, value_name = "ROWS", default_value_t, hide_default_value = true)]
     pub resume: u64,
+    /// Forget the unfinished imports into the table, and store all rows of the file
+    #[arg(long, conflicts_with = "resume")]
+    pub restart: bool,
 }
 
 impl RunArgs {

@@ -14,6 +14,7 @@ use quire_base::sql::lexer::quoted;
 use quire_client::Value;
 use quire_text::{Encoding, Reader};
 
+use super::bookmark::{Bookmark, RowHasher};
 use super::report::{SHOWN_ROWS, first_rows, script_command};
 use crate::files::column::Column;
 use crate::files::input::{Format, Input, name_of};
@@ -31,6 +32,8 @@ pub(super) struct Batch {
     pub lines: Vec<u64>,
     pub values: Vec<Value>,
     pub bytes: usize,
+    /// The place after the last row, if the batch ends a part.
+    pub end: Option<Bookmark>,
 }
 
 /// A CSV or JSON file that has passed the first pass.
@@ -48,6 +51,8 @@ pub(super) struct Rehearsal {
     pub count: u64,
     pub first_rows: Vec<Vec<Value>>,
     pub findings: Vec<Finding>,
+    /// The bookmarks that the file's first rows match, in rising order.
+    pub fitting: Vec<Bookmark>,
 }
 
 impl RowFile {
@@ -89,7 +94,8 @@ impl RowFile {
     /// Makes the second pass.
     fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<Vec<Finding>> {
         let mut text = text(&self.file, self.options.encoding, doing)?;
-        let remarks = (self.plan.rows)(&mut text, emit)?;
+        let mut remarks = (self.plan.rows)(&mut text, emit)?;
+        remarks.settle_dates();
         Ok(self.doubt.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
     }
 
@@ -113,14 +119,26 @@ impl RowFile {
         Ok((count, findings))
     }
 
-    pub(super) fn rehearse(&self, skipped: u64) -> Result<Rehearsal> {
-        let mut first_rows = Vec::new();
+    pub(super) fn rehearse(&self, skipped: u64, bookmarks: &[Bookmark]) -> Result<Rehearsal> {
         let shown = skipped..skipped.saturating_add(SHOWN_ROWS as u64);
-        let (count, findings) = self.each_row(shown, &mut |_, row| {
-            first_rows.push(row.to_vec());
+        let hashed = bookmarks.iter().map(|bookmark| bookmark.rows).max().unwrap_or(0);
+        let mut first_rows = Vec::new();
+        let mut hasher = RowHasher::default();
+        let mut fitting = Vec::new();
+        let mut at = 0;
+        let (count, findings) = self.each_row(0..shown.end.max(hashed), &mut |_, row| {
+            if shown.contains(&at) {
+                first_rows.push(row.to_vec());
+            }
+            at += 1;
+
+            hasher.add(&self.plan.columns, row);
+            if bookmarks.contains(&hasher.bookmark()) {
+                fitting.push(hasher.bookmark());
+            }
             Ok(())
         })?;
-        Ok(Rehearsal { count, first_rows, findings })
+        Ok(Rehearsal { count, first_rows, findings, fitting })
     }
 
     /// Returns the names of the columns, and rows as they look after SQLite's conversions.
@@ -137,11 +155,11 @@ impl RowFile {
         Ok(first_rows(&sqlite, "SELECT * FROM t")?)
     }
 
-    /// Sends the rows after the `skipped` first ones. A batch ends with each `part_rows` rows.
+    /// Sends the rows after the `skipped` first ones. A part has `part_rows` rows.
     pub(super) fn send(
         &self,
         skipped: u64,
-        part_rows: u64,
+        part_rows: Option<u64>,
         sender: &mpsc::Sender<Batch>,
     ) -> Result<Vec<Finding>> {
         let send = |batch: &mut Batch| {
@@ -154,7 +172,11 @@ impl RowFile {
         let mut batch = Batch::default();
         let mut to_skip = skipped;
         let mut in_part = 0;
+        let mut hasher = RowHasher::default();
         let findings = self.read("inserting", &mut |line, row| {
+            if part_rows.is_some() {
+                hasher.add(&self.plan.columns, row);
+            }
             if to_skip > 0 {
                 to_skip -= 1;
                 return Ok(());
@@ -173,8 +195,9 @@ impl RowFile {
             batch.values.append(row);
 
             in_part += 1;
-            if in_part == part_rows {
+            if Some(in_part) == part_rows {
                 in_part = 0;
+                batch.end = Some(hasher.bookmark());
                 send(&mut batch)?;
             }
             Ok(())

@@ -19,6 +19,8 @@ use quire_admin::data::Functions;
 use quire_base::limits::IMPORT_PIECE_BYTES;
 use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
 
+use crate::files::input::beside;
+
 pub(super) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
     /// releases all locks of this process on that file.
@@ -44,15 +46,16 @@ impl Source {
         read.with_context(|| format!("cannot read {name}"))?;
         let header = FileHeader::read(&header, rusqlite::version())
             .map_err(|why| anyhow!("{name} {why}"))?;
+        // An absolute path is never taken for a URI, and the `-wal` of a link is at its target.
+        let path = path.canonicalize().with_context(|| format!("cannot read {name}"))?;
+        let journal = beside(&path, "-journal");
         let failed = |error: rusqlite::Error| match error.sqlite_error_code() {
-            Some(ErrorCode::ReadOnly) if Path::new(&format!("{name}-journal")).exists() => {
+            Some(ErrorCode::ReadOnly) if journal.exists() => {
                 anyhow!("{name} has an unfinished transaction: open it once with sqlite3")
             }
             Some(ErrorCode::DatabaseCorrupt) => anyhow!("{name} is damaged or cut short: {error}"),
             _ => anyhow!("SQLite cannot read {name}: {error}"),
         };
-        // An absolute path is never taken for a URI, and the `-wal` of a link is at its target.
-        let path = path.canonicalize().with_context(|| format!("cannot read {name}"))?;
         let lock = Connection::open_with_flags(&path, FLAGS).map_err(failed)?;
         functions(&lock).map_err(failed)?;
         if header.has_reserved_bytes {
@@ -60,10 +63,8 @@ impl Source {
             return Source::open(copy, name, &copy.with_added_extension("2"), functions);
         }
         lock.execute_batch("BEGIN; SELECT count(*) FROM sqlite_schema").map_err(failed)?;
-        let mut wal = path.into_os_string();
-        wal.push("-wal");
         // While this transaction reads with an empty WAL, no other program can change the file.
-        if std::fs::metadata(wal).is_ok_and(|wal| wal.len() > 0) {
+        if std::fs::metadata(beside(&path, "-wal")).is_ok_and(|wal| wal.len() > 0) {
             let mut to = Connection::open(copy).map_err(failed)?;
             let step = Backup::new(&lock, &mut to).and_then(|all| all.step(-1)).map_err(failed)?;
             ensure!(step == StepResult::Done, "another program has locked {name}: try again");

@@ -1,0 +1,149 @@
+//! What a file has is stored as it reads, or a warning names it and `--strict` stores nothing.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+
+use super::doubts::{Doubt, check_all};
+use super::tables::{CLEAN, Desk, NEW, REAL, T};
+use super::{CLUSTER, refused, refused_at_last, run, state};
+
+/// A spreadsheet ends with empty rows. `--skip-last 3` counted other lines than the user, and
+/// dropped a row of data. A first row with empty fields was taken for a title.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_line_that_may_be_data_is_not_skipped_silently() -> Result<()> {
+    let sheet = "name,qty\ntea,1\nsalt,2\n,\nSource: office,\n,\n";
+    let doubts = [
+        Doubt::new(T, sheet, "skipped-data", "'tea',1").by("import --skip-last 3"),
+        Doubt::new(T, "name,qty\n,\ntea,1\nsalt,2\n", "skipped-data", "'salt',2")
+            .by("import --skip-first 1"),
+        Doubt::new(NEW, "ann,,\nbob,rome,x\ncarl,oslo,5\n", "title", "'carl','oslo',5")
+            .or("--no-header --type c3=TEXT", "'ann',NULL,NULL 'bob','rome','x' 'carl','oslo','5'"),
+    ];
+    check_all("lines", &doubts).await?;
+
+    let desk = Desk::new("notes").await?;
+    let left_out = "note: lines were left out (1, first in line 5: \"Source: office\")";
+    desk.check(T, "import --strict --skip-last 2", sheet, Ok((CLEAN, left_out))).await?;
+    let units = "name,qty\n,kg\ntea,1\nsalt,2\n";
+    desk.check(T, "import --strict --skip-first 1", units, Ok((CLEAN, "\"kg\""))).await
+}
+
+/// pandas writes the index of a frame as labels, and an API puts facts beside its rows. Both were
+/// stored nowhere.
+#[tokio::test(flavor = "multi_thread")]
+async fn labels_are_stored_and_other_keys_are_named() -> Result<()> {
+    let desk = Desk::new("labels").await?;
+    let frame = r#"{"qty":{"tea":1,"salt":2}}"#;
+    let transpose = "import --strict --transpose";
+    desk.check(NEW, transpose, frame, Ok((CLEAN, "t(index TEXT, qty INTEGER)"))).await?;
+    desk.check(T, transpose, frame, Err("--labels COLUMN")).await?;
+    desk.check(T, &format!("{transpose} --labels name"), frame, Ok((CLEAN, ""))).await?;
+    desk.check(NEW, transpose, r#"{"a":{"1":5,"0":6}}"#, Ok(("'1',5 '0',6", ""))).await?;
+
+    let cities = r#"{"data":[{"a":1}],"city":"Rome"} {"data":[{"a":2}],"city":"Oslo"}"#;
+    let rows_in = "import --strict --rows-in data";
+    Doubt::new(NEW, cities, "other-keys", "1 2").by("import --rows-in data").check(&desk).await?;
+    desk.check(NEW, &format!("{rows_in} --ignore city"), cities, Ok(("1 2", ""))).await?;
+    desk.check(NEW, rows_in, r#"{"data":[{"a":1}],"data":[{"a":2}]}"#, Ok(("1 2", ""))).await
+}
+
+/// October became 2024.1, a telephone number an integer, and a list a fraction.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_that_became_a_number_gets_a_warning() -> Result<()> {
+    let phones = "tel;p\n555 123 456;1,5\n";
+    let doubts = [
+        Doubt::new(NEW, "m\n2024.09\n2024.10\n", "same-number", "2024.09 2024.1")
+            .or("--type m=TEXT", "'2024.09' '2024.10'"),
+        Doubt::new(NEW, "m\n10.2020\n", "same-number", "10.202"),
+        Doubt::new(T, "name,qty\na,4.00638E+12\n", "shortened", "'a',4006380000000"),
+        Doubt::new(REAL, "name,qty\na,4.00638E+12\n", "shortened", "'a',4006380000000.0"),
+        Doubt::new(NEW, phones, "code", "555123456,1.5")
+            .by("import --decimal comma")
+            .or("--type tel=TEXT", "'555 123 456',1.5"),
+        Doubt::new(NEW, phones, "borrowed-mark", "555123456,1.5"),
+        Doubt::new(NEW, "id|tags\n1|3,4\n2|7\n", "decimal-comma", "1,3.4 2,7.0")
+            .or("--type tags=TEXT", "1,'3,4' 2,'7'"),
+    ];
+    check_all("texts", &doubts).await
+}
+
+/// Milliseconds gave the year 57971, and a form that fitted nothing was silent.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
+    let doubts = [
+        Doubt::new(NEW, "d\n1767225600000\n", "other-date", "'1767225600000'")
+            .by("import --date-format d=%s"),
+        Doubt::new(NEW, r#"{"d":1767225600000}"#, "other-date", "1767225600000")
+            .by("import --date-format d=%s"),
+        Doubt::new(NEW, "d\n1/2/202\n1/2/2026\n", "other-date", "'1/2/202' '2026-02-01'")
+            .by("import --date-format %d/%m/%Y"),
+        Doubt::new(NEW, "d\nMon_01/02/2026\n", "unused-form", "'Mon_01/02/2026'")
+            .by("import --date-format %a_%d/%m/%Y"),
+    ];
+    check_all("forms", &doubts).await
+}
+
+/// The dump of a damaged database ended with ROLLBACK, and lost a table under `--strict`. Others
+/// stored NULL for a parameter, and rounded MySQL's decimals.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dump_loses_nothing_silently() -> Result<()> {
+    const START: &str = "CREATE TABLE t(b BLOB, d DECIMAL(30, 10), u UUID, s TEXT);\n";
+    let cluster = CLUSTER.get().await?;
+    let path = cluster.scratch("losing.sql");
+    let import = |option| cluster.quire(&["import", "--replace", option, "losing", &path]);
+    fs::write(&path, START)?;
+    run(&cluster, &["import", "losing", &path])?;
+    let before = state(&cluster, "losing").await?;
+
+    for (sql, words) in [
+        ("BEGIN; CREATE TABLE u(a);\nROLLBACK; -- due to errors", "the ROLLBACK in line 3"),
+        ("INSERT INTO t(s) VALUES(:x);", "line 2: the parameter :x has no value"),
+        ("UPDATE t SET s = ?;", "the parameter ? has no value"),
+    ] {
+        fs::write(&path, format!("{START}{sql}"))?;
+        refused(&import("--no-check")?, words)?;
+    }
+    for (sql, kind) in [
+        ("SAVEPOINT a; CREATE TABLE u(a); ROLLBACK TO a; RELEASE a;", "rollback"),
+        ("/****** CORRUPTION ERROR *******/", "damaged"),
+        ("/*!50001 CREATE VIEW v AS SELECT 1 */;", "mysql-comment"),
+        ("CREATE TEMP TABLE u(a);", "temporary"),
+        ("INSERT INTO t(b) VALUES(0x4865);", "hex-number"),
+        ("INSERT INTO t VALUES(NULL, 12345678901234567.1234567891, NULL, NULL);", "lost-digits"),
+        ("INSERT INTO t(s, d) VALUES('a,b', '12345678901234567.12');", "lost-digits"),
+        ("INSERT INTO t(s) VALUES(00501);", "lost-digits"),
+        ("INSERT INTO t(s) VALUES(1.10);", "lost-digits"),
+        ("INSERT INTO t(u) VALUES('a'), ('12e3');", "code"),
+    ] {
+        fs::write(&path, format!("{START}{sql}"))?;
+        let output = import("--strict")?;
+        refused_at_last(&output, "--strict allows no warning")?;
+        let said = String::from_utf8_lossy(&output.stderr);
+        ensure!(said.contains(&format!("--accept {kind}\n")), "{sql}: {said}");
+    }
+    assert_eq!(state(&cluster, "losing").await?, before);
+
+    let floats =
+        "INSERT INTO t(d, s) VALUES(0.10000000000000000555, '007'), (2.50, 7), (1e999, 0);";
+    fs::write(&path, format!("{START}{floats}"))?;
+    run(&cluster, &["import", "--replace", "--strict", "losing", &path])?;
+    Ok(())
+}
+
+/// `mysqldump --hex-blob` writes bytes as SQLite writes integers.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_blobs_of_mysql_stay_blobs() -> Result<()> {
+    const DUMP: &str = "-- MySQL dump 10.13
+        CREATE TABLE `t`(a blob, b varbinary(16), c bit(8), d text);
+        INSERT INTO `t` VALUES (0x48656C6C6F,0x00112233445566778899,0x05,0x41);";
+    let cluster = CLUSTER.get().await?;
+    let path = cluster.scratch("hex-blobs.sql");
+    fs::write(&path, DUMP)?;
+    run(&cluster, &["import", "--strict", "hex-blobs", &path])?;
+
+    let select = "SELECT concat_ws(' ', quote(a), quote(b), quote(c), quote(d)) FROM t";
+    let rows: Vec<String> = cluster.client()?.database("hex-blobs").query_as(select, ()).await?;
+    assert_eq!(rows, ["X'48656C6C6F' X'00112233445566778899' 5 'A'"]);
+    Ok(())
+}

@@ -1,0 +1,210 @@
+//! Remembers in the database how far an import in parts has got.
+//!
+//! *Invariant*: a bookmark changes in the transaction that stores its rows. So it is right however
+//! the command has ended, and an import goes on only at a bookmark that fits the file.
+
+use anyhow::{Result, anyhow, bail, ensure};
+
+use quire_client::{DriverError, Session, Value, params};
+
+use super::report::RunArgs;
+use super::table::Table;
+use crate::files::column::Column;
+use crate::files::remarks::{Finding, Remark};
+
+const DEFINITION: &str = "quire_imports(target TEXT NOT NULL COLLATE NOCASE, \
+                          stored INTEGER NOT NULL, checksum INTEGER NOT NULL, \
+                          PRIMARY KEY(target, stored, checksum)";
+
+/// Marks a table that an import has created. One that an operator has created stays.
+const TEMPORARY: &str = "/* dropped when it is empty */";
+
+const SCHEMA: &str = "SELECT sql FROM main.sqlite_schema WHERE name = 'quire_imports'";
+
+/// Most bookmarks of one table that are read.
+const BOOKMARKS_MAX: i64 = 1000;
+
+/// A place in a file: a number of first rows, and the checksum of their values.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Bookmark {
+    pub rows: u64,
+    checksum: u32,
+}
+
+/// Computes the bookmark after each row of a file.
+#[derive(Default)]
+pub(super) struct RowHasher {
+    rows: u64,
+    crc: flate2::Crc,
+    bytes: Vec<u8>,
+}
+
+impl RowHasher {
+    pub(super) fn add(&mut self, columns: &[Column], row: &[Value]) {
+        self.bytes.clear();
+        let mut put = |tag: u8, bytes: &[u8]| {
+            self.bytes.push(tag);
+            self.bytes.extend((bytes.len() as u64).to_le_bytes());
+            self.bytes.extend(bytes);
+        };
+
+        // A correction of a later row of JSON may add a key or a default. That must not change the
+        // checksum of this row, so NULL and the booleans before defaults are left out.
+        let values = row.iter().filter(|value| !matches!(value, Value::Boolean(_)));
+        for (column, value) in columns.iter().zip(values) {
+            match value {
+                Value::Integer(integer) => put(b'i', &integer.to_le_bytes()),
+                Value::Float(float) => put(b'f', &float.to_le_bytes()),
+                Value::Text(text) => put(b't', text.as_bytes()),
+                Value::Blob(blob) => put(b'b', blob),
+                _ => continue,
+            }
+            put(b'c', column.name.as_bytes());
+        }
+
+        self.bytes.push(b'\n');
+        self.crc.update(&self.bytes);
+        self.rows += 1;
+    }
+
+    pub(super) fn bookmark(&self) -> Bookmark {
+        Bookmark { rows: self.rows, checksum: self.crc.sum() }
+    }
+}
+
+/// The imports into one table that have not finished.
+#[derive(Default)]
+pub(super) struct Unfinished {
+    pub bookmarks: Vec<Bookmark>,
+    /// The bookmarks that this import removes, because their rows are gone or the user says so.
+    pub obsolete: Vec<Bookmark>,
+    /// Number of rows in the table, up to those of the largest bookmark.
+    table_rows: u64,
+}
+
+impl Unfinished {
+    pub(super) async fn read(session: &mut Session, table: &Table, run: RunArgs) -> Result<Self> {
+        const BOOKMARKS: &str = "SELECT stored, checksum FROM main.quire_imports WHERE target = ?
+            ORDER BY stored DESC LIMIT ?";
+        if session.query(SCHEMA, params![]).await?.rows.is_empty() {
+            return Ok(Unfinished::default());
+        }
+
+        let found: Vec<(i64, i64)> =
+            session.query_as(BOOKMARKS, params![&*table.name, BOOKMARKS_MAX]).await?;
+        let mut bookmarks = Vec::new();
+        for (rows, checksum) in found {
+            bookmarks.push(Bookmark { rows: rows.try_into()?, checksum: checksum.try_into()? });
+        }
+
+        let mut table_rows = 0;
+        if let Some(largest) = bookmarks.first()
+            && !table.columns.is_empty()
+        {
+            let rows = format!("SELECT 1 FROM {} LIMIT {}", table.quoted, largest.rows);
+            let count = format!("SELECT count(*) FROM ({rows})");
+            let counts: Vec<i64> = session.query_as(&count, params![]).await?;
+            table_rows = counts.first().map_or(0, |count| count.unsigned_abs());
+        }
+
+        // A trigger may have put the rows elsewhere.
+        let is_emptied = table_rows == 0 && !table.may_drop_rows;
+        if is_emptied || run.restart {
+            return Ok(Unfinished { obsolete: bookmarks, ..Unfinished::default() });
+        }
+        Ok(Unfinished { bookmarks, obsolete: Vec::new(), table_rows })
+    }
+
+    /// Returns the place at which the import begins, and perhaps a warning. Fails if rows would be
+    /// stored twice or left out. `fitting` has the bookmarks that the file's first rows match.
+    pub(super) fn start(
+        &self,
+        table: &Table,
+        resume: u64,
+        fitting: &[Bookmark],
+    ) -> Result<(Bookmark, Option<Finding>)> {
+        let name = &table.name;
+        if let Some(&start) = fitting.iter().find(|bookmark| bookmark.rows == resume) {
+            let has_lost_rows = self.table_rows < resume && !table.may_drop_rows;
+            let detail = format!("{} of {resume}", self.table_rows);
+            return Ok((start, has_lost_rows.then(|| Finding::new(Remark::MissingRows, &detail))));
+        }
+        if let Some(Bookmark { rows, .. }) = fitting.last() {
+            bail!(
+                "an unfinished import has stored the first {rows} rows of this file in {name}: go \
+                 on with --resume {rows}, or use --restart if you have deleted those rows"
+            );
+        }
+
+        match self.bookmarks.first() {
+            None if resume == 0 => Ok((Bookmark::default(), None)),
+            None => bail!(
+                "--resume {resume} finds no unfinished import into {name}: either it has stored \
+                 all its rows, or none are there, so count them before you import the file again"
+            ),
+            Some(Bookmark { rows, .. }) if resume == 0 => {
+                let finding = Finding::new(Remark::Unfinished, &format!("it stored {rows} rows"));
+                Ok((Bookmark::default(), Some(finding)))
+            }
+            Some(Bookmark { rows, .. }) => bail!(
+                "an unfinished import has stored {rows} rows in {name}, but the file now begins \
+                 with other values: go on with the same options and the same first rows, or put \
+                 the missing rows into a file of their own and import that with --restart"
+            ),
+        }
+    }
+}
+
+/// Records the first part of an import, in the open transaction.
+pub(super) async fn add(session: &mut Session, table: &Table, bookmark: Bookmark) -> Result<()> {
+    const INSERT: &str = "INSERT OR IGNORE INTO main.quire_imports VALUES(?, ?, ?)";
+    if session.query(SCHEMA, params![]).await?.rows.is_empty() {
+        let create = format!("CREATE TABLE main.{DEFINITION} {TEMPORARY})");
+        session.execute(&create, params![]).await.map_err(|error| match error {
+            DriverError::Sqlite { .. } => anyhow!(
+                "--commit-every cannot create the table for its progress ({error}): a user with \
+                 the role schema can run `CREATE TABLE {DEFINITION})`"
+            ),
+            error => error.into(),
+        })?;
+    }
+
+    let done = session.execute(INSERT, &key(table, bookmark)?[..]).await?;
+    ensure!(done.rows_affected == 1, "another import has just stored the same rows");
+    Ok(())
+}
+
+/// Removes a bookmark in the open transaction. Returns false if it is not there.
+pub(super) async fn remove(
+    session: &mut Session,
+    table: &Table,
+    bookmark: Bookmark,
+) -> Result<bool> {
+    const DELETE: &str =
+        "DELETE FROM main.quire_imports WHERE target = ? AND stored = ? AND checksum = ?";
+    if session.query(SCHEMA, params![]).await?.rows.is_empty() {
+        return Ok(false);
+    }
+    Ok(session.execute(DELETE, &key(table, bookmark)?[..]).await?.rows_affected == 1)
+}
+
+/// Drops the table of bookmarks in the open transaction, if no import needs it.
+pub(super) async fn tidy(session: &mut Session) -> Result<()> {
+    const ANY: &str = "SELECT 1 FROM main.quire_imports LIMIT 1";
+    let definitions: Vec<String> = session.query_as(SCHEMA, params![]).await?;
+    let is_temporary = definitions.iter().any(|sql| sql.contains(TEMPORARY));
+    if !is_temporary || !session.query(ANY, params![]).await?.rows.is_empty() {
+        return Ok(());
+    }
+
+    match session.execute("DROP TABLE main.quire_imports", params![]).await {
+        // This user may not drop tables. An empty one does no harm.
+        Err(DriverError::Sqlite { .. }) if session.in_transaction() => Ok(()),
+        done => Ok(done.map(drop)?),
+    }
+}
+
+fn key(table: &Table, bookmark: Bookmark) -> Result<[Value; 3]> {
+    let rows = Value::Integer(bookmark.rows.try_into()?);
+    Ok([table.name.as_str().into(), rows, Value::Integer(bookmark.checksum.into())])
+}

@@ -1,0 +1,232 @@
+//! Finds the values of a dump's INSERT that SQLite does not store as they read.
+//!
+//! Other databases have exact decimals, and types such as `ENUM` or `UUID` that keep a text.
+//! SQLite makes a float or an integer of those values. MySQL's `0x41` is bytes, SQLite's a number.
+
+use std::borrow::Cow;
+
+use anyhow::Result;
+use rusqlite::Connection;
+
+use quire_base::sql::lexer::{self, is_any};
+use quire_base::sql::{Piece, Verb};
+
+use crate::files::column::{Column, Kind};
+use crate::files::field;
+use crate::files::remarks::{Remark, Remarks};
+use crate::files::spelling::{self, Amount};
+
+pub(super) struct Literals {
+    is_mysql: bool,
+    /// The last INSERT up to its VALUES, and the columns that it fills.
+    head: String,
+    columns: Vec<Column>,
+    pub remarks: Remarks,
+}
+
+impl Literals {
+    pub(super) fn new(is_mysql: bool) -> Literals {
+        Literals { is_mysql, head: String::new(), columns: Vec::new(), remarks: Remarks::default() }
+    }
+
+    /// Remarks on the values of a statement. Returns the statement, with MySQL's bytes as blobs.
+    pub(super) fn read<'a>(
+        &mut self,
+        sqlite: &Connection,
+        piece: Piece<'a>,
+    ) -> Result<Cow<'a, str>> {
+        let text = piece.text;
+        if Verb::of(text) != Verb::Insert {
+            // The statement may change a table.
+            self.head.clear();
+            return Ok(text.into());
+        }
+        if !has_unusual_value(text) {
+            return Ok(text.into());
+        }
+
+        let mut tokens = lexer::tokens(text);
+        let Some(word) = tokens.find(|token| is_any(token, &["VALUES"])) else {
+            return Ok(text.into());
+        };
+        let head = &text[..lexer::offset(text, word)];
+        if head != self.head {
+            self.columns = columns_of(sqlite, head)?;
+            head.clone_into(&mut self.head);
+        }
+
+        let mut rewritten = String::new();
+        let mut copied = 0;
+        let mut line = piece.line;
+        let mut counted = 0;
+        each_value(text, tokens, &mut |at, value| {
+            let Some(column) = self.columns.get(at).filter(|_| is_unusual(value.as_bytes())) else {
+                return;
+            };
+            let start = lexer::offset(text, value);
+            line += text[counted..start].matches('\n').count();
+            counted = start;
+
+            let remark = match hexadecimal_digits(value) {
+                None => remark_on(value, column, self.is_mysql),
+                Some(_) if column.kind == Kind::Number || is_bit(column) => None,
+                Some(digits) if self.is_mysql => {
+                    rewritten.push_str(&text[copied..start]);
+                    rewritten.push_str(&bytes(digits, column));
+                    copied = start + value.len();
+                    None
+                }
+                Some(_) => Some(Remark::HexNumber),
+            };
+            if let Some(remark) = remark {
+                self.remarks.add(remark, None, line as u64, &format!("{value} in {}", column.name));
+            }
+        });
+        Ok(if copied == 0 { text.into() } else { (rewritten + &text[copied..]).into() })
+    }
+}
+
+/// A quick test that spares most statements the lexer. It may also say yes within a string.
+fn has_unusual_value(statement: &str) -> bool {
+    let bytes = statement.as_bytes();
+    (0..bytes.len()).any(|at| matches!(bytes[at], b'(' | b',') && is_unusual(&bytes[at + 1..]))
+}
+
+/// False when `text` begins with a value that each column stores as it reads: a word, a date, or a
+/// short number without spare zeros.
+fn is_unusual(text: &[u8]) -> bool {
+    let text = text.trim_ascii_start();
+    let text = text.strip_prefix(b"'").or(text.strip_prefix(b"\"")).unwrap_or(text);
+    let text = text.strip_prefix(b"-").unwrap_or(text);
+    let length = text.iter().take_while(|byte| byte.is_ascii_digit() || **byte == b'.').count();
+    let (digits, rest) = text.split_at(length);
+    match (digits, rest.first()) {
+        ([], next) => next == Some(&b'+'),
+        (_, Some(b'e' | b'E' | b'x' | b'X')) | ([b'0', b'0'..=b'9', ..], _) => true,
+        ([.., before, b'0'], _) if *before != b'.' && digits.contains(&b'.') => true,
+        _ => length > f64::DIGITS as usize,
+    }
+}
+
+/// Calls `visit` with the position and the text of each value in the rows after VALUES.
+fn each_value<'a>(
+    text: &'a str,
+    tokens: impl Iterator<Item = &'a str>,
+    visit: &mut dyn FnMut(usize, &'a str),
+) {
+    let mut depth = 0_usize;
+    let mut position = 0;
+    let mut start = None;
+    let mut end = 0;
+    for token in tokens {
+        match (depth, token) {
+            (0, "(") => {
+                depth = 1;
+                position = 0;
+            }
+            (0, ",") => {}
+            (0, _) => return,
+            (1, "," | ")") => {
+                if let Some(start) = start.take() {
+                    visit(position, &text[start..end]);
+                }
+                position += 1;
+                depth = usize::from(token == ",");
+            }
+            _ => {
+                depth = depth + usize::from(token == "(") - usize::from(token == ")");
+                let offset = lexer::offset(text, token);
+                start.get_or_insert(offset);
+                end = offset + token.len();
+            }
+        }
+    }
+}
+
+/// Returns the columns that `INSERT INTO t(a, b)` fills. If it has none, SQLite will refuse it.
+fn columns_of(sqlite: &Connection, head: &str) -> Result<Vec<Column>> {
+    let tokens: Vec<&str> = lexer::tokens(head).collect();
+    let (before, list) =
+        tokens.split_at(tokens.iter().position(|token| *token == "(").unwrap_or(tokens.len()));
+    let before = before.iter().take_while(|token| !is_any(token, &["AS"]));
+    let table = before.last().map(|token| lexer::unquote(token));
+
+    let mut query = sqlite.prepare("SELECT name, type FROM pragma_table_info(?)")?;
+    let all = query.query_map([table], |row| {
+        Ok(Column::new(&row.get::<_, String>(0)?, &row.get::<_, String>(1)?))
+    })?;
+    let all = all.collect::<rusqlite::Result<Vec<Column>>>()?;
+    if list.is_empty() {
+        return Ok(all);
+    }
+
+    let find = |token: &&str| {
+        let name = lexer::unquote(token);
+        let found = all.iter().find(|column| column.name.eq_ignore_ascii_case(&name));
+        found.cloned().unwrap_or_else(|| Column::new(&name, "INTEGER"))
+    };
+    Ok(list.iter().filter(|token| !["(", ",", ")"].contains(token)).map(find).collect())
+}
+
+fn hexadecimal_digits(value: &str) -> Option<&str> {
+    let digits = value.strip_prefix("0x").or(value.strip_prefix("0X"))?;
+    (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(digits)
+}
+
+/// MySQL writes the number in such a column like bytes.
+fn is_bit(column: &Column) -> bool {
+    lexer::tokens(&column.declared).next().is_some_and(|word| is_any(word, &["BIT"]))
+}
+
+/// Returns the SQL of SQLite for MySQL's `0x..`.
+fn bytes(digits: &str, column: &Column) -> String {
+    let zero = if digits.len().is_multiple_of(2) { "" } else { "0" };
+    if column.kind == Kind::Text {
+        format!("CAST(x'{zero}{digits}' AS TEXT)")
+    } else {
+        format!("x'{zero}{digits}'")
+    }
+}
+
+fn remark_on(value: &str, column: &Column, is_mysql: bool) -> Option<Remark> {
+    let is_string = value.starts_with(['\'', '"']);
+    let text = value.trim_matches(['\'', '"']);
+    if is_string && !matches!(column.kind, Kind::Number | Kind::Loose) {
+        return None;
+    }
+
+    let (number, remark) = field::number(text, column, None)?;
+    let float = match number.amount {
+        Amount::Float(float) => Some(float),
+        Amount::Integer(_) => None,
+    };
+    match remark {
+        Some(Remark::LostDigits) => {
+            let is_float = !is_mysql && float.is_some_and(|float| is_printed_float(text, float));
+            (!is_float).then_some(Remark::LostDigits)
+        }
+        Some(Remark::Code) if is_string => remark,
+        // SQLite reads a number first, and then writes its own text for it.
+        _ if column.kind == Kind::Text => {
+            let is_changed = text.ends_with('0') || text.len() > 16 || text.contains(['e', 'E']);
+            (float.is_some() && is_changed && !text.ends_with(".0")).then_some(Remark::LostDigits)
+        }
+        _ => None,
+    }
+}
+
+/// True when `text` is `float` as SQLite prints it: with up to 21 digits, of which the last ones
+/// may be wrong.
+fn is_printed_float(text: &str, float: f64) -> bool {
+    const PRINTED_MAX: usize = 21;
+    const RIGHT_DIGITS: usize = 18;
+    if float.is_infinite() {
+        return text.ends_with("e999") || text.ends_with("e+999");
+    }
+
+    let start = |digits: &str| format!("{digits:0<RIGHT_DIGITS$.RIGHT_DIGITS$}").parse::<u64>();
+    let printed = spelling::significant(text);
+    let exact = spelling::significant(&format!("{float:.PRINTED_MAX$e}"));
+    let is_near = matches!((start(&printed), start(&exact)), (Ok(a), Ok(b)) if a.abs_diff(b) <= 2);
+    text.contains('.') && printed.len() <= PRINTED_MAX && is_near
+}
