@@ -76,10 +76,14 @@ async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
             .by("import --date-format d=%s"),
         Doubt::new(NEW, r#"{"d":1767225600000}"#, "other-date", "1767225600000")
             .by("import --date-format d=%s"),
-        Doubt::new(NEW, "d\n1/2/202\n1/2/2026\n", "other-date", "'1/2/202' '2026-02-01'")
+        Doubt::new(NEW, "d\n1/2/202\n", "other-date", "'1/2/202'")
             .by("import --date-format %d/%m/%Y"),
-        Doubt::new(NEW, "d\nMon_01/02/2026\n", "unused-form", "'Mon_01/02/2026'")
+        Doubt::new(NEW, "d\nsoon\n1/2/2026\n", "other-date", "'soon' '2026-02-01'")
+            .by("import --date-format %d/%m/%Y"),
+        Doubt::new(NEW, "d\nMon_01/02/2026\n", "other-date", "'Mon_01/02/2026'")
             .by("import --date-format %a_%d/%m/%Y"),
+        Doubt::new(NEW, "d\n1_2_2026\n", "unused-form", "'1_2_2026'")
+            .by("import --date-format %d/%m/%Y"),
     ];
     check_all("forms", &doubts).await
 }
@@ -108,6 +112,11 @@ async fn a_dump_loses_nothing_silently() -> Result<()> {
         ("SAVEPOINT a; CREATE TABLE u(a); ROLLBACK TO a; RELEASE a;", "rollback"),
         ("/****** CORRUPTION ERROR *******/", "damaged"),
         ("/*!50001 CREATE VIEW v AS SELECT 1 */;", "mysql-comment"),
+        (
+            "INSERT INTO t(s) VALUES('a'); DROP TABLE IF EXISTS `T`; CREATE TABLE T(a);",
+            "overwritten",
+        ),
+        ("CREATE TABLE u(a ANY); INSERT INTO u VALUES('007');", "lost-digits"),
         ("CREATE TEMP TABLE u(a);", "temporary"),
         ("INSERT INTO t(b) VALUES(0x4865);", "hex-number"),
         ("INSERT INTO t VALUES(NULL, 12345678901234567.1234567891, NULL, NULL);", "lost-digits"),

@@ -17,15 +17,27 @@ pub(super) const SPREADSHEET: &str = "spreadsheet";
 /// Returns the date in `text`, if one of the user's forms for this column fits.
 #[inline]
 pub(super) fn read(text: &str, column: &Column, options: &Options) -> Option<(String, Remark)> {
-    let is_meant = |name: &String| name.eq_ignore_ascii_case(&column.name);
-    let forms = options.date_format.iter().filter(|(name, _)| name.as_ref().is_none_or(is_meant));
-    let mut dates = forms.filter_map(|(_, form)| by_form(text, form, options));
+    let mut dates = forms(column, options).filter_map(|form| by_form(text, form, options));
 
     let (date, remark) = dates.next()?;
     if remark != Remark::Zone && dates.any(|(other, _)| other != date) {
         return Some((date, Remark::TwoForms));
     }
     Some((date, remark))
+}
+
+/// Returns the user's forms for a column.
+#[inline]
+pub(super) fn forms<'a>(column: &Column, options: &'a Options) -> impl Iterator<Item = &'a str> {
+    let is_meant = move |name: &String| name.eq_ignore_ascii_case(&column.name);
+    let forms =
+        options.date_format.iter().filter(move |(name, _)| name.as_ref().is_none_or(is_meant));
+    forms.map(|(_, form)| form.as_str())
+}
+
+/// True when `text` has the parts of a form, even if they make no date.
+pub(super) fn has_parts(text: &str, form: &str) -> bool {
+    parse_with_zone(text, form).is_some()
 }
 
 fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)> {

@@ -10,6 +10,7 @@ use anyhow::{Result, bail};
 use quire_client::Value;
 
 use super::column::{Column, Kind};
+use super::dates;
 use super::plan::Options;
 use super::remarks::{Remark, Remarks, excerpt};
 use super::spelling::{self, Amount, Decimal, Plain};
@@ -214,8 +215,8 @@ impl Watch {
         }
         let has_marks = text.contains(|c: char| !c.is_ascii_alphanumeric() && !"+-".contains(c));
         let has_blanks = self.doubts_blanks && text.contains(char::is_whitespace);
-        if let Some(remark) = self.mark.filter(|_| has_marks).or(has_blanks.then_some(Remark::Code))
-        {
+        let doubt = self.mark.filter(|_| has_marks).or(has_blanks.then_some(Remark::Code));
+        if let Some(remark) = doubt {
             remarks.add(remark, Some(self.at), line, &format!("{text} as {}", number.amount));
         }
 
@@ -245,6 +246,7 @@ struct Dates {
     column: String,
     /// True when the user has said that this column has dates.
     is_named: bool,
+    forms: Vec<String>,
     accepts_zones: bool,
     accepts_misfits: bool,
     /// The first date of each shape that a form fits, and that none fits.
@@ -257,6 +259,7 @@ impl Dates {
         Dates {
             column: column.name.clone(),
             is_named: options.names_dates(&column.name),
+            forms: dates::forms(column, options).map(str::to_owned).collect(),
             accepts_zones: options.accept.contains(&Remark::Zone),
             accepts_misfits: options.accept.contains(&Remark::OtherDate),
             fitting: HashMap::new(),
@@ -274,7 +277,12 @@ impl Dates {
             );
         }
 
-        let is_unread = self.is_named && !text.is_empty() && !spelling::is_iso_date(text);
+        let is_meant =
+            || self.is_named || self.forms.iter().any(|form| dates::has_parts(text, form));
+        let is_unread = !remark.is_some_and(Remark::is_of_date)
+            && !text.is_empty()
+            && !spelling::is_iso_date(text)
+            && is_meant();
         let (examples, remark) = match remark {
             Some(kind) if kind.is_of_date() => (&mut self.fitting, remark),
             Some(Remark::NullWord) => return Ok(remark),

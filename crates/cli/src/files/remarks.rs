@@ -88,6 +88,7 @@ pub enum Remark {
 
     Rollback,
     Damaged,
+    Overwritten,
     MysqlComment,
     Temporary,
     HexNumber,
@@ -282,6 +283,10 @@ impl Remark {
             Remark::Damaged => (
                 "the dump says that its database was damaged, so rows are missing",
                 "sqlite3's `.recover` may find more of them",
+            ),
+            Remark::Overwritten => (
+                "DROP TABLE IF EXISTS removed rows that the dump had stored",
+                "to keep them, give one of the two tables another name",
             ),
             Remark::MysqlComment => (
                 "SQL in comments for MySQL, such as that of views, was not run",

@@ -17,6 +17,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use quire_admin::data::Functions;
 use quire_client::sql::{self, Piece, Verb, lexer};
 
+use super::contents::has_rows;
 use super::literals::Literals;
 use crate::files::dialects;
 use crate::files::plan::Options;
@@ -175,6 +176,10 @@ pub(super) fn load(
     let mut visit = |part: Part<'_>| match part {
         Part::Statement(piece) => {
             reading.check_rollback(piece, &mut remarks)?;
+            if let Some(table) = overwritten_table(&sqlite, piece.text) {
+                remarks.add(Remark::Overwritten, None, piece.line as u64, &table);
+            }
+
             let mut text = Cow::from(piece.text);
             if reading.options.escapes && text.contains('\\') {
                 text = dialects::decode_strings(piece.text)
@@ -214,6 +219,17 @@ pub(super) fn load(
     findings.extend(temporary_tables(&sqlite)?);
     sqlite.close().map_err(|(_, error)| error)?;
     Ok(findings)
+}
+
+/// Returns the table if `DROP TABLE IF EXISTS` removes rows. A dump begins each table so, and means
+/// that of an older database. Joined dumps, or MySQL's `T` and `t`, have one name twice.
+fn overwritten_table(sqlite: &Connection, statement: &str) -> Option<String> {
+    let mut tokens = lexer::tokens(statement);
+    for word in ["DROP", "TABLE", "IF", "EXISTS"] {
+        tokens.next().filter(|token| token.eq_ignore_ascii_case(word))?;
+    }
+    let table = lexer::unquote(tokens.take_while(|token| *token != ";").last()?);
+    has_rows(sqlite, &table)?.then_some(table)
 }
 
 /// Finds the comments that stand for something that the database will lack.

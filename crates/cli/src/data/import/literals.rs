@@ -145,13 +145,17 @@ fn each_value<'a>(
 
 /// Returns the columns that `INSERT INTO t(a, b)` fills. If it has none, SQLite will refuse it.
 fn columns_of(sqlite: &Connection, head: &str) -> Result<Vec<Column>> {
+    // Outside of a STRICT table, ANY is an unknown type: SQLite turns '007' into 7.
+    const COLUMNS: &str = "SELECT name, iif(upper(type) = 'ANY'
+        AND NOT (SELECT strict FROM pragma_table_list(?1)), 'UNKNOWN', type)
+        FROM pragma_table_info(?1)";
     let tokens: Vec<&str> = lexer::tokens(head).collect();
     let (before, list) =
         tokens.split_at(tokens.iter().position(|token| *token == "(").unwrap_or(tokens.len()));
     let before = before.iter().take_while(|token| !is_any(token, &["AS"]));
     let table = before.last().map(|token| lexer::unquote(token));
 
-    let mut query = sqlite.prepare("SELECT name, type FROM pragma_table_info(?)")?;
+    let mut query = sqlite.prepare(COLUMNS)?;
     let all = query.query_map([table], |row| {
         Ok(Column::new(&row.get::<_, String>(0)?, &row.get::<_, String>(1)?))
     })?;
