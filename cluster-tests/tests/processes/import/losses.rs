@@ -82,7 +82,7 @@ async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
             .by("import --date-format %d/%m/%Y"),
         Doubt::new(NEW, "d\nMon_01/02/2026\n", "other-date", "'Mon_01/02/2026'")
             .by("import --date-format %a_%d/%m/%Y"),
-        Doubt::new(NEW, "d\n1_2_2026\n", "unused-form", "'1_2_2026'")
+        Doubt::new(NEW, "d\n1:2:2026\n", "unused-form", "'1:2:2026'")
             .by("import --date-format %d/%m/%Y"),
     ];
     check_all("forms", &doubts).await
