@@ -155,7 +155,7 @@ impl Objects<'_> {
         Ok(())
     }
 
-    /// Remembers a key whose value is not stored.
+    /// Remembers a key that is not stored.
     fn remember(&mut self, line: u64, key: &str) {
         let is_same = |(_, other): &(u64, String)| other.trim().eq_ignore_ascii_case(key.trim());
         let has_room = self.other_keys.len() < OTHER_KEYS_MAX + self.options.ignore.len();

@@ -42,7 +42,7 @@ pub(super) fn last_lines(records: &mut Records<'_>, width_min: usize, remarks: &
             Ok(true) if record.is_empty() => continue,
             Ok(true) => {}
             Ok(false) => return,
-            // After a stray quote, nobody knows what the other lines are.
+            // After a stray quote, the other lines cannot be judged.
             Err(_) => return remarks.add(Remark::SkippedData, None, line, ""),
         }
 

@@ -45,7 +45,7 @@ struct Progress {
     committed: Bookmark,
     /// Number of rows that this command has stored.
     inserted: u64,
-    /// What a commit has whose answer is missing.
+    /// The rows of a commit that has no answer yet.
     in_doubt: Option<Extent>,
 }
 
