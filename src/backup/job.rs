@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use serde::{Deserialize, Serialize};
 
+use super::history::facts::is_imported;
 use crate::member::{Member, archives};
 use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseName, Freshness, limits};
@@ -179,6 +180,7 @@ impl Run {
             return Ok(None);
         }
         header.schedule = Some(self.schedule.clone());
+        header.is_imported = is_imported(member, snapshot.store().id()).await;
         header.cluster_name = crate::member::naming::name(member).await?;
         let (file, bytes) = archive::add_after(
             &self.archive,

@@ -228,10 +228,7 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
     assert_eq!(run(&cluster, &["archive", "status", "--mode", "jsonl"])?, "");
     let file = cluster.scratch("store.db");
     let alone = ["restore", "store", &archive, "--as-of", "latest", "--file", &file];
-    warned(
-        &quire(&[&alone[..], &NO_CLUSTER].concat(), &[])?,
-        "the archive of store ends with version",
-    )
+    refused(&quire(&[&alone[..], &NO_CLUSTER].concat(), &[])?, "was turned off after version 1")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -277,16 +274,11 @@ async fn an_archive_that_has_moved_does_not_pass_for_complete() -> Result<()> {
     let second = cluster.scratch("second");
     run(&cluster, &["archive", "off", "shop"])?;
     run(&cluster, &["archive", "on", "shop", &second])?;
-    for (place, name, is_behind) in [(&first, "a", true), (&second, "b", false)] {
-        let output =
-            cluster.quire(&["restore", "shop", place, "--as-of", "latest", "--into", name])?;
-        printed(&output)?;
-        assert_eq!(
-            warned(&output, "later commits may be missing").is_ok(),
-            is_behind,
-            "{output:?}"
-        );
-    }
+    refused(&cluster.quire(&["restore", "shop", &first, "--as-of", "latest"])?, "outdated")?;
+    let output =
+        cluster.quire(&["restore", "shop", &second, "--as-of", "latest", "--into", "b"])?;
+    printed(&output)?;
+    ensure!(warned(&output, "later commits may be missing").is_err(), "{output:?}");
     Ok(())
 }
 
@@ -340,7 +332,7 @@ async fn a_short_lived_database_reaches_its_archive() -> Result<()> {
     // The archive has that database too, so the last two dropped ones fit.
     let output = cluster.quire(&latest)?;
     refused(&output, "fits several histories")?;
-    ensure!(String::from_utf8_lossy(&output.stderr).contains("created empty"), "{output:?}");
+    ensure!(String::from_utf8_lossy(&output.stderr).contains("or an outage"), "{output:?}");
     Ok(())
 }
 
@@ -565,8 +557,9 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     refused(&new.quire(&all[..5])?, "give its private key")?;
     refused(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
     let restored = new.quire(&[&all[..], &[&key]].concat())?;
-    refused(&restored, "far: this place has no file of it. It was archived to")?;
-    ensure!(String::from_utf8_lossy(&restored.stderr).contains("the archive of books was off"));
+    refused(&restored, "books: its archive here was turned off")?;
+    let elsewhere = "far: this place has no file of it. It was archived to";
+    ensure!(String::from_utf8_lossy(&restored.stderr).contains(elsewhere));
 
     let as_user = |token: &str| {
         Http::plain(new.address(1)).with("authorization", &format!("Bearer {}", token.trim()))
@@ -574,7 +567,7 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     assert_eq!(Http::plain(new.address(1)).send("GET /db", "").await?.status, 401);
     assert_eq!(as_user(&token).rows("shop", "SELECT length(x) FROM t").await?, json!([[200_000]]));
     let mut http = as_user(&admin);
-    assert_eq!(http.ok("GET /db", "").await?["databases"], json!(["books", "nightly", "shop"]));
+    assert_eq!(http.ok("GET /db", "").await?["databases"], json!(["nightly", "shop"]));
     assert_eq!(http.ok("GET /encryption", "").await?["recipients"], json!([public.trim()]));
     assert_eq!(http.ok("GET /archives", "").await?["archives"][1]["keep_seconds"], 7 * 86_400);
     let has_run = |all: Value| all["schedules"][0]["succeeded_at"].as_u64();

@@ -3,8 +3,11 @@
 
 mod choices;
 mod clusters;
+mod forks;
 mod model;
+mod places;
 mod settings;
+mod stale;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -149,20 +152,30 @@ fn id_of(cluster: &Cluster) -> Result<String> {
 async fn settle(cluster: &Cluster) -> Result<()> {
     let mut http = http(cluster);
     let id = http.ok("GET /cluster", "").await?["cluster"].take();
+    let id = id.as_str().context("a cluster")?;
     let mut names = databases(cluster).await?;
     names.push("_quire".to_owned());
     names.sort();
 
-    let is_listed = |archive: &Value| {
-        let place = archive["destination"].as_str()?;
-        let file = fs::read(format!("{place}/_archive/{}-facts.json", id.as_str()?)).ok()?;
-        let facts: Value = serde_json::from_slice(&file).ok()?;
-        let living = facts["databases"].as_array()?.iter().filter(|it| it["until_ms"].is_null());
-        let mut listed: Vec<&str> = living.filter_map(|it| it["name"].as_str()).collect();
+    // Each copy of the cluster has a file of its own.
+    let is_listed = |archive: &Value, file: &Path| {
+        let facts: Value = serde_json::from_slice(&fs::read(file).ok()?).ok()?;
+        let mut living = facts["databases"].as_array()?.clone();
+        living.retain(|it| it["until_ms"].is_null());
+        let mut listed: Vec<&str> = living.iter().filter_map(|it| it["name"].as_str()).collect();
         listed.sort_unstable();
-        Some(listed == names)
+
+        let system = living.iter().find(|it| it["name"] == "_quire")?["id"].to_string();
+        let has_settings =
+            archive["database"] != "_quire" || facts["archived"][system] == archive["version"];
+        Some(facts["cluster"] == id && listed == names && has_settings)
     };
-    let is_settled = |it: &Value| it["lag_seconds"] == 0.0 && is_listed(it) == Some(true);
+    let is_settled = |archive: &Value| {
+        let root = Path::new(archive["destination"].as_str().unwrap_or_default()).join("_archive");
+        let mut names = file_names(&root).unwrap_or_default().into_iter();
+        archive["lag_seconds"] == 0.0
+            && names.any(|name| is_listed(archive, &root.join(name)) == Some(true))
+    };
     wait_for("the archives", async || {
         let all = http.ok("GET /archives", "").await?["archives"].take();
         let all = all.as_array().context("archives")?;

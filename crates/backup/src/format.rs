@@ -55,6 +55,10 @@ pub struct Header {
     /// Id of the database in that cluster. A database that replaces another has a higher one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_id: Option<u64>,
+    /// True when an import or a restore is known to have made the database.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_imported: bool,
     /// Name of the schedule that made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
@@ -105,6 +109,7 @@ impl Header {
             cluster: None,
             cluster_name: None,
             database_id: None,
+            is_imported: false,
             schedule: None,
             foreign_until: None,
         }

@@ -10,13 +10,14 @@ use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 
-use super::cursor::{Cursor, Moment, Pause, Stage, read_part};
+use super::cursor::{Cursor, Pause, Stage, name_before_next_change, read_part};
 use super::upkeep::Upkeep;
 use crate::backup::job::recipients;
 use crate::member::{ArchiveState, Parked, archives};
 use quire_backup::Place;
 use quire_backup::history::{Batch, Condition, Directory, End, Link, PageUse, Position, Run};
 use quire_backup::history::{Time, Writer};
+use quire_base::DatabaseName;
 use quire_store::pages::{Point, Snapshot};
 
 /// Time between two segments, and the pause after an error.
@@ -94,7 +95,7 @@ impl Archiver {
     }
 
     async fn follow(&self) -> Result<()> {
-        let Upkeep { member, archive, state, storage } = &self.files;
+        let Upkeep { member, archive, state, storage, tenure } = &self.files;
         state.send_modify(|state| state.tried = state.asked);
         let directory = self.files.checked_directory().await?;
         let mut gap = None;
@@ -109,8 +110,7 @@ impl Archiver {
                 Some(link) => link,
                 None => self.link_to(&listed, end.as_ref()).await?,
             };
-            let run =
-                Run::begin(&listed, link, self.files.now_ms(), member.env().random.next_u64());
+            let run = Run::begin(&listed, link, self.files.now_ms(), tenure.random);
             self.files.note_gaps(listed.gaps());
             state.send_modify(|state| state.version = None);
 
@@ -148,7 +148,11 @@ impl Archiver {
         }
         let has_damaged_end = end.is_none() && listed.has_segments();
         let has_lost_end = archives::has_started(member, archive, &self.files.cluster()?).await?;
-        if has_damaged_end || has_lost_end {
+        // The first backup comes late, so the commits from the time of the failure are not in it.
+        let has_commits =
+            member.catalog().by_id(archive.id).is_some_and(|it| it.applied().version > 0);
+        let is_late = has_commits && self.files.state.borrow().error.is_some();
+        if has_damaged_end || has_lost_end || is_late {
             Ok(Link::Gap(listed.last_run()))
         } else {
             Ok(Link::Follows(listed.last_run()))
@@ -189,10 +193,10 @@ impl Archiver {
 
     /// Begins a line with a backup. `None` if the database is gone.
     async fn begin(&self, run: &Run) -> Result<Option<Open>> {
-        let Upkeep { member, archive, state, storage } = &self.files;
+        let Upkeep { archive, state, storage, .. } = &self.files;
         state.send_modify(|state| state.has_backup = false);
         let turn = storage.wait_for_turn_to_back_up().await?;
-        let moment = Moment::now(member, archive.id).await?;
+        let moment = self.files.moment().await?;
         let cursor = Cursor::at(archive.id, &moment);
         let Some((snapshot, name)) = moment.database else { return Ok(None) };
 
@@ -372,7 +376,7 @@ impl Archiver {
         if marks {
             member.confirm_by_quorum().await?;
         }
-        let mut moment = Moment::now(member, archive.id).await?;
+        let mut moment = self.files.moment().await?;
         let mut database = None;
         let mut page_use = None;
         if let Some((snapshot, name)) = moment.database.take() {
@@ -381,7 +385,10 @@ impl Archiver {
                 page_use =
                     PageUse::read(point.page_count, &self.read_page_start(snapshot).await?.0);
             }
-            if is_at(&open.position, point) && moment.staged_from.is_none() {
+            // Only the log has the time of a rename. During a failure, one may have been undone.
+            let may_be_renamed =
+                name.as_str() != open.writer.database() || state.borrow().error.is_some();
+            if is_at(&open.position, point) && moment.staged_from.is_none() && !may_be_renamed {
                 open.cursor = Cursor::at(archive.id, &moment);
             }
             database = Some((point, name));
@@ -393,6 +400,19 @@ impl Archiver {
             match open.cursor.read(member, &mut batch, range, database.is_none()).await? {
                 Pause::Full => self.append(open, batch).await?,
                 Pause::Large(stage, time) => self.append_large(open, batch, stage, time).await?,
+                Pause::Renamed { from, name, time_ms } => {
+                    // The log also has the renames that were refused.
+                    let later = open.cursor.position()..moment.end;
+                    let next = name_before_next_change(member, archive.id, later).await?;
+                    let after = next.as_ref().or(database.as_ref().map(|(_, name)| name));
+                    if after == Some(&name) && from.as_str() == open.writer.database() {
+                        batch.pass_time(time_ms);
+                        self.append(open, batch).await?;
+                        self.rename(open, &name).await?;
+                    } else if !batch.is_empty() {
+                        self.append(open, batch).await?;
+                    }
+                }
                 Pause::End => break (batch, None),
                 Pause::Dropped(time) => break (batch, time),
             }
@@ -416,15 +436,21 @@ impl Archiver {
             return Ok(Some(if has_skipped { Ending::Gap } else { Ending::OtherHistory }));
         }
 
-        open.cursor.has_skipped = false;
+        open.cursor.note_whole();
         open.page_use = open.page_use.or(page_use);
         if is_renamed {
-            open.writer.rename(name.to_string());
-            let mut batch = open.next_batch();
-            batch.pass_time(asked_ms + 1);
-            self.append(open, batch).await?;
+            // The log had no time for this rename.
+            self.rename(open, &name).await?;
         }
         Ok(None)
+    }
+
+    /// Writes the first segment with a new name, which holds from the end of the last one.
+    async fn rename(&self, open: &mut Open, name: &DatabaseName) -> Result<()> {
+        open.writer.rename(name.to_string());
+        let mut batch = open.next_batch();
+        batch.pass_time(open.position.time.ms + 1);
+        self.append(open, batch).await
     }
 
     /// Ends the line of a database that was dropped or replaced at `dropped_ms`.

@@ -28,7 +28,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Moment {
     /// Index after that entry.
     pub end: u64,
-    term: u64,
+    pub term: u64,
     pub time_ms: u64,
     /// `None` after a drop.
     pub database: Option<(Snapshot, DatabaseName)>,
@@ -100,6 +100,34 @@ pub(super) async fn read_part(member: Arc<Member>, index: u64) -> Result<Bytes> 
     }
 }
 
+/// Returns the name that the first rename or drop of the database in `range` has found.
+pub(super) async fn name_before_next_change(
+    member: &Member,
+    database: DatabaseId,
+    mut range: Range<u64>,
+) -> Result<Option<DatabaseName>> {
+    while !range.is_empty() {
+        let entries = read_entries(member, range.clone()).await?;
+        let Some(last) = entries.last() else { break };
+        range.start = last.id.index + 1;
+
+        for entry in entries.iter().filter(|it| it.kind == EntryKind::Command) {
+            match decode(&entry.payload)? {
+                Decoded::Change(
+                    Change::Rename { id, from: name, .. } | Change::Drop { id, name },
+                ) if id == database => return Ok(Some(name)),
+                Decoded::Change(Change::Rename { replaces: Some(id), name, .. })
+                    if id == database =>
+                {
+                    return Ok(Some(name));
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(None)
+}
+
 /// A large delta.
 pub(super) struct Stage {
     pub header: DeltaHeader,
@@ -113,6 +141,12 @@ pub(super) enum Pause {
     Full,
     /// A large delta follows the batch, with this time.
     Large(Stage, Option<u64>),
+    /// A rename follows the batch. It may have been refused.
+    Renamed {
+        from: DatabaseName,
+        name: DatabaseName,
+        time_ms: u64,
+    },
     /// The database was dropped or replaced, at this time.
     Dropped(Option<u64>),
 }
@@ -134,12 +168,28 @@ pub(super) struct Cursor {
     pub renamed: Option<DatabaseName>,
     /// True after it has passed entries that no member has.
     pub has_skipped: bool,
+    /// True when those may have had commits of this database.
+    has_lost: bool,
 }
 
 impl Cursor {
     pub(super) fn new(id: DatabaseId, next: u64) -> Cursor {
-        let (unread, has_skipped) = (VecDeque::new(), false);
-        Cursor { id, next, unread, stamp: None, stage: None, renamed: None, has_skipped }
+        Cursor {
+            id,
+            next,
+            unread: VecDeque::new(),
+            stamp: None,
+            stage: None,
+            renamed: None,
+            has_skipped: false,
+            has_lost: false,
+        }
+    }
+
+    /// Notes that the archive has all commits so far, whatever was skipped.
+    pub(super) fn note_whole(&mut self) {
+        self.has_skipped = false;
+        self.has_lost = false;
     }
 
     /// A delta that has no stamp after `moment` was proposed no later than a stamp of that moment
@@ -154,6 +204,11 @@ impl Cursor {
         let ms = end.time_ms + STAMP_LEAD_MAX_MS;
         let stamp = Some(Stamp { term: end.term, index: end.index, ms });
         Cursor { stamp, ..Cursor::new(id, end.index) }
+    }
+
+    /// Returns the index of the next entry to read.
+    pub(super) fn position(&self) -> u64 {
+        self.next
     }
 
     /// Returns the index at which another cursor would have to begin.
@@ -180,7 +235,8 @@ impl Cursor {
                 if self.unread.is_empty() {
                     let first = member.log().state().purged.map_or(0, |it| it.index + 1);
                     let next = if self.next < needs { needs.min(first) } else { first };
-                    *self = Cursor { has_skipped: true, ..Cursor::new(self.id, next) };
+                    let has_lost = self.has_lost || next > needs;
+                    *self = Cursor { has_skipped: true, has_lost, ..Cursor::new(self.id, next) };
                 }
                 continue;
             };
@@ -225,8 +281,10 @@ impl Cursor {
             Decoded::Discard { database, id } if database == self.id => {
                 self.stage.take_if(|stage| stage.header.id == id);
             }
-            Decoded::Change(Change::Rename { id, name, .. }) if id == self.id => {
-                self.renamed = Some(name)
+            Decoded::Change(Change::Rename { id, from, name, .. }) if id == self.id => {
+                self.renamed = Some(name.clone());
+                let time = time.filter(|_| !self.has_lost);
+                return Ok(time.map(|time_ms| Pause::Renamed { from, name, time_ms }));
             }
             Decoded::Change(
                 Change::Drop { id, name } | Change::Rename { replaces: Some(id), name, .. },

@@ -1,10 +1,10 @@
 //! On the leader: keeps the cluster's facts in each place of its archives. They tell a restore the
-//! cluster's name, which databases it had, and which clusters it was recovered from.
+//! cluster's name, which databases it had, which are archived there, and who has led it.
 //!
 //! *Invariant*: the file is written only when a fact has changed, or a quarter of the shortest kept
 //! time has passed. So a bucket that removes files by their age spares it, and idleness costs little.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::forks::ForkWatch;
+use super::forks::{FORK, ForkWatch};
+use super::tenure::{Tenure, read_entry};
 use crate::member::archives::{self, Archive};
 use crate::member::{Failure, Member, naming};
 use crate::raft::command::{Decoded, decode};
@@ -26,41 +27,55 @@ use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::LogId;
 use quire_store::pages::Change;
 
-/// Pause after an error.
+/// Pause after an error, and the same for a place that the cluster has left.
 const RETRY: Duration = Duration::from_secs(1);
+const RETRY_AFTER_LEAVING: Duration = Duration::from_secs(10);
 
-/// Longest wait for a new name to reach the places, and the pause between two looks.
-const NAMING_MAX: Duration = Duration::from_secs(3);
-const NAMING_LOOK: Duration = Duration::from_millis(100);
+/// Shortest time between two files that differ only in the versions of the users' databases.
+const VERSIONS_EVERY: Duration = Duration::from_secs(5);
+
+/// Longest wait for a change to reach the places, and the pause between two looks.
+const WRITING_MAX: Duration = Duration::from_secs(3);
+const WRITING_LOOK: Duration = Duration::from_millis(50);
 
 /// What the task of one place must write.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 struct Wanted {
     facts: Facts,
-    renewal: Duration,
+    /// The shortest time that is kept there. `None` after the last archive was turned off.
+    keep_ms: Option<u64>,
     /// It grows when an archive is turned on, which may be in an emptied place.
     since: u64,
 }
 
+/// What the last write of a place has found.
+#[derive(Default)]
+struct Outcome {
+    error: Option<String>,
+    /// The last time at which another copy of the cluster wrote there, or 0.
+    rival_ms: u64,
+}
+
 struct Publisher {
     wanted: watch::Sender<Wanted>,
-    error: Arc<Mutex<Option<String>>>,
-    task: RemoteHandle<()>,
+    /// When the task last got work, and the versions that it got.
+    sent_at: Instant,
+    sent_versions: BTreeMap<DatabaseId, u64>,
+    outcome: Arc<Mutex<Outcome>>,
+    _task: RemoteHandle<()>,
 }
 
 /// What one leader has seen in its term.
 struct Term {
-    number: u64,
+    tenure: Tenure,
     facts: Facts,
     /// The state of the catalog and of the node's own database that `facts` has.
     catalog: Option<(Option<LogId>, usize)>,
     system_version: Option<u64>,
     /// The imports that were running at the last look.
     imports: Vec<DatabaseId>,
-    /// By destination.
+    /// By destination. That of a place that was left stays, until it has written that.
     publishers: BTreeMap<String, Publisher>,
-    /// Tasks that write their last change, after the archives of their place were turned off.
-    ending: Vec<RemoteHandle<()>>,
     forks: ForkWatch,
 }
 
@@ -76,7 +91,7 @@ impl Keeper {
         all: &[Archive],
         term: Option<u64>,
     ) {
-        self.0.take_if(|it| Some(it.number) != term);
+        self.0.take_if(|it| Some(it.tenure.term) != term);
         let Some((number, cluster)) = term.zip(cluster_name(member.network().cluster())) else {
             return;
         };
@@ -84,30 +99,51 @@ impl Keeper {
             return;
         }
 
+        let tenure = match self.tenure() {
+            Some(tenure) => tenure,
+            None => Tenure::begin(member, &cluster, number).await,
+        };
         let term = self.0.get_or_insert_with(|| Term {
-            number,
+            tenure,
             facts: Facts::new(&cluster),
             catalog: None,
             system_version: None,
             imports: Vec::new(),
             publishers: BTreeMap::new(),
-            ending: Vec::new(),
             forks: ForkWatch::start(member.clone(), cluster.clone()),
         });
         term.look_at_catalog(member).await;
         // After an error, as at the end of the term, the next call tries again.
         if term.look_at_settings(member).await.is_ok() {
-            term.publish(all);
+            term.publish(member, all).await;
         }
+    }
+
+    /// Returns `None` unless this member leads, and has had an archive since it began to.
+    pub(super) fn tenure(&self) -> Option<Tenure> {
+        self.0.as_ref().map(|it| it.tenure)
     }
 
     /// Returns `other`, which is the concern of the archivers, with that of a fork or of the facts.
     pub(super) fn concern(&self, other: Option<String>) -> Option<String> {
         let Some(term) = &self.0 else { return other };
-        let is_failing = term.publishers.values().any(|it| it.error.lock().is_some());
+        let mut is_failing = false;
+        let mut has_rival = false;
+        for publisher in term.publishers.values() {
+            let Some(keep_ms) = publisher.wanted.borrow().keep_ms else { continue };
+            let outcome = publisher.outcome.lock();
+            is_failing |= outcome.error.is_some();
+            has_rival |= outcome.rival_ms > term.facts.written_ms.saturating_sub(keep_ms);
+        }
+
+        let rival = format!(
+            "the archive of this cluster {FORK}, because two copies of it have written to one \
+             place: see `quire archive verify --all`, and turn off the archives of a copy that runs"
+        );
+        let fork = term.forks.concern().or(has_rival.then_some(rival));
         let failure = "the list of databases cannot be archived: see the leader's log";
         let other = other.or_else(|| is_failing.then(|| failure.to_owned()));
-        match (term.forks.concern(), other) {
+        match (fork, other) {
             (Some(fork), Some(other)) => Some(format!("{fork}; {other}")),
             (fork, other) => fork.or(other),
         }
@@ -165,56 +201,75 @@ impl Term {
         let earlier = clusters.windows(2).map(ancestor);
         self.facts.recovered_from =
             earlier.take_while(|it| it.cluster != self.facts.cluster).collect();
+        self.facts.leaders = self.tenure.note(member, &self.facts.cluster).await?;
         self.facts.name = naming::name(member).await?;
         self.system_version = version;
         Ok(())
     }
 
     /// Gives the facts to the task of each place.
-    fn publish(&mut self, all: &[Archive]) {
-        let mut places: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-        for archive in all {
-            let (keep_ms, since) = places.entry(&archive.destination).or_insert((u64::MAX, 0));
-            *keep_ms = archive.keep_ms.min(*keep_ms);
-            *since = archive.since.max(*since);
-        }
-
-        self.ending.retain_mut(|task| task.now_or_never().is_none());
-        for (destination, publisher) in std::mem::take(&mut self.publishers) {
-            if places.contains_key(destination.as_str()) {
-                self.publishers.insert(destination, publisher);
-            } else {
-                self.ending.push(publisher.task);
+    async fn publish(&mut self, member: &Member, all: &[Archive]) {
+        let states = member.archiving().states.lock().clone();
+        // The index is read last, so it covers all that the facts say. A member that has applied
+        // entries of its successor must not claim them.
+        let applied = member.core().applied_index().unwrap_or(0);
+        if self.facts.next_index != applied + 1 {
+            match read_entry(member, applied).await {
+                Some(entry) if entry.id.term > self.tenure.term => return,
+                Some(_) => self.facts.next_index = applied + 1,
+                None => {}
             }
         }
 
-        for (destination, (keep_ms, since)) in places {
-            let renewal = Duration::from_millis(keep_ms / 4).max(RETRY);
-            let wanted = || Wanted { facts: self.facts.clone(), renewal, since };
-            let Some(publisher) = self.publishers.get(destination) else {
-                let publisher = Publisher::start(destination.to_owned(), wanted());
-                self.publishers.insert(destination.to_owned(), publisher);
-                continue;
-            };
-            publisher.wanted.send_if_modified(|old| {
-                old.facts.written_ms = self.facts.written_ms;
-                let has_changed =
-                    old.facts != self.facts || (old.renewal, old.since) != (renewal, since);
-                if has_changed {
-                    *old = wanted();
+        let mut places: BTreeMap<String, Wanted> = BTreeMap::new();
+        let left = || Wanted { facts: self.facts.clone(), keep_ms: None, since: 0 };
+        for archive in all {
+            let wanted = places.entry(archive.destination.clone()).or_insert_with(left);
+            let state = states.get(&(archive.id, archive.destination.clone()));
+            wanted.add(archive, state.and_then(|it| it.borrow().version).unwrap_or(0));
+        }
+        // A place that was left gets one last file, which says so.
+        for (destination, publisher) in &self.publishers {
+            if publisher.wanted.borrow().keep_ms.is_some() {
+                places.entry(destination.clone()).or_insert_with(left);
+            }
+        }
+
+        let system = all.iter().find(|it| it.is_system()).map(|it| it.id);
+        for (destination, wanted) in places {
+            match self.publishers.get_mut(&destination) {
+                Some(publisher) => publisher.update(wanted, system),
+                None => {
+                    let publisher = Publisher::start(destination.clone(), wanted);
+                    self.publishers.insert(destination, publisher);
                 }
-                has_changed
-            });
+            }
         }
     }
 }
 
+impl Wanted {
+    /// Adds an archive that has reached `version`.
+    fn add(&mut self, archive: &Archive, version: u64) {
+        self.keep_ms = Some(archive.keep_ms.min(self.keep_ms.unwrap_or(u64::MAX)));
+        self.since = self.since.max(archive.since);
+        self.facts.archived.insert(archive.id, version);
+
+        let databases = &mut self.facts.databases;
+        if let Ok(at) = databases.binary_search_by_key(&archive.id, |it| it.id) {
+            databases[at].keep_ms = Some(archive.keep_ms);
+        }
+    }
+}
+
+/// True if the log says that an import or a restore has made the database.
+pub(crate) async fn is_imported(member: &Member, id: DatabaseId) -> bool {
+    origin_in_log(member, id).await == Some(Origin::Imported)
+}
+
 /// A database's id is the index of the entry that made it.
 async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<Origin> {
-    let log = member.log().clone();
-    let read = move || log.read(id, id + 1, quire_base::limits::LOG_READ_BYTES_MAX);
-    let entries = member.env().executor.blocking(read).await?.ok()?;
-    let entry = entries.first().filter(|it| it.id.index == id)?;
+    let entry = read_entry(member, id).await?;
     match decode(&entry.payload).ok()? {
         Decoded::Change(Change::Create { name: None, .. }) => Some(Origin::Imported),
         Decoded::Change(Change::Create { .. }) | Decoded::Create { .. } => Some(Origin::Created),
@@ -224,40 +279,106 @@ async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<Origin> {
 
 impl Publisher {
     fn start(destination: String, wanted: Wanted) -> Publisher {
+        let sent_versions = wanted.facts.archived.clone();
         let (wanted, changes) = watch::channel(wanted);
-        let error = Arc::new(Mutex::new(None));
-        let (work, task) = keep_written(destination, changes, error.clone()).remote_handle();
+        let outcome = Arc::new(Mutex::new(Outcome::default()));
+        let (work, _task) = keep_written(destination, changes, outcome.clone()).remote_handle();
         quire_base::spawn(work);
-        Publisher { wanted, error, task }
+        Publisher { wanted, sent_at: Instant::now(), sent_versions, outcome, _task }
+    }
+
+    /// Stores `new` for the next write, and starts that write if it is due. `system` is the id of
+    /// the node's own database.
+    fn update(&mut self, new: Wanted, system: Option<DatabaseId>) {
+        let versions = &new.facts.archived;
+        let has_new_settings =
+            system.is_some_and(|id| versions.get(&id) != self.sent_versions.get(&id));
+        let is_due = has_new_settings
+            || !versions.keys().eq(self.sent_versions.keys())
+            || (*versions != self.sent_versions && self.sent_at.elapsed() >= VERSIONS_EVERY);
+
+        let is_sent = self.wanted.send_if_modified(|old| {
+            // These change all the time, and are no reason to write.
+            old.facts.written_ms = new.facts.written_ms;
+            old.facts.next_index = new.facts.next_index;
+            old.facts.archived.clone_from(&new.facts.archived);
+            let has_changed = *old != new;
+            if has_changed {
+                old.clone_from(&new);
+            }
+            has_changed || is_due
+        });
+        if is_sent {
+            self.sent_at = Instant::now();
+            self.sent_versions = new.facts.archived;
+        }
     }
 }
 
-/// Ends when the sender of `changes` is gone, and its last value was tried.
 async fn keep_written(
     destination: String,
     mut changes: watch::Receiver<Wanted>,
-    last_error: Arc<Mutex<Option<String>>>,
+    outcome: Arc<Mutex<Outcome>>,
 ) {
     loop {
-        let Wanted { facts, renewal, .. } = changes.borrow_and_update().clone();
-        let error = write(&destination, facts).await.err().map(|error| format!("{error:#}"));
-        let pause = if error.is_some() { RETRY } else { renewal };
-        if error.is_some() && *last_error.lock() != error {
+        let Wanted { facts, keep_ms, .. } = changes.borrow_and_update().clone();
+        let written = write(&destination, facts).await;
+        let error = written.as_ref().err().map(|error| format!("{error:#}"));
+        if error.is_some() && outcome.lock().error != error {
             tracing::warn!(error, "cannot archive the list of databases");
         }
-        *last_error.lock() = error;
+        outcome.lock().error = error;
+        if let Ok(rivals) = &written {
+            outcome.lock().rival_ms = rivals.iter().map(|it| it.written_ms).max().unwrap_or(0);
+        }
 
+        let pause = match (keep_ms, written.is_ok()) {
+            (Some(keep_ms), true) => Duration::from_millis(keep_ms / 4).max(RETRY),
+            (Some(_), false) => RETRY,
+            (None, true) => Duration::MAX,
+            (None, false) => RETRY_AFTER_LEAVING,
+        };
         if let Ok(Err(_)) = tokio::time::timeout(pause, changes.changed()).await {
             return;
         }
     }
 }
 
-async fn write(destination: &str, facts: Facts) -> Result<()> {
+/// Returns the facts of the other copies of the cluster.
+async fn write(destination: &str, facts: Facts) -> Result<Vec<Facts>> {
     let place = Place::parse(destination).await?;
     // Nothing may go into a mount point without its storage.
     check_mark(&place).await?;
     facts.publish(&place).await
+}
+
+/// Waits briefly until this leader's facts in each place of `archives` satisfy `is_done`, which
+/// also gets the destination. Returns the destinations where they do not.
+pub(super) async fn wait_until_written(
+    member: &Member,
+    archives: &[Archive],
+    is_done: impl Fn(&str, &Facts) -> bool,
+) -> Vec<String> {
+    let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+    let destinations: BTreeSet<&String> = archives.iter().map(|it| &it.destination).collect();
+    let mut late = Vec::new();
+    for destination in destinations {
+        let written = async {
+            let place = Place::parse(destination).await?;
+            loop {
+                let token = naming::leaders(member, &cluster).await?.pop().map(|(_, it)| it.token);
+                let stored = Facts::read_all(&place, &cluster).await?;
+                if stored.iter().any(|it| Some(it.token()) == token && is_done(destination, it)) {
+                    return anyhow::Ok(());
+                }
+                tokio::time::sleep(WRITING_LOOK).await;
+            }
+        };
+        if !matches!(tokio::time::timeout(WRITING_MAX, written).await, Ok(Ok(()))) {
+            late.push(destination.clone());
+        }
+    }
+    late
 }
 
 /// On the leader: names the cluster. It waits briefly until the places of the archives know that.
@@ -272,25 +393,8 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
     }
     naming::set_name(member, name).await?;
 
-    let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
-    let mut destinations: Vec<String> =
-        archives::list(member).await?.into_iter().map(|it| it.destination).collect();
-    destinations.sort();
-    destinations.dedup();
-    let deadline = Instant::now() + NAMING_MAX;
-    for destination in &destinations {
-        let written = async {
-            let place = Place::parse(destination).await?;
-            while Facts::read(&place, &cluster)
-                .await?
-                .is_none_or(|it| it.name.as_deref() != Some(name))
-            {
-                tokio::time::sleep(NAMING_LOOK).await;
-            }
-            anyhow::Ok(())
-        };
-        // A place that fails gets the name later, and is a concern until then.
-        let _ = tokio::time::timeout_at(deadline, written).await;
-    }
+    // A place that fails gets the name later, and is a concern until then.
+    let all = archives::list(member).await?;
+    wait_until_written(member, &all, |_, facts| facts.name.as_deref() == Some(name)).await;
     Ok(())
 }

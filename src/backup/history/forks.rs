@@ -18,6 +18,9 @@ use quire_backup::Place;
 use quire_backup::history::{Directory, Line, directory_of};
 use quire_base::millis;
 
+/// The words of each concern about a fork.
+pub(super) const FORK: &str = "has a fork";
+
 const LOOK: Duration = Duration::from_secs(1);
 
 /// Time between two listings of an archive that changes. It grows with the number of files.
@@ -55,7 +58,7 @@ impl ForkWatch {
     pub(super) fn concern(&self) -> Option<String> {
         let database = self.forked.lock().clone()?;
         Some(format!(
-            "the archive of {database} has a fork, because two copies of this cluster have written \
+            "the archive of {database} {FORK}, because two copies of this cluster have written \
              to it: see `quire history {database}`, and turn off the archives of a copy that runs"
         ))
     }

@@ -7,6 +7,7 @@
 //! | `archiver` | writes the commits of one archive, and begins a new line after a gap |
 //! | `upkeep` | checks one archive, renews its files, and removes the expired ones |
 //! | `facts` | writes the cluster's name and its list of databases into each place |
+//! | `tenure` | the token that tells this leader's files from those of a copy of the cluster |
 //! | `forks` | notices a copy of the cluster that writes to the same archives |
 //! | `status` | lag, gaps and errors, for operators |
 //! | `watch` | each member's task: starts and wakes archivers, or asks the leader what they need of the log |
@@ -24,6 +25,7 @@ pub(crate) mod requests;
 pub(crate) mod settings;
 pub(crate) mod status;
 mod storage;
+mod tenure;
 mod upkeep;
 mod waiting;
 pub(crate) mod watch;

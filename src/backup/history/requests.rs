@@ -7,11 +7,12 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::sync::oneshot;
 
+use super::forks::FORK;
 use super::status::{self, Status};
 use super::waiting::{LOOK, flush_all, listed, named, refuse, state_of, while_leading};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive};
-use crate::member::{ArchiveState, Failure, Member};
+use crate::member::{ArchiveState, Concern, Failure, Member};
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{Directory, Line, REPLAYED_BYTES_MAX, Report};
@@ -111,7 +112,12 @@ pub(crate) async fn statuses(
     let rows: BTreeSet<_> = all.iter().map(|it| (it.id, &it.destination)).collect();
     let mut found = status::all(member);
     found.retain(|it| rows.contains(&(it.id, &it.destination)));
+    // A fork is of the whole cluster, so the archive of its users and settings shows it.
+    let fork = member.concerns().text(Concern::Archive).filter(|text| text.contains(FORK));
     for status in &mut found {
+        if fork.is_some() && status.database.starts_with('_') {
+            status.concern.clone_from(&fork);
+        }
         status.has_current_keys = status.keys.as_deref() == Some(keys.fingerprint());
     }
     Ok(found)

@@ -3,11 +3,12 @@
 //! *Invariant*: an archive begins only at a destination that the members share. A shorter kept time
 //! needs no write to the destination, because it is the cure for a full one.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::Serialize;
 
+use super::facts::wait_until_written;
 use super::waiting::{LOOK, flush_all, listed, named, refuse, running, while_leading};
 use super::watch::ANSWER_MAX;
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
@@ -16,7 +17,7 @@ use crate::member::{Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_backup::encryption::Recipients;
-use quire_backup::history::{Directory, directory_of, mark, spans};
+use quire_backup::history::{Directory, Facts, directory_of, mark, spans};
 use quire_backup::owner::cluster_name;
 use quire_backup::{Place, destination};
 use quire_base::{DatabaseId, DatabaseName, NodeId, limits, millis};
@@ -77,6 +78,24 @@ impl Setting {
     fn target(&self, kept_ms: Option<u64>) -> Target {
         let keep_ms = self.keep_ms.or(kept_ms).unwrap_or(KEEP_DEFAULT_MS);
         Target { destination: self.destination.clone(), keep_ms }
+    }
+
+    /// Returns the times that the archives at the destination kept last, by database. Without a
+    /// typed time, one that is turned on again must keep no less.
+    async fn earlier_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+        let mut times = BTreeMap::new();
+        if self.keep_ms.is_some() {
+            return Ok(times);
+        }
+        let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+        let read =
+            async { Facts::read_all(&Place::parse(&self.destination).await?, &cluster).await };
+        let stored = read.await.or_else(|error| refuse(format!("{error:#}")))?;
+        for known in stored.iter().flat_map(|it| &it.databases) {
+            let longest_ms = times.entry(known.id).or_insert(0);
+            *longest_ms = known.keep_ms.unwrap_or(0).max(*longest_ms);
+        }
+        Ok(times)
     }
 
     /// Returns the longest time that one of `archives` keeps, if this setting shortens it.
@@ -186,7 +205,10 @@ pub(crate) async fn turn_on(
 
     let rules = archives::rules(member).await?;
     let of_rule = rules.targets().find(|it| it.destination == setting.destination);
-    let target = setting.target(of_rule.map(|it| it.keep_ms));
+    let mut target = setting.target(of_rule.map(|it| it.keep_ms));
+    if let Some(earlier_ms) = setting.earlier_times(member).await?.get(&id) {
+        target.keep_ms = target.keep_ms.max(*earlier_ms);
+    }
     if wish.keeps_history
         && !is_on
         && let Some(age_ms) = setting.age_of_old_files(member, id, target.keep_ms).await?
@@ -246,7 +268,7 @@ pub(crate) async fn turn_all_on(
     let all = listed(member).await?;
     let setting = Setting::check(wish, &all).await?;
     let kept_ms = kept_for_all(&archives::rules(member).await?, &setting.destination)?;
-    let target = setting.target(kept_ms);
+    let mut target = setting.target(kept_ms);
 
     let shortened_ms = setting.shortened_ms(all.iter());
     if let Some(kept_ms) = shortened_ms.filter(|_| wish.keeps_history) {
@@ -257,7 +279,13 @@ pub(crate) async fn turn_all_on(
 
     // The history of the node's own database is as long as that of any other at its place.
     let system = member.catalog().by_name(&DatabaseName::system());
+    let earlier = setting.earlier_times(member).await?;
     let is_unused = all.iter().all(|it| it.destination != setting.destination);
+    if let Some(earlier_ms) = system.as_ref().and_then(|it| earlier.get(&it.id()))
+        && is_unused
+    {
+        target.keep_ms = target.keep_ms.max(*earlier_ms);
+    }
     if let Some(system) = system.as_ref().filter(|_| wish.keeps_history && is_unused)
         && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
     {
@@ -272,6 +300,15 @@ pub(crate) async fn turn_all_on(
     let exceptions = settings.rules.0.iter().filter(|(_, target)| target.is_none());
     edits.extend(exceptions.map(|(pattern, _)| Edit::RemoveRule { pattern: pattern.clone() }));
     edits.extend(except.iter().map(|it| Edit::PutRule { pattern: it.to_string(), target: None }));
+    // So are the archives that kept more than the rule will.
+    for (id, keep_ms) in earlier.into_iter().filter(|(_, keep_ms)| *keep_ms > target.keep_ms) {
+        let Some(name) = member.catalog().by_id(id).map(|it| it.name()) else { continue };
+        let is_on = settings.archives.iter().any(|it| it.id == id);
+        if !is_on && !name.is_hidden() && !except.contains(&name) {
+            let target = Target { keep_ms, ..target.clone() };
+            edits.push(Edit::Put { id, database: name.to_string(), target });
+        }
+    }
     edits.push(Edit::PutRule { pattern: ALL.to_owned(), target: Some(target.clone()) });
     if let Some(system) = system {
         edits.push(Edit::Put { id: system.id(), database: system.name().to_string(), target });
@@ -330,8 +367,8 @@ pub(crate) async fn turn_off(
     settings.edit(edits).await?;
     drop(settings);
 
-    wait_until_stopped(member, &ended).await;
-    Ok(flushed.err().map(|why| format!("the archive may lack the last commits: {why}")))
+    let lack = flushed.err().map(|why| format!("the archive may lack the last commits: {why}"));
+    Ok(finish_ending(member, &ended, lack).await)
 }
 
 /// Like [`turn_off`], for all archives and rules.
@@ -348,8 +385,27 @@ pub(crate) async fn turn_all_off(member: &Arc<Member>) -> Result<Option<String>,
     settings.edit(edits).await?;
     drop(settings);
 
-    wait_until_stopped(member, &ended).await;
-    Ok(flushed.err().map(|why| format!("an archive may lack the last commits: {why}")))
+    let lack = flushed.err().map(|why| format!("an archive may lack the last commits: {why}"));
+    Ok(finish_ending(member, &ended, lack).await)
+}
+
+/// Waits until the archives have stopped, and their places know that. Returns `lack` with a warning
+/// about each place that does not.
+async fn finish_ending(member: &Member, ended: &[Archive], lack: Option<String>) -> Option<String> {
+    wait_until_stopped(member, ended).await;
+    let is_noted = |destination: &str, facts: &Facts| {
+        let mut here = ended.iter().filter(|it| it.destination == destination);
+        here.all(|it| !facts.archived.contains_key(&it.id))
+    };
+
+    let mut warnings = Vec::from_iter(lack);
+    for place in wait_until_written(member, ended, is_noted).await {
+        warnings.push(format!(
+            "{place} cannot be told that the archive is off, so a restore from there may take its \
+             old data as current"
+        ));
+    }
+    (!warnings.is_empty()).then(|| warnings.join("; "))
 }
 
 /// The next `turn_on` must find no file that is newer than itself.
@@ -373,9 +429,10 @@ pub(crate) async fn encrypt(member: &Arc<Member>, keys: &[String]) -> Result<(),
         Some((id, CallError::Refused(_))) => {
             refuse(format!("node {id} runs an earlier version of quire: upgrade all members first"))
         }
-        Some((id, _)) => {
-            refuse(format!("node {id} does not answer, and may run an earlier version of quire"))
-        }
+        Some((id, _)) => refuse(format!(
+            "node {id} does not answer, and may run an earlier version of quire: start it, or \
+                 run `quire cluster remove {id}` first"
+        )),
         None => archives::set_recipients(member, keys).await,
     }
 }

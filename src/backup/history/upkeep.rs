@@ -7,18 +7,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use futures::StreamExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::cursor::Moment;
 use super::storage::Storage;
+use super::tenure::Tenure;
 use crate::backup::job::{header_of, pieces, recipients};
 use crate::member::archives::{self, Archive, Edit, Settings};
 use crate::member::{ArchiveState, Member};
 use quire_backup::Place;
-use quire_backup::history::{Condition, Directory, Run};
+use quire_backup::history::{Condition, Directory, Facts, Run};
 use quire_backup::history::{began_ms, check_storage, directory_of, renew_mark};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, millis};
@@ -52,6 +53,7 @@ pub(super) struct Upkeep {
     pub archive: Archive,
     pub state: Arc<watch::Sender<ArchiveState>>,
     pub storage: Arc<Storage>,
+    pub tenure: Tenure,
 }
 
 impl Upkeep {
@@ -66,6 +68,13 @@ impl Upkeep {
 
     pub(super) fn cluster(&self) -> Result<String> {
         cluster_name(self.member.network().cluster()).context("there is no cluster")
+    }
+
+    /// Returns the database as it is now. Fails once a later leader's entries are applied.
+    pub(super) async fn moment(&self) -> Result<Moment> {
+        let moment = Moment::now(&self.member, self.archive.id).await?;
+        ensure!(moment.term <= self.tenure.term, "this node no longer leads");
+        Ok(moment)
     }
 
     /// Returns the archive's directory. Fails for a place without its mark: commits that went there
@@ -189,7 +198,7 @@ impl Upkeep {
 
         if is_old || is_replay_long || backup_has_other_keys {
             let _turn = self.storage.wait_for_turn_to_back_up().await?;
-            let moment = Moment::now(&self.member, self.archive.id).await?;
+            let moment = self.moment().await?;
             let Some(database) = moment.database else { return Ok(()) };
             // A late file of a leader that was frozen and deposed would look like a fork.
             self.member.confirm_by_quorum().await?;
@@ -225,9 +234,18 @@ impl Upkeep {
     /// Removes the expired files. Returns those that are left.
     pub(super) async fn expire(&self) -> Result<Directory> {
         let directory = self.checked_directory().await?;
-        let left = Directory::expire(directory, self.now_ms(), self.archive.keep_ms).await?;
+        let left =
+            Directory::expire(directory, self.now_ms(), self.longest_keep_ms().await?).await?;
         self.note_gaps(left.gaps());
         Ok(left)
+    }
+
+    /// Returns the longest time that any copy of the cluster keeps. They share the older files.
+    async fn longest_keep_ms(&self) -> Result<u64> {
+        let all = Facts::read_all(self.storage.place().await?, &self.cluster()?).await?;
+        let rivals = all.iter().filter(|it| it.is_rival_of(self.tenure.token(), &all));
+        let times = rivals.filter_map(|it| it.database(self.archive.id)?.keep_ms);
+        Ok(times.fold(self.archive.keep_ms, u64::max))
     }
 
     /// `runs` are those that began after a gap.

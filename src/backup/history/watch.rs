@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::archiver::Archiver;
 use super::storage::Storage;
+use super::tenure::Tenure;
 use super::upkeep::Upkeep;
 use super::{facts, status};
 use crate::backup::job::recipients;
@@ -32,7 +33,7 @@ pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// An archiver ends when this is dropped.
 struct Running {
-    term: u64,
+    tenure: Tenure,
     keep_ms: u64,
     since: u64,
     storage: Arc<Storage>,
@@ -69,7 +70,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
         // A drop waits for its archiver, so the facts miss no archived database.
         facts.follow(&member, &all, term).await;
         if has_changed {
-            run_archivers(&member, &mut running, &all, &keys, term);
+            run_archivers(&member, &mut running, &all, &keys, facts.tenure());
         }
 
         match term {
@@ -92,17 +93,17 @@ fn run_archivers(
     running: &mut BTreeMap<ArchiveKey, Running>,
     all: &[Archive],
     keys: &str,
-    term: Option<u64>,
+    tenure: Option<Tenure>,
 ) {
     let wanted: BTreeMap<_, _> =
         all.iter().map(|it| ((it.id, it.destination.clone()), it)).collect();
     running.retain(|key, it| {
-        Some(it.term) == term
+        Some(it.tenure) == tenure
             && wanted.get(key).is_some_and(|row| (row.keep_ms, row.since) == (it.keep_ms, it.since))
     });
     let mut states = member.archiving().states.lock();
     states.retain(|key, _| running.contains_key(key));
-    let Some(term) = term else { return };
+    let Some(tenure) = tenure else { return };
 
     let mut storages: BTreeMap<String, Arc<Storage>> =
         running.iter().map(|((_, to), it)| (to.clone(), it.storage.clone())).collect();
@@ -135,11 +136,12 @@ fn run_archivers(
                 archive: archive.clone(),
                 state: state.clone(),
                 storage: storage.clone(),
+                tenure,
             };
             let (task, _task) = Archiver { files }.run().remote_handle();
             quire_base::spawn(task);
             let Archive { keep_ms, since, .. } = *archive;
-            Running { term, keep_ms, since, storage: storage.clone(), _task }
+            Running { tenure, keep_ms, since, storage: storage.clone(), _task }
         });
     }
 }

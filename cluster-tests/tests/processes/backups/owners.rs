@@ -138,7 +138,10 @@ async fn the_backup_of_a_dropped_database_is_not_passed_over() -> Result<()> {
     fails(&cluster, &["restore", "--replace", "shop", &to], &dropped)?;
     run(&cluster, &["restore", "--replace", "shop", &dropped])?;
     run(&cluster, &["backup", "shop", &to])?;
-    warned(&cluster.quire(&["restore", "--replace", "shop", &to])?, "two databases")?;
+    warned(
+        &cluster.quire(&["restore", "--replace", "shop", &to])?,
+        "an import or a restore has replaced",
+    )?;
     assert_eq!(integer(&cluster, "shop", N).await?, 2);
     Ok(())
 }

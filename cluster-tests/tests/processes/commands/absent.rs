@@ -167,3 +167,24 @@ async fn http_refuses_in_time_without_a_majority() -> Result<()> {
     }
     Ok(())
 }
+
+/// Two of three members are dead. The last leader keeps its title, but no command may present it as
+/// a leader, and a rehearsal of a restore must fail.
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_name_no_leader_without_a_quorum() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let backups = cluster.scratch("backups");
+    run(&cluster, &["sql", "shop", "CREATE TABLE t(a)"])?;
+    run(&cluster, &["backup", "shop", &backups])?;
+    let leader = cluster.wait_for_leader().await?;
+    for id in (1..=3).filter(|id| *id != leader) {
+        cluster.kill(id)?;
+    }
+
+    let server = cluster.address(leader);
+    let refuses = || says(&soon(server, "cluster leader --timeout 1s")?, 1, "no leader");
+    wait_for("the loss of the quorum", async || Ok(refuses().ok())).await?;
+    says(&soon(server, "cluster list --timeout 3s")?, 0, "No member leads")?;
+    let restore = format!("restore shop {backups} --replace --dry-run --timeout 1s");
+    says(&soon(server, &restore)?, 1, "would refuse")
+}

@@ -55,7 +55,7 @@ async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
     let all = format!("restore --all {place} --as-of latest --no-archives");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
-    run(&new, &format!("{all} {}", option(&said, "to version 4 ")?))?;
+    run(&new, &format!("{all} {}", option(&said, "shop at version 4")?))?;
     assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
     Ok(())
 }

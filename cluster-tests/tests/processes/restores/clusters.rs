@@ -102,3 +102,45 @@ async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
+
+/// `shop` is dropped by mistake, and the application creates it again. A restore of all databases
+/// must not take the empty one by itself.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_a_client_created_again_needs_a_line() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    run(&old, "database drop shop")?;
+    create(&old, "shop", [9]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest --no-archives --replace");
+    let said = says(&new, &all, 1, &["created it again", "nothing was changed"])?;
+    for (words, expected) in [("then it was dropped", &[1, 2][..]), ("it is open", &[9])] {
+        run(&new, &format!("{all} {}", option(&said, words)?))?;
+        assert_eq!(rows(&new, "shop").await?, expected);
+    }
+    Ok(())
+}
+
+/// A rehearsal must fail where the real restore would: for a token that is admin of one database
+/// only, a list of erasures that is missing, and a mistyped place.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_fails_like_the_restore() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let one = format!("restore shop {place} --as-of latest --replace");
+    let all = format!("restore --all {place} --as-of latest --replace");
+    let token = cluster.scratch("token");
+    run(&cluster, "user add job --role shop=admin")?;
+    fs::write(&token, run(&cluster, "user token job")?)?;
+    run(&cluster, "access on")?;
+
+    for flag in ["--dry-run", ""] {
+        says(&cluster, &format!("{one} --erasures {token}.none {flag}"), 1, &["cannot read"])?;
+        says(&cluster, &format!("{all} --write-to {place}x {flag}"), 1, &["wrote only to"])?;
+        let words = format!("{one} --token-file {token} {flag}");
+        let output = cluster.quire(&words.split_whitespace().collect::<Vec<_>>())?;
+        ensure!(output.status.code() == Some(1) && said(&output).contains("admin"), "{output:?}");
+    }
+    Ok(())
+}

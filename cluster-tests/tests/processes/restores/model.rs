@@ -168,6 +168,17 @@ impl World {
             theirs.push(row);
             self.existed.insert(theirs.clone());
         }
+        // The copy also changes the databases that the original leaves alone.
+        for other in NAMES.into_iter().filter(|it| *it != name) {
+            let Some(mut theirs) = self.living.get(other).cloned() else { continue };
+            if self.below(2) == 0 {
+                run(&copy, &format!("database drop {other}"))?;
+            } else {
+                theirs.push(self.new_row());
+                insert(&copy, other, theirs.last().copied()).await?;
+                self.existed.insert(theirs);
+            }
+        }
         self.has_fork = true;
         settle(&copy).await
     }
@@ -312,6 +323,28 @@ impl World {
         Ok(())
     }
 
+    /// Returns the flag for the copy of the cluster whose leader began last, which is the original.
+    fn choose_original(&self, all: &str, new: &Cluster) -> Result<String> {
+        let said = said(&quire(new, &format!("{all} --dry-run"))?);
+        let copies = options(&said).into_iter().filter(|(flag, _)| flag.contains("-copy-"));
+        let last = copies.max_by_key(|(_, what)| what.split_once("began at").map(|it| it.1));
+        Ok(last.filter(|_| !self.has_clock_stepped).map_or("", |it| it.0).to_owned())
+    }
+
+    /// Turns an archive off before a last write. No restore may then give the rows without it.
+    async fn check_stale(&mut self) -> Result<()> {
+        let Some(name) = self.living.keys().next().copied() else { return Ok(()) };
+        restart(&mut self.cluster).await?;
+        run(&self.cluster, &format!("archive off {name}"))?;
+        let row = self.new_row();
+        insert(&self.cluster, name, [row]).await?;
+        self.cluster.kill(1)?;
+
+        let restored = self.restore(name, "--as-of latest")?;
+        ensure!(restored.is_err(), "{name} lacks {row}: {restored:?}");
+        Ok(())
+    }
+
     async fn check_all(&self, new: &Cluster, as_of: &str, expected: &State) -> Result<()> {
         for name in databases(new).await? {
             new.client()?.drop_database(&name).await?;
@@ -319,12 +352,14 @@ impl World {
         let World { place, identity, .. } = self;
         let all =
             format!("restore --all {place} --as-of {as_of} --identity {identity} --no-archives");
-        let output = quire(new, &all)?;
+        let copy = if self.has_fork { self.choose_original(&all, new)? } else { String::new() };
+        let output = quire(new, &format!("{all} {copy}"))?;
         let said = said(&output);
         let back = databases(new).await?;
 
         if !output.status.success() {
-            ensure!(self.may_refuse(as_of), "--all at {as_of} is refused: {said}");
+            let is_reused = said.contains("created it again") && !self.reused.is_empty();
+            ensure!(self.may_refuse(as_of) || is_reused, "--all at {as_of} is refused: {said}");
             ensure!(CAUSES.iter().any(|cause| said.contains(cause)), "no cause: {said}");
         }
         if said.contains("nothing was changed") {
@@ -385,7 +420,7 @@ async fn run_history(seed: u64, steps: usize, log: &mut Vec<String>) -> Result<(
         }
         world.check_all(&new, as_of, state).await?;
     }
-    Ok(())
+    world.check_stale().await
 }
 
 #[tokio::test(flavor = "multi_thread")]

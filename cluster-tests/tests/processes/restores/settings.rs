@@ -126,3 +126,36 @@ async fn the_archive_of_all_databases_comes_back() -> Result<()> {
     ensure!(!status.contains("\nscratch,"), "{status}");
     Ok(())
 }
+
+/// A new cluster gets the lost one's users, and the operator removes one. The cluster has no user
+/// then, but a second restore must not take it for a new one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_restore_revives_no_user() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, "user add ann --role shop=write")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest --no-archives --replace");
+    says(&new, &all, 0, &["set the user ann"])?;
+    run(&new, "user remove ann")?;
+    says(&new, &all, 0, &["--with-users would set the user ann"])?;
+    ensure!(!run(&new, "user list")?.contains("ann"));
+    Ok(())
+}
+
+/// A schedule that kept one backup was removed. If it came back with an earlier time, it would
+/// delete the backups of the state that the restore replaces.
+#[tokio::test(flavor = "multi_thread")]
+async fn going_back_in_time_revives_no_schedule() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup schedule add shop {place} --every 1h --keep 1"))?;
+    let time = moment().await;
+    run(&cluster, &format!("backup schedule remove shop {place}"))?;
+
+    let all = format!("restore --all {place} --as-of {time} --replace");
+    says(&cluster, &all, 0, &["the schedule of shop", "stays off"])?;
+    assert_eq!(run(&cluster, "backup schedule list --mode jsonl")?, "");
+    Ok(())
+}

@@ -32,6 +32,9 @@ const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 /// Pause between two attempts of a membership change, or two polls of the member list.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// Start of the status of a member that hears no leader or, as the leader, no quorum.
+const NO_LEADER: &str = "no leader";
+
 /// The leader's answer if a handover was begun, and did not succeed.
 const TRANSFER_FAILED: &str = "leadership transfer failed";
 
@@ -200,7 +203,15 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             named.asked.api().call(Method::PUT, &path, body).await.map(drop)
         }
         ClusterCommand::Leader(asked) => {
-            let leader = asked.client()?.leader().await?;
+            let client = asked.client()?;
+            let leader = client.leader().await?;
+            // A leader that has lost its quorum keeps its title. A dqlite server has no status.
+            let trouble = client.status().await.map(|it| it.why.to_string()).unwrap_or_default();
+            ensure!(
+                !trouble.starts_with(NO_LEADER),
+                "node {} led last, but has {trouble}",
+                leader.id
+            );
             let text = format!("{} (node {})", leader.address, leader.id);
             asked.show(&[LeaderLine { id: leader.id, address: leader.address }], |_| text)
         }
@@ -481,7 +492,10 @@ impl MemberLine {
     async fn ask_member(&mut self, client: &Client) -> Result<(), DriverError> {
         let member = client.at(&self.address)?;
         self.describe(member.describe().await?);
-        self.trouble = Some(member.status().await?.wrong.to_string()).filter(|why| !why.is_empty());
+        let status = member.status().await?;
+        self.trouble = Some(status.wrong.to_string()).filter(|why| !why.is_empty());
+        // A leader that has lost its quorum keeps its title.
+        self.leader &= !status.why.to_string().starts_with(NO_LEADER);
         Ok(())
     }
 
@@ -529,6 +543,9 @@ fn table(lines: &[MemberLine]) -> String {
     }
     match lines.iter().filter(|line| line.role == Role::Voter.to_string()).count() {
         0 => text,
+        _ if lines.iter().all(|line| !line.leader) => {
+            format!("{text}\nNo member leads, so no write is acknowledged.")
+        }
         voters => format!("{text}\n{}", on_disks(voters / 2 + 1)),
     }
 }

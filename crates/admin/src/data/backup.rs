@@ -278,6 +278,12 @@ impl Copier<'_> {
         header.cluster.clone_from(cluster);
         header.cluster_name.clone_from(given_name);
         header.database_id = Some(digest.database);
+        if args.at.is_none() {
+            // Without an answer, a restore only asks more often which backup is meant.
+            let path = format!("/cluster/name?database_id={}", digest.database);
+            let answer = look_up(client, None, &path).await.unwrap_or_default();
+            header.is_imported = answer["is_imported"] == true;
+        }
         let progress = progress_bar(dump.bytes());
         let pieces =
             futures::stream::try_unfold((&mut dump, &progress), async |(dump, progress)| {

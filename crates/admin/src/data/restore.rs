@@ -11,7 +11,7 @@ mod past;
 
 use std::path::PathBuf;
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 
@@ -67,6 +67,9 @@ pub struct RestoreArgs {
     /// With --all and --as-of: encrypt for the archived cluster's keys instead of the present ones
     #[arg(long, requires_all = ["all", "as_of"])]
     with_keys: bool,
+    /// With --all and --as-of: also restore from archives that were off or lack their last files
+    #[arg(long, requires_all = ["all", "as_of"])]
+    allow_stale: bool,
     #[command(flatten)]
     which: Selection,
 }
@@ -109,6 +112,9 @@ impl Failures {
 }
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
+    if args.dry_run && args.file.is_none() {
+        unless_interrupted(check_may_import(args)).await?;
+    }
     if let Some((as_of, (name, place))) = args.past.as_of.zip(args.which.one()) {
         return Ok(past::restore_one(args, name, place, as_of).await?);
     }
@@ -123,6 +129,13 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
         None => restore_all(args, database, source).await?,
     }
     Ok(())
+}
+
+/// For a dry run: fails if the cluster would refuse an import. Like an import, this request needs a
+/// quorum, and the role admin on all databases.
+async fn check_may_import(args: &RestoreArgs) -> Result<()> {
+    let answer = args.cluster.api().get("/archives?database=_quire").await;
+    answer.map(drop).context("the cluster would refuse this restore")
 }
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
@@ -198,7 +211,13 @@ async fn check_free(
 }
 
 /// For a dry run: says what would become of the database `name`. `source` describes its content.
-async fn preview(client: &Client, name: &DatabaseName, source: &str) -> Result<()> {
+async fn preview(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    source: &str,
+) -> Result<()> {
+    Erasures::save(&args.cluster, name.as_str(), &args.repeat, args.replace).await?.discard();
     if client.databases().await?.iter().all(|it| it != name.as_str()) {
         say(format_args!("{name}: would be made from {source}"));
         return Ok(());
@@ -228,7 +247,7 @@ async fn restore(
         check_free(args, client, [name]).await?;
         unless_interrupted(reader.verify()).await?;
         let source = format!("version {version} of {taken}, {pages} pages, from {file}");
-        return preview(client, name, &source).await.map(|()| None);
+        return preview(args, client, name, &source).await.map(|()| None);
     }
 
     let erasures =

@@ -116,7 +116,7 @@ impl<'a> Choice<'a> {
         }
     }
 
-    fn last(line: &'a Line) -> Choice<'a> {
+    pub(super) fn last(line: &'a Line) -> Choice<'a> {
         let version = line.last_version();
         Choice {
             line,
@@ -452,6 +452,20 @@ fn check_only(
         AsOf::Version(_) => false,
     };
 
+    // The other copy has no line of its own for a database that it has not changed.
+    let disputed_from = line.disputed_from.filter(|first| choice.version >= *first);
+    if let Some(first) = disputed_from.filter(|_| wanted.lines.is_empty()) {
+        let why = format!(
+            "{as_of} fits only one side of a fork, because two copies of the cluster wrote here"
+        );
+        let mut options = vec![choice.option()];
+        if first > line.first_version() {
+            let flags = format!("--line {} --as-of {}", line.name, first - 1);
+            options.push((flags, "the last version that all copies have".to_owned()));
+        }
+        bail!(Unclear { why, options });
+    }
+
     let why = if is_foreign && !wanted.is_explicit() {
         format!("{as_of} fits only the archive of another cluster")
     } else if is_renamed {
@@ -460,6 +474,8 @@ fn check_only(
         format!(
             "the last database {database} has no archive here, only an earlier one of that name"
         )
+    } else if let Some(why) = line.why_stale().filter(|_| as_of == AsOf::Latest) {
+        format!("{as_of} fits only an outdated state of {database}, because {why}")
     } else {
         return Ok(());
     };

@@ -31,7 +31,8 @@ fn line_of(lines: &[Line], id: u64) -> Option<Line> {
     let with_run = lines.iter().filter(|line| line.pieces.iter().any(|it| run_of(it) == id));
     // After a fork, the other line has only the start of the run.
     let mut line = with_run.min_by_key(|line| line.pieces.iter().map(run_of).max())?.clone();
-    line.pieces.retain(|it| run_of(it) <= id);
+    // A file that was cut to nothing is as lost as a missing one.
+    line.pieces.retain(|it| run_of(it) <= id && it.file.bytes > 0);
     Some(line)
 }
 

@@ -65,6 +65,17 @@ pub(super) struct File {
     pub bytes: u64,
 }
 
+/// Leaves out the copies that other programs make beside a file, such as `…_shop-copy.log.zst`.
+/// They would pass for a rename. `files` are those of one run.
+fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
+    let key = |name: &Name| (name.kind, name.from, name.to, name.earliest_ms, name.latest_ms);
+    files.sort_by(|a, b| (key(&a.name), &a.name.database).cmp(&(key(&b.name), &b.name.database)));
+    files.dedup_by(|copy, original| {
+        let suffix = copy.name.database.strip_prefix(&original.name.database);
+        key(&copy.name) == key(&original.name) && suffix.is_some_and(|it| !it.is_empty())
+    });
+}
+
 /// A file of a line. Its versions above `to` belong to another line.
 #[derive(Clone)]
 pub(super) struct Piece {
@@ -97,6 +108,8 @@ pub struct Line {
     /// The end of `tip`, and the facts of its cluster. Only a survey of the place reads them.
     pub(super) end: Option<Position>,
     pub(super) facts: Option<Arc<Facts>>,
+    /// After a fork of the cluster: its first version that not all copies have.
+    pub(super) disputed_from: Option<u64>,
 }
 
 impl Line {
@@ -193,7 +206,7 @@ impl Directory {
 
     /// The result has no lines until [`Directory::find_lines`] has run.
     pub(super) async fn list_names(place: Place) -> Result<Directory> {
-        let mut runs = BTreeMap::<u64, Vec<_>>::new();
+        let mut runs = BTreeMap::<u64, Vec<Arc<File>>>::new();
         let mut clock_ms = None;
         let entries = place.list().await?;
         let times = entries.iter().filter_map(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
@@ -206,6 +219,7 @@ impl Directory {
                 clock_ms = entry.modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
             }
         }
+        runs.values_mut().for_each(remove_stray_copies);
 
         let name = place.to_string().rsplit('/').next().unwrap_or_default().to_owned();
         let clock_ms = clock_ms.map(millis);
@@ -218,6 +232,11 @@ impl Directory {
             clock_ms,
             newest_file_ms,
         })
+    }
+
+    /// Must come before [`Directory::find_lines`].
+    pub(super) fn retain_runs(&mut self, is_kept: impl Fn(u64) -> bool) {
+        self.runs.retain(|run, _| is_kept(*run));
     }
 
     /// Finds the runs that end a line. It reads a file only where the names leave a doubt.
@@ -348,6 +367,7 @@ impl Directory {
             is_forked: false,
             end: None,
             facts: None,
+            disputed_from: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! What a restore must know of a cluster, beyond the files of its archives: its name, the databases
-//! that it had, and the clusters that it was recovered from. The file needs no private key.
+//! that it had, and the clusters that it was recovered from. Each leader writes a file of its own,
+//! which needs no private key.
 //!
 //! *Invariant*: a database's time in the list is never shorter than its real one. So a restore may
 //! name too many missing databases, but not too few.
@@ -12,17 +13,21 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
 
+use super::copies::Leader;
 use super::directory::ROOT;
 use crate::place::{Place, PlaceError};
 
 const FORMAT: u32 = 1;
 
-/// The file's name is the cluster's, with this end.
-pub(super) const SUFFIX: &str = "-facts.json";
+/// The file's name is the cluster's and the leader's token, with this end.
+const SUFFIX: &str = "-facts.json";
 
 /// Dropped databases that stay in the list, and the limit of the file.
 const DROPPED_MAX: usize = 2000;
 const BYTES_MAX: u64 = 16 << 20;
+
+/// Reads of a file that keeps changing.
+const READS_MAX: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
@@ -32,7 +37,13 @@ pub struct Facts {
     pub name: Option<String>,
     /// The oldest first.
     pub recovered_from: Vec<Ancestor>,
+    /// The cluster's last leaders. The last one has written these facts.
+    pub leaders: Vec<Leader>,
     pub written_ms: u64,
+    /// The index after the last log entry that this leader had applied.
+    pub next_index: u64,
+    /// The archives that are on at this place, each with a version that it has reached.
+    pub archived: BTreeMap<DatabaseId, u64>,
     /// Ordered by id.
     pub databases: Vec<Known>,
 }
@@ -55,6 +66,8 @@ pub struct Known {
     pub since_ms: u64,
     /// The first time at which it was found dropped or replaced.
     pub until_ms: Option<u64>,
+    /// The time that its archive at this place keeps, or kept last.
+    pub keep_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +87,10 @@ impl Facts {
             cluster: cluster.to_owned(),
             name: None,
             recovered_from: Vec::new(),
+            leaders: Vec::new(),
             written_ms: 0,
+            next_index: 0,
+            archived: BTreeMap::new(),
             databases: Vec::new(),
         }
     }
@@ -105,19 +121,50 @@ impl Facts {
         let new = present.keys().copied().collect();
         let since_ms = self.written_ms.min(now_ms);
         for (id, name) in present {
-            self.databases.push(Known { id, name, origin: None, since_ms, until_ms: None });
+            let known = Known { id, name, origin: None, since_ms, until_ms: None, keep_ms: None };
+            self.databases.push(known);
         }
         self.written_ms = now_ms;
         self.tidy();
         new
     }
 
+    /// Removes what may have happened since `leader` began.
+    pub(super) fn forget_from(&mut self, leader: &Leader) {
+        self.databases.retain(|it| it.id < leader.first_index);
+        for known in &mut self.databases {
+            known.until_ms.take_if(|ms| *ms >= leader.since_ms);
+        }
+        self.archived.clear();
+        self.written_ms = 0;
+    }
+
+    /// Returns the part of `stored` that is also true of this copy of the cluster.
+    fn nearest_in(&self, stored: &[Facts]) -> Option<Facts> {
+        let last_shared =
+            |other: &Facts| self.leaders.iter().rposition(|it| other.has_leader(it.token));
+        let is_own = |other: &Facts| other.token() == self.token() || self.succeeds(other);
+        let nearest = stored.iter().max_by_key(|it| (last_shared(it), is_own(it)))?;
+        let mut facts = nearest.clone();
+        if !is_own(nearest) {
+            let token = self.leaders[last_shared(nearest)?].token;
+            for next in [self, nearest].into_iter().filter_map(|it| it.leader_after(token)) {
+                facts.forget_from(next);
+            }
+        }
+        Some(facts)
+    }
+
     /// Adds what an earlier leader has written. `self` is what the present one has seen.
     fn inherit(&mut self, stored: Facts) {
+        for (id, version) in &mut self.archived {
+            *version = stored.archived.get(id).copied().unwrap_or(0).max(*version);
+        }
         for known in &mut self.databases {
             match stored.database(known.id) {
                 Some(earlier) => {
                     known.origin = known.origin.or(earlier.origin);
+                    known.keep_ms = known.keep_ms.or(earlier.keep_ms);
                     known.since_ms = earlier.since_ms;
                 }
                 None if known.since_ms == 0 => {
@@ -147,46 +194,104 @@ impl Facts {
         });
     }
 
-    fn file(archive: &Place, cluster: &str) -> Place {
-        archive.join(ROOT).join(&format!("{cluster}{SUFFIX}"))
+    fn file_name(cluster: &str, token: u64) -> String {
+        format!("{cluster}-{token:05x}{SUFFIX}")
     }
 
-    /// Returns `None` if the place has no facts of this cluster.
-    pub fn read<'a>(archive: &'a Place, cluster: &'a str) -> BoxFuture<'a, Result<Option<Facts>>> {
+    /// Returns the cluster and the token in the name of a file of facts.
+    pub(super) fn parse_name(name: &str) -> Option<(&str, u64)> {
+        let (cluster, token) = name.strip_suffix(SUFFIX)?.split_once('-')?;
+        let token = u64::from_str_radix(token, 16).ok()?;
+        cluster.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some((cluster, token))
+    }
+
+    /// Returns `None` if the next leader has removed the file since the listing.
+    pub(super) async fn read_file(root: &Place, name: &str, bytes: u64) -> Result<Option<Facts>> {
         #[derive(Deserialize)]
         struct Format {
             format: u32,
         }
 
-        Box::pin(async move {
-            let file = Facts::file(archive, cluster);
-            let Some(bytes) = file.size().await? else { return Ok(None) };
-            let damaged = || format!("{file} is damaged");
+        let file = root.join(name);
+        let damaged = || format!("{file} is damaged");
+        let mut bytes = bytes;
+        let mut reads = 0;
+        let (json, format) = loop {
             ensure!(bytes <= BYTES_MAX, damaged());
-            let json = file.read(0..bytes).await?;
+            let read = async {
+                let json = file.read(0..bytes).await?;
+                let Format { format } = serde_json::from_slice(&json).with_context(damaged)?;
+                anyhow::Ok((json, format))
+            };
+            let error = match read.await {
+                Ok(read) => break read,
+                Err(error) => error,
+            };
 
-            let Format { format } = serde_json::from_slice(&json).with_context(damaged)?;
-            ensure!(format <= FORMAT, "{file} has format {format}, of a newer version of quire");
-            let facts: Facts = serde_json::from_slice(&json).with_context(damaged)?;
-            let is_ordered = facts.databases.is_sorted_by_key(|it| it.id);
-            ensure!(facts.cluster == cluster && is_ordered, damaged());
-            Ok(Some(facts))
-        })
+            // Its leader may have replaced it with a file of another size.
+            reads += 1;
+            match file.size().await? {
+                None => return Ok(None),
+                Some(size) if size != bytes && reads < READS_MAX => bytes = size,
+                Some(_) => return Err(error),
+            }
+        };
+
+        ensure!(format <= FORMAT, "{file} has format {format}, of a newer version of quire");
+        let facts: Facts = serde_json::from_slice(&json).with_context(damaged)?;
+        let is_ordered = facts.databases.is_sorted_by_key(|it| it.id);
+        ensure!(Facts::file_name(&facts.cluster, facts.token()) == name && is_ordered, damaged());
+        Ok(Some(facts))
     }
 
-    /// Writes the facts, with the databases that the place knows from earlier leaders.
-    pub fn publish(mut self, archive: &Place) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            match Facts::read(archive, &self.cluster).await {
-                Ok(Some(stored)) => self.inherit(stored),
-                Ok(None) => {}
+    /// Returns the facts of the cluster's leaders, and the tokens of the damaged files.
+    async fn read_with_damaged(archive: &Place, cluster: &str) -> Result<(Vec<Facts>, Vec<u64>)> {
+        let root = archive.join(ROOT);
+        let mut all = Vec::new();
+        let mut damaged = Vec::new();
+        for entry in root.list().await? {
+            let own = Facts::parse_name(&entry.name).filter(|(of, _)| *of == cluster);
+            let Some(((_, token), bytes)) = own.zip(entry.bytes) else { continue };
+            match Facts::read_file(&root, &entry.name, bytes).await {
+                Ok(facts) => all.extend(facts),
                 Err(error) if error.is::<PlaceError>() => return Err(error),
-                // A list without the dropped databases is better than a damaged one.
                 Err(error) => {
                     tracing::warn!(target: "quire::backup::history", %error, "an archive is damaged");
+                    damaged.push(token);
                 }
             }
-            Facts::file(archive, &self.cluster).put(serde_json::to_vec(&self)?).await
+        }
+        Ok((all, damaged))
+    }
+
+    /// Returns the readable facts that the leaders of `cluster` have left in the place.
+    pub fn read_all<'a>(archive: &'a Place, cluster: &'a str) -> BoxFuture<'a, Result<Vec<Facts>>> {
+        Box::pin(async move { Ok(Facts::read_with_damaged(archive, cluster).await?.0) })
+    }
+
+    /// Writes the facts, with the databases that the place knows from earlier leaders. Then it
+    /// removes the files of those leaders. Returns the facts of the other copies of the cluster.
+    pub fn publish(mut self, archive: &Place) -> BoxFuture<'_, Result<Vec<Facts>>> {
+        Box::pin(async move {
+            let (stored, mut damaged) = Facts::read_with_damaged(archive, &self.cluster).await?;
+            if let Some(nearest) = self.nearest_in(&stored) {
+                self.inherit(nearest);
+            }
+            let file = |token| archive.join(ROOT).join(&Facts::file_name(&self.cluster, token));
+            file(self.token()).put(serde_json::to_vec(&self)?).await?;
+
+            let (earlier, mut others): (Vec<Facts>, Vec<Facts>) =
+                stored.into_iter().partition(|it| self.succeeds(it));
+            damaged.retain(|token| self.leader_after(*token).is_some());
+            damaged.extend(earlier.iter().map(Facts::token));
+            for token in damaged {
+                // A file that stays, as in a bucket that forbids removals, misleads no reader.
+                let _ = file(token).remove().await;
+            }
+
+            // A deposed leader finds the file of its successor.
+            others.retain(|it| it.token() != self.token() && !it.succeeds(&self));
+            Ok(others)
         })
     }
 }

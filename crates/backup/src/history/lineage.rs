@@ -81,6 +81,32 @@ impl Line {
         self.known()?.origin
     }
 
+    /// True when its cluster has noted that the database is no longer archived at this place.
+    #[doc(hidden)]
+    pub fn is_off(&self) -> bool {
+        self.known().is_some() && self.noted_version().is_none()
+    }
+
+    fn noted_version(&self) -> Option<u64> {
+        self.facts.as_ref()?.archived.get(&self.id()).copied()
+    }
+
+    /// Returns why the end of this line is known not to be the last state of its database.
+    #[doc(hidden)]
+    pub fn why_stale(&self) -> Option<String> {
+        if self.is_dropped() || self.replaced_by.is_some() {
+            return None;
+        }
+        let end = format!("version {} at {}", self.last_version(), show_time(self.end_ms()));
+        if self.is_off() {
+            return Some(format!("its archive here was turned off after {end}"));
+        }
+        // The other side of a fork may have that version.
+        let noted =
+            self.noted_version().filter(|it| *it > self.last_version() && !self.is_forked)?;
+        Some(format!("a file is missing: its archive had version {noted}, but ends with {end}"))
+    }
+
     /// True when its cluster was recovered from `cluster`.
     #[doc(hidden)]
     pub fn descends_from(&self, cluster: &str) -> bool {
@@ -139,7 +165,7 @@ impl Line {
     #[doc(hidden)]
     pub fn describe(&self) -> String {
         let began = match (self.link, self.origin()) {
-            (Link::Gap(0), _) => "began after lost files, or on another copy of the cluster",
+            (Link::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",
             (Link::Gap(_), _) => "began after a gap",
             (Link::Follows(1..), _) => "began when the archive was turned on again",
             (Link::Continues(_), _) => "its start has expired or is lost",
@@ -151,9 +177,11 @@ impl Line {
             _ if self.is_dropped() => "then it was dropped or replaced",
             Some(Link::Gap(_)) => "then came a gap",
             Some(_) => "then the archive was turned off",
+            None if self.is_off() => "then the archive was turned off",
             None => "it is open",
         };
-        let fork = if self.is_fork() { ", one side of a fork" } else { "" };
+        let is_one_side = self.is_fork() || self.disputed_from.is_some();
+        let fork = if is_one_side { ", one side of a fork" } else { "" };
         let bytes: u64 = self.pieces.iter().map(|it| it.file.bytes).sum();
 
         format!(

@@ -11,6 +11,7 @@
 //! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
 //! | `forks` | tells a run that repeats commits from one with another history |
 //! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
+//! | `copies` | tells apart the copies of a cluster, after a fork |
 //! | `survey` | reads the lines and the facts of a whole place |
 //! | `lineage` | which line followed which, and what tells lines apart |
 //! | `writer` | adds files, and merges small ones |
@@ -26,6 +27,7 @@
 
 mod choice;
 mod condition;
+mod copies;
 mod details;
 mod directory;
 mod facts;
@@ -54,10 +56,11 @@ pub use writer::{Run, Writer};
 pub use {
     choice::{Unclear, Wanted, select},
     condition::{Condition, Witness, check_storage},
+    copies::Leader,
     details::{REPLAYED_BYTES_MAX, add_details},
     directory::renew_mark,
     facts::{Ancestor, Facts, Known, Origin},
-    plan::{Missing, Plan, plan},
+    plan::{Missing, Plan, Scope, plan},
     segment::PageUse,
     summary::{Notable, Report, report},
     survey::Survey,

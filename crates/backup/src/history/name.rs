@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use quire_base::DatabaseName;
+
 use crate::encryption::SUFFIX;
 
 /// Random bits of a run's id. The bits above them are the time at which it began.
@@ -54,6 +56,7 @@ impl Name {
         let (fields, kind) = plain.unwrap_or(text).strip_suffix(".zst")?.rsplit_once('.')?;
         let fields: Vec<&str> = fields.splitn(7, '_').collect();
         let [run, link, from, to, earliest, latest, database] = fields[..] else { return None };
+        DatabaseName::stored(database).ok()?;
         let before = u64::from_str_radix(link.get(1..)?, 16).ok()?;
         let link = match link.get(..1)? {
             "c" => Link::Continues(before),

@@ -4,6 +4,7 @@
 //! operator can say which cluster or fork is meant, there is no plan until that is said.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 
@@ -21,6 +22,18 @@ use crate::encryption::Identities;
 /// Names of databases that describe a cluster.
 const NAMES_MAX: usize = 5;
 
+/// What an operator has asked for.
+#[derive(Clone, Copy)]
+pub struct Scope<'a> {
+    pub as_of: AsOf,
+    /// The id or the name of a cluster.
+    pub from_cluster: Option<&'a str>,
+    /// Names of lines, or of a copy of the cluster.
+    pub lines: &'a [String],
+    /// True when an archive that is known to end too early may give its last version.
+    pub allows_stale: bool,
+}
+
 pub struct Plan<'a> {
     pub cluster: String,
     /// The cluster as lists show it.
@@ -37,6 +50,8 @@ pub struct Missing {
     pub id: DatabaseId,
     pub database: String,
     pub why: String,
+    /// True when its archive at this place was turned off. It may have gone on at another one.
+    pub is_off: bool,
 }
 
 /// What the lines of one database say about the wanted time.
@@ -52,12 +67,17 @@ enum Finding<'a> {
     Fork(Vec<&'a Line>),
 }
 
+/// Returns the cluster, if `word` is the name of a copy.
+fn cluster_of_copy(word: &str) -> Option<&str> {
+    word.split_once("-copy-").map(|(cluster, _)| cluster)
+}
+
 impl Survey {
     fn facts_of(&self, cluster: &str) -> Option<&Facts> {
         self.facts.get(cluster).map(|it| &**it)
     }
 
-    fn lines_in(&self, cluster: &str) -> Vec<&Line> {
+    pub(super) fn lines_in(&self, cluster: &str) -> Vec<&Line> {
         self.lines.iter().filter(|line| line.cluster() == cluster).collect()
     }
 
@@ -126,6 +146,35 @@ impl Survey {
             }
             _ => false,
         }
+    }
+
+    /// Returns the lines that the values of `--line` name.
+    fn asked_lines(&self, words: &[String]) -> Result<Vec<&Line>> {
+        let everything: Vec<&Line> = self.lines.iter().collect();
+        let mut asked = Vec::new();
+        for word in words.iter().filter(|it| cluster_of_copy(it).is_none()) {
+            let lines = named(&everything, word);
+            ensure!(!lines.is_empty(), "there is no line {word}: see `quire history`");
+            asked.extend(lines);
+        }
+        Ok(asked)
+    }
+
+    fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Line]) -> Result<String> {
+        let of_copy = scope.lines.iter().find_map(|word| cluster_of_copy(word));
+        let cluster = self.choose_cluster(scope.as_of, scope.from_cluster.or(of_copy), asked)?;
+        ensure!(of_copy.is_none_or(|it| it == cluster), "that copy is of another cluster");
+        Ok(cluster)
+    }
+
+    /// If the wanted cluster has a fork, returns the copy that is meant. A plan then needs the
+    /// survey of [`Survey::read_copy`].
+    pub fn copy_for(&self, scope: &Scope<'_>) -> Result<Option<Arc<Facts>>> {
+        let cluster = self.cluster_for(scope, &self.asked_lines(scope.lines)?)?;
+        let copy = self.choose_copy(&cluster, scope.lines)?;
+        let names_copy = scope.lines.iter().any(|word| cluster_of_copy(word).is_some());
+        ensure!(copy.is_some() || !names_copy, "the cluster has no fork here: leave out --line");
+        Ok(copy)
     }
 
     fn choose_cluster(&self, as_of: AsOf, asked: Option<&str>, lines: &[&Line]) -> Result<String> {
@@ -208,23 +257,16 @@ fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<(String, S
     lines.into_iter().map(|line| (format!("--line {}", line.name), line.describe())).collect()
 }
 
-/// Plans the restore of a whole cluster. `from_cluster` and `line_names` are what the operator has
-/// chosen.
+/// Plans the restore of a whole cluster.
 pub async fn plan<'a>(
     survey: &'a Survey,
-    as_of: AsOf,
-    from_cluster: Option<&str>,
-    line_names: &[String],
+    scope: &Scope<'_>,
     keys: &Identities,
 ) -> Result<Plan<'a>> {
-    let everything: Vec<&Line> = survey.lines.iter().collect();
-    let mut asked = Vec::new();
-    for name in line_names {
-        let lines = named(&everything, name);
-        ensure!(!lines.is_empty(), "there is no line {name}: see `quire history`");
-        asked.extend(lines);
-    }
-    let cluster = survey.choose_cluster(as_of, from_cluster, &asked)?;
+    let as_of = scope.as_of;
+    let asked = survey.asked_lines(scope.lines)?;
+    let cluster = survey.cluster_for(scope, &asked)?;
+    ensure!(!survey.copies.contains_key(&cluster), "the cluster has just forked: try again");
     ensure!(asked.iter().all(|it| it.cluster() == cluster), "the lines are of several clusters");
 
     // A named line stands for its database.
@@ -238,6 +280,20 @@ pub async fn plan<'a>(
     }
 
     let facts = survey.facts_of(&cluster);
+    let left = facts.filter(|it| it.archived.is_empty() && as_of == AsOf::Latest);
+    if let Some(left) = left.filter(|_| !scope.allows_stale) {
+        let why = format!(
+            "{} turned off its archives here at {}, so this place lacks all that came later. \
+             Restore from the place that it used then. This one has an outdated state",
+            show_cluster(&cluster, facts),
+            show_time(left.written_ms)
+        );
+        bail!(Unclear {
+            why,
+            options: vec![("--allow-stale".to_owned(), survey.describe_cluster(&cluster))]
+        });
+    }
+
     let mut plan = Plan {
         title: show_cluster(&cluster, facts),
         cluster,
@@ -252,7 +308,15 @@ pub async fn plan<'a>(
     for lines in databases.values() {
         let [.., newest] = lines[..] else { continue };
         match find(lines, &own, as_of, keys).await {
-            Finding::Target(choice) => choices.push(choice),
+            Finding::Target(choice) => {
+                choices.extend(plan.unless_stale(choice, scope, is_asked(newest)));
+            }
+            // An operator may want a database that was dropped by mistake.
+            Finding::Absent(_)
+                if as_of == AsOf::Latest && is_asked(newest) && !newest.is_fork() =>
+            {
+                choices.push(Choice::last(newest));
+            }
             Finding::Absent(why) => plan.absent.push((newest, why)),
             Finding::TooEarly => too_early.push((lines[0], newest)),
             Finding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
@@ -271,6 +335,15 @@ pub async fn plan<'a>(
             if has_forks { "two copies of the cluster wrote here" } else { "a clock was set back" };
         let why = format!(
             "{as_of} fits several histories, because {cause}. Give one line for each database"
+        );
+        bail!(Unclear { why, options });
+    }
+
+    let options = plan.find_created_again(as_of, is_asked);
+    if !options.is_empty() {
+        let why = format!(
+            "{as_of} fits several histories, because a database was dropped, and a client has \
+             created it again. Give one line for each such name"
         );
         bail!(Unclear { why, options });
     }
@@ -294,7 +367,67 @@ impl<'a> Plan<'a> {
     }
 
     fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
-        self.missing.push(Missing { id, database: database.to_owned(), why });
+        self.missing.push(Missing { id, database: database.to_owned(), why, is_off: false });
+    }
+
+    /// Returns `choice`, unless it is the end of a line that its database is known to have outlived.
+    fn unless_stale(
+        &mut self,
+        choice: Choice<'a>,
+        scope: &Scope<'_>,
+        is_asked: bool,
+    ) -> Option<Choice<'a>> {
+        let line = choice.line;
+        let is_end = scope.as_of == AsOf::Latest || choice.is_past_end;
+        let Some(known) = line.known().filter(|_| is_end && !line.is_dropped()) else {
+            return Some(choice);
+        };
+
+        let is_gone = known.until_ms.is_some_and(|until_ms| match scope.as_of {
+            AsOf::Time(ms) => until_ms <= ms,
+            AsOf::Latest | AsOf::Version(_) => true,
+        });
+        if is_gone && !is_asked {
+            self.absent.push((line, "was dropped or replaced after the end of its archive"));
+            return None;
+        }
+
+        // An application must not start on old rows that pass for current ones.
+        let Some(why) = line.why_stale().filter(|_| !scope.allows_stale) else {
+            return Some(choice);
+        };
+        self.missing.push(Missing {
+            id: known.id,
+            database: known.name.clone(),
+            why: format!("{why} (--allow-stale restores that version)"),
+            is_off: line.is_off(),
+        });
+        None
+    }
+
+    /// Returns the options for each name that a client has created after a drop. That database may
+    /// be empty, and the dropped one the one to restore.
+    fn find_created_again(
+        &self,
+        as_of: AsOf,
+        is_asked: impl Fn(&Line) -> bool,
+    ) -> Vec<(String, String)> {
+        let mut options = Vec::new();
+        for (name, Choice { line, .. }) in &self.targets {
+            // A rename was an operator's will, and so was an import.
+            let was_renamed = line.pieces.iter().any(|it| it.file.name.database != *name);
+            let is_by_client = line.origin() == Some(Origin::Created) && !was_renamed;
+            if as_of != AsOf::Latest || !is_by_client || is_asked(line) {
+                continue;
+            }
+
+            let mut rivals: Vec<&Line> = self.absent.iter().map(|(line, _)| *line).collect();
+            rivals.retain(|it| it.database() == *name && it.last_version() > 0);
+            if !rivals.is_empty() {
+                options.extend(fork_options(rivals.into_iter().chain([*line])));
+            }
+        }
+        options
     }
 
     /// Gives each name to one of the databases that claim it. Returns the options for the names

@@ -80,6 +80,7 @@ pub fn spans(line: &Line) -> Vec<Span> {
                 _ if line.is_dropped() => SpanEnd::Dropped,
                 Some(Link::Gap(_)) => SpanEnd::Gap,
                 Some(_) => SpanEnd::Off,
+                None if line.is_off() => SpanEnd::Off,
                 None => SpanEnd::Open,
             },
         });
@@ -154,6 +155,9 @@ pub fn report(lines: &[Line]) -> BoxFuture<'_, Result<Report>> {
             Report { spans: lines.iter().flat_map(spans).collect(), ..Report::default() };
         let mut pieces = Vec::new();
         for line in lines {
+            for backup in line.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
+                report.faults.push(format!("{} is cut short: it is empty", backup.file.place));
+            }
             pieces.extend(line.segments().map(|piece| (line.name.clone(), piece.clone())));
         }
 

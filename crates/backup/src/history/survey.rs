@@ -9,8 +9,9 @@ use anyhow::Result;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 
+use super::copies;
 use super::directory::{Directory, Line, REQUESTS_MAX, ROOT};
-use super::facts::{self, Facts};
+use super::facts::Facts;
 use super::segment::read_head;
 use crate::place::Place;
 
@@ -20,10 +21,22 @@ pub struct Survey {
     pub lines: Vec<Line>,
     /// By cluster. Quire 0.15 wrote none.
     pub facts: BTreeMap<String, Arc<Facts>>,
+    /// The last facts of each copy, for the clusters that have a fork.
+    pub copies: BTreeMap<String, Vec<Arc<Facts>>>,
     /// Why facts cannot be read, by cluster.
     pub unread_facts: BTreeMap<String, anyhow::Error>,
     /// Why a database's directory cannot be read, by its name.
     pub unread_directories: BTreeMap<String, anyhow::Error>,
+}
+
+/// One copy of a cluster with a fork, and all its copies.
+type View<'a> = (&'a Arc<Facts>, &'a [Arc<Facts>]);
+
+/// True for `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
+fn is_directory_name(name: &str) -> bool {
+    name.split_once('-').is_some_and(|(cluster, id)| {
+        cluster.bytes().all(|byte| byte.is_ascii_hexdigit()) && id.parse::<u64>().is_ok()
+    })
 }
 
 impl Survey {
@@ -32,57 +45,111 @@ impl Survey {
         archive: &'a Place,
         database: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Survey>> {
-        Box::pin(async move {
-            let root = archive.join(ROOT);
-            let mut survey = Survey::default();
-            let mut directories = Vec::new();
-            for entry in root.list().await? {
-                if entry.bytes.is_none() {
-                    directories.push(entry.name);
-                } else if let Some(cluster) = entry.name.strip_suffix(facts::SUFFIX) {
-                    survey.read_facts(archive, cluster).await;
-                }
-            }
-
-            let reads: Vec<_> =
-                directories.iter().map(|name| read_lines(root.join(name), database)).collect();
-            let found: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).collect().await;
-            for (name, lines) in directories.into_iter().zip(found) {
-                match lines {
-                    Ok(lines) => survey.lines.extend(lines),
-                    Err(error) => {
-                        survey.unread_directories.insert(name, error);
-                    }
-                }
-            }
-
-            for line in &mut survey.lines {
-                line.facts = survey.facts.get(line.cluster()).cloned();
-            }
-            // A database's id is a position in the log, which a recovered cluster continues.
-            survey.lines.sort_by_cached_key(|line| {
-                let recoveries = line.facts.as_ref().map_or(0, |it| it.recovered_from.len());
-                (recoveries, line.cluster().to_owned(), line.id(), line.run())
-            });
-            Ok(survey)
-        })
+        Box::pin(Survey::read_view(archive, database, None))
     }
 
-    async fn read_facts(&mut self, archive: &Place, cluster: &str) {
-        match Facts::read(archive, cluster).await {
-            Ok(Some(facts)) => {
-                self.facts.insert(cluster.to_owned(), Arc::new(facts));
+    /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
+    pub fn read_copy<'a>(
+        &'a self,
+        archive: &'a Place,
+        copy: &'a Arc<Facts>,
+    ) -> BoxFuture<'a, Result<Survey>> {
+        let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
+        Box::pin(Survey::read_view(archive, None, Some((copy, all))))
+    }
+
+    async fn read_view(
+        archive: &Place,
+        database: Option<&str>,
+        view: Option<View<'_>>,
+    ) -> Result<Survey> {
+        let root = archive.join(ROOT);
+        let mut survey = Survey::default();
+        let mut directories = Vec::new();
+        let mut stored: BTreeMap<String, Vec<Facts>> = BTreeMap::new();
+        for entry in root.list().await? {
+            let Some(bytes) = entry.bytes else {
+                directories.push(entry.name);
+                continue;
+            };
+            let Some((cluster, _)) = Facts::parse_name(&entry.name) else { continue };
+            match Facts::read_file(&root, &entry.name, bytes).await {
+                Ok(facts) => stored.entry(cluster.to_owned()).or_default().extend(facts),
+                Err(error) => {
+                    survey.unread_facts.insert(cluster.to_owned(), error);
+                }
             }
-            Ok(None) => {}
-            Err(error) => {
-                self.unread_facts.insert(cluster.to_owned(), error);
+        }
+
+        directories.retain(|name| is_directory_name(name));
+        let mut reads = Vec::new();
+        for name in &directories {
+            let view = view.filter(|(copy, _)| name.starts_with(&copy.cluster));
+            reads.push(read_lines(root.join(name), database, view));
+        }
+        let found: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).collect().await;
+        for (name, lines) in directories.into_iter().zip(found) {
+            match lines {
+                Ok(lines) => survey.lines.extend(lines),
+                Err(error) => {
+                    survey.unread_directories.insert(name, error);
+                }
             }
+        }
+
+        for (cluster, stored) in stored {
+            match view.filter(|(copy, _)| copy.cluster == cluster) {
+                Some((copy, all)) => {
+                    let is_own = |line: &Line| {
+                        copies::owners(line, all).iter().any(|it| Arc::ptr_eq(it, copy))
+                    };
+                    survey.lines.retain(|line| line.cluster() != cluster || is_own(line));
+                    copies::order_lines(&mut survey.lines, copy);
+                    survey.add_facts(cluster, vec![copy.clone()]);
+                }
+                None => {
+                    let found = copies::find(stored, &survey.lines_in(&cluster));
+                    survey.add_facts(cluster, found);
+                }
+            }
+        }
+
+        // A database's id is a position in the log, which a recovered cluster continues.
+        survey.lines.sort_by_cached_key(|line| {
+            let recoveries = line.facts.as_ref().map_or(0, |it| it.recovered_from.len());
+            (recoveries, line.cluster().to_owned(), line.id(), line.run())
+        });
+        Ok(survey)
+    }
+
+    /// Gives each line of `cluster` the facts of its copy.
+    fn add_facts(&mut self, cluster: String, all: Vec<Arc<Facts>>) {
+        let Some(newest) = all.last() else { return };
+        let has_fork = all.len() > 1;
+        for line in self.lines.iter_mut().filter(|it| it.cluster() == cluster) {
+            let owner = copies::owners(line, &all).pop().unwrap_or(newest);
+            line.facts = Some(owner.clone());
+            if has_fork {
+                line.disputed_from = copies::first_disputed(line, &all);
+            }
+        }
+
+        self.facts.insert(cluster.clone(), newest.clone());
+        if has_fork {
+            self.copies.insert(cluster, all);
         }
     }
 }
 
-async fn read_lines(directory: Place, database: Option<&str>) -> Result<Vec<Line>> {
+async fn read_lines(
+    directory: Place,
+    database: Option<&str>,
+    view: Option<View<'_>>,
+) -> Result<Vec<Line>> {
     let mut listed = Directory::list_names(directory).await?;
+    if let Some((copy, all)) = view {
+        listed.retain_runs(|run| !copies::is_foreign(run, copy, all));
+    }
     if database.is_some_and(|name| !listed.has_name(name)) {
         return Ok(Vec::new());
     }

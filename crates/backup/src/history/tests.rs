@@ -352,7 +352,7 @@ fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
 #[test]
 fn the_stored_facts_open_and_are_inherited() -> Result<()> {
     const CLUSTER: &str = "5c0e1a7b9d3f2468";
-    let name = format!("_archive/{CLUSTER}-facts.json");
+    let name = format!("_archive/{CLUSTER}-0a1b2-facts.json");
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/facts");
     let dir = tempfile::tempdir()?;
     std::fs::create_dir(dir.path().join("_archive"))?;
@@ -360,14 +360,18 @@ fn the_stored_facts_open_and_are_inherited() -> Result<()> {
     let place = Place::Local(dir.path().into());
 
     runtime().block_on(async {
-        let stored = Facts::read(&place, CLUSTER).await?.unwrap();
+        let stored = Facts::read_all(&place, CLUSTER).await?.remove(0);
         assert_eq!(stored.name.as_deref(), Some("production"));
         assert!(stored.descends_from("0f1e2d3c4b5a6978"));
 
         let mut facts = Facts::new(CLUSTER);
+        facts.leaders = stored.leaders;
+        facts.leaders.push(Leader { token: 7, first_index: stored.next_index, since_ms: 8000 });
         facts.observe([(21, "store".into()), (40, "books".into())].into(), 9000);
-        facts.publish(&place).await?;
-        let known = Facts::read(&place, CLUSTER).await?.unwrap().databases;
+        assert_eq!(facts.publish(&place).await?, []);
+        assert!(!dir.path().join(&name).exists(), "the file of the earlier leader stays");
+        let known = Facts::read_all(&place, CLUSTER).await?.remove(0).databases;
+        assert_eq!(known[2].keep_ms, Some(86_400_000));
         let known: Vec<_> = known
             .iter()
             .map(|it| (it.name.as_str(), it.origin, it.since_ms, it.until_ms))

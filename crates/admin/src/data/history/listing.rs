@@ -1,6 +1,6 @@
 //! `quire history`: what can be restored, and the commits that an operator may look for.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use hyper::Method;
 use jiff::Timestamp;
@@ -66,6 +66,13 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     let path = format!("/db/{database}/archive");
     // An archive that is behind still has a history.
     let flushed = api.call(Method::POST, &path, Json::Null).await;
+    // Each further request would wait for a leader just as long.
+    let flushed = match flushed {
+        Err(error) if error.to_string().starts_with("no member can") => {
+            bail!("{error:#}. With the place of the archive, this command needs no cluster")
+        }
+        flushed => flushed,
+    };
     super::past::note_other_clusters(&api, database).await;
     // The leader never gets a private key, and must not spend long on a replay.
     let replays_here = *full || !keys.is_empty();

@@ -270,6 +270,27 @@ pub(in crate::data) fn list_readings(error: anyhow::Error) -> anyhow::Error {
     anyhow!("{}{UNCHANGED}", unclear.summary())
 }
 
+/// Adds the earlier line of the database to the error of a `line` that has lost its start.
+pub(in crate::data) fn offer_earlier(
+    error: anyhow::Error,
+    line: &Line,
+    all: &[Line],
+) -> anyhow::Error {
+    let before = all.iter().take_while(|it| it.name != line.name);
+    let earlier = before.filter(|it| it.cluster() == line.cluster() && it.id() == line.id()).last();
+    match earlier {
+        Some(earlier) if error.to_string().ends_with("no version before it can be reached") => {
+            anyhow!(
+                "{error:#} in this line. For the one before, restore it alone with --line {} \
+                 --as-of {}",
+                earlier.name,
+                earlier.last_version()
+            )
+        }
+        _ => error,
+    }
+}
+
 /// Names what an operator may not expect of a rebuilt version of `database`.
 pub(in crate::data) fn note_surprises(database: &str, line: &Line, rebuilt: &Rebuilt) {
     let last_name = line.database();
@@ -350,7 +371,13 @@ impl Request<'_> {
                 let choice = self.choose(&source, &lines).await.map_err(list_readings)?;
                 check().await?;
                 let line = choice.line;
-                Ok((history::rebuild(line, choice.version, self.keys, directory).await?, line))
+                match history::rebuild(line, choice.version, self.keys, directory).await {
+                    Ok(rebuilt) => Ok((rebuilt, line)),
+                    Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => {
+                        Err(error)
+                    }
+                    Err(error) => Err(offer_earlier(error, line, &lines)),
+                }
             };
             let (rebuilt, line) = match rebuilt.await {
                 Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => continue,

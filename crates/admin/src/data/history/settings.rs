@@ -41,8 +41,11 @@ pub(in crate::data) struct Request<'a> {
     pub keys: Keys,
     /// The databases that are back, with the ids that they had.
     pub restored: &'a [(DatabaseName, DatabaseId)],
-    /// The places that archives and schedules may write to. `None` leaves them all off.
-    pub places: Option<Vec<String>>,
+    /// The place that is restored from.
+    pub source: &'a str,
+    /// Further places that archives and schedules may write to. `None` leaves them all off.
+    pub write_to: Option<&'a [String]>,
+    pub replaces: bool,
     pub with_users: bool,
     pub with_keys: bool,
     pub is_dry_run: bool,
@@ -74,15 +77,24 @@ pub(in crate::data) async fn restore(
     };
     let ancestors = identity["recovered_from"].as_array().into_iter().flatten();
     let is_same_cluster = ancestors.chain([&identity["cluster"]]).any(|it| it == request.cluster);
-    let is_new =
-        !is_same_cluster && own_keys.is_empty() && !accounts.has_own_users(&archived.accounts);
+    let has_revoked = identity["has_revoked"] == true;
+    let has_own_users = has_revoked || accounts.has_own_users(&archived.accounts);
+    let is_new = !is_same_cluster && own_keys.is_empty() && !has_own_users;
 
     let mut changes = Changes { api, client, archived, request, failures: Vec::new() };
-    changes.warn_of_archives_off();
     let is_encryption_sound = changes.restore_keys(&own_keys, is_same_cluster).await;
-    if is_encryption_sound && let Some(places) = &request.places {
-        changes.restore_archives(places).await?;
-        changes.restore_schedules(places).await?;
+    if is_encryption_sound && let Some(write_to) = request.write_to {
+        let with_source = [write_to, &[request.source.to_owned()]].concat();
+        let present = api.get("/archives").await?;
+        changes
+            .restore_archives(&present, if is_same_cluster { write_to } else { &with_source })
+            .await;
+
+        // A schedule that was removed since would delete the backups of the state that is replaced.
+        // That also holds for a cluster that an earlier restore has set up.
+        let has_archives = present["archives"].as_array().is_some_and(|all| !all.is_empty());
+        let goes_back = is_same_cluster || (request.replaces && has_archives);
+        changes.restore_schedules(if goes_back { write_to } else { &with_source }).await?;
     }
     // The users come last, because they may end the caller's access.
     changes.restore_users(&accounts, is_new || request.with_users).await?;
@@ -120,24 +132,13 @@ impl Changes<'_> {
         self.make(what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
     }
 
-    fn warn_of_archives_off(&self) {
-        for (name, id) in self.request.restored {
-            if self.archived.archive_of(name, *id).is_none() {
-                note(format_args!(
-                    "warning: the archive of {name} was off, so that database may have been changed \
-                     or dropped since"
-                ));
-            }
-        }
-    }
-
     /// Returns false if new files might be less protected than those of the archived cluster.
     async fn restore_keys(&mut self, own: &[String], is_same_cluster: bool) -> bool {
         let request = self.request;
         let keeps_own = (is_same_cluster || !own.is_empty()) && !request.with_keys;
         let archived = match &request.keys {
             Keys::Known(keys) => keys,
-            Keys::Unknown(_) if keeps_own || request.places.is_none() => return true,
+            Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return true,
             Keys::Unknown(why) => {
                 let why = format!(
                     "they stay off, because the last keys of the archived cluster are unknown \
@@ -164,13 +165,21 @@ impl Changes<'_> {
         self.put(what, "/encryption", json!({ "recipients": archived })).await
     }
 
-    async fn restore_archives(&mut self, places: &[String]) -> Result<()> {
-        let answer = self.api.get("/archives").await?;
+    /// `answer` is the running cluster's list of its archives.
+    async fn restore_archives(&mut self, answer: &Json, places: &[String]) {
         let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
         let archived = self.archived;
         if let Some(rule) = &archived.rule {
             let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
-            self.restore_rule(rule, places, has_rules || !present.is_empty()).await;
+            // The rule must not capture the databases that have a place of their own.
+            let mut rule = rule.clone();
+            for archive in archived.archives.iter().filter(|it| it.destination != rule.destination)
+            {
+                if !archive.database.starts_with('_') && !rule.except.contains(&archive.database) {
+                    rule.except.push(archive.database.clone());
+                }
+            }
+            self.restore_rule(&rule, places, has_rules || !present.is_empty()).await;
         }
 
         for (name, id) in self.request.restored {
@@ -191,7 +200,6 @@ impl Changes<'_> {
                 warn_unnamed(&what, &format!("archive on {name} {place} --keep {keep}"));
             }
         }
-        Ok(())
     }
 
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
@@ -234,7 +242,11 @@ impl Changes<'_> {
                     "warning: {what} stays off, because that database is not restored"
                 ));
             } else if is_among(destination, places).await {
-                self.make(format!("{what}, every {every}"), schedule.add_to(client)).await;
+                self.make(
+                    format!("{what}, every {every}, keeping {keep}"),
+                    schedule.add_to(client),
+                )
+                .await;
             } else {
                 let which = if database == "*" { "--all" } else { database };
                 let (place, every) = (shell_word(destination), shell_word(&every));
@@ -278,10 +290,11 @@ impl Changes<'_> {
     }
 }
 
-/// A copy of a place has the settings of the original, which must not get this cluster's files.
+/// A copy of a place has the settings of the original, which must not get this cluster's files. And
+/// a cluster that goes back in time may have ended the setting on purpose.
 fn warn_unnamed(what: &str, command: &str) {
     note(format_args!(
-        "warning: {what} stays off, because neither this restore nor --write-to names that place. \
-         If this cluster may write there, run `quire {command}`"
+        "warning: {what} stays off, because --write-to does not name that place. \
+         If this cluster should write there, run `quire {command}`"
     ));
 }

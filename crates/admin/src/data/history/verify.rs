@@ -11,10 +11,10 @@ use rusqlite::{Connection, OpenFlags};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use quire_backup::Place;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
-use quire_backup::history::{self, Line, SpanEnd, show_time};
+use quire_backup::history::{self, Line, SpanEnd, Survey, show_time};
+use quire_backup::{BackupReader, Place, archive};
 use quire_base::{DatabaseId, DatabaseName};
 
 use crate::api::{Api, text};
@@ -57,6 +57,7 @@ impl Check<'_> {
 
     /// Checks a line of `place`, and removes its damaged files from `line`.
     async fn line(&mut self, place: &Place, line: &mut Line) {
+        self.currency(line);
         let directory = std::env::temp_dir();
         let mut checked = history::verify(line, self.keys, &directory).await;
         for _ in 1..ATTEMPTS_MAX {
@@ -121,6 +122,61 @@ impl Check<'_> {
                 self.fault(format_args!("{cluster} archives {name} here, but it has no files"));
             }
         }
+    }
+
+    /// Checks that a restore of all databases would not refuse the place. `running` is the cluster
+    /// that keeps it up to date, if that knows of no recent fork.
+    fn usability(&mut self, survey: &Survey, running: Option<&str>) {
+        for (cluster, copies) in &survey.copies {
+            for copy in copies {
+                note(format_args!("--line {}: {}", copy.copy_name(), survey.describe_copy(copy)));
+            }
+            let text = format!("the cluster {cluster} has a fork, so a restore needs --line");
+            if running == Some(cluster) {
+                note(format_args!("warning: {text}"));
+            } else {
+                self.fault(text);
+            }
+        }
+
+        // A cluster of 0.15 has no facts, and may still write here.
+        let has_left = |cluster: &str| {
+            let has_fork = survey.copies.contains_key(cluster);
+            !has_fork && survey.facts.get(cluster).is_some_and(|it| it.archived.is_empty())
+        };
+        if survey.lines.iter().all(|line| has_left(line.cluster())) {
+            self.fault("all archives here were turned off, so this place lacks what came later");
+        }
+    }
+
+    /// Checks that the archive has not ended before its database.
+    fn currency(&mut self, line: &Line) {
+        let Some(why) = line.why_stale() else { return };
+        let text = format!("{} may be outdated, because {why}", line.database());
+        if line.is_off() {
+            note(format_args!("warning: {text}"));
+        } else {
+            self.fault(text);
+        }
+    }
+
+    /// Reads the plain backups that share the place.
+    async fn backups(&mut self, place: &Place) -> Result<()> {
+        for database in archive::databases(place).await? {
+            for backup in archive::backups(place, &database).await? {
+                let read = async {
+                    BackupReader::open_with(&backup.file, self.keys).await?.verify().await
+                };
+                let Err(error) = read.await else { continue };
+                if error.is::<KeyError>() {
+                    note(format_args!("warning: {} is not checked: {error:#}", backup.file));
+                } else if backup.file.size().await?.is_some() {
+                    // Otherwise its schedule has removed it meanwhile.
+                    self.fault(format_args!("{error:#}"));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn finish(self, what: &str) -> Result<()> {
@@ -261,8 +317,13 @@ async fn check_place(
     for error in survey.unread_facts.values().chain(survey.unread_directories.values()) {
         check.fault(format_args!("{error:#}"));
     }
+    ensure!(!survey.lines.is_empty(), "{text} has no archive");
+    let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
+    let has_concern = live.iter().any(|it| it.database == SYSTEM && it.concern.is_some());
+    check.usability(&survey, confirmed.filter(|_| !has_concern));
+    check.backups(&place).await?;
+
     let mut lines = survey.lines;
-    ensure!(!lines.is_empty(), "{text} has no archive");
     for line in &mut lines {
         check.line(&place, line).await;
     }
@@ -271,7 +332,6 @@ async fn check_place(
     for line in &lines {
         clusters.entry(line.cluster()).or_default().push(line);
     }
-    let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
     for (cluster, lines) in clusters {
         check.cluster(&format!("the cluster {cluster}"), &lines, text).await;
         if Some(cluster) != confirmed

@@ -117,8 +117,18 @@ impl Candidates {
         };
         let Some(other) = earlier.iter().rfind(|(_, it)| is_other(it)) else { return Ok(()) };
 
-        // A backup does not say which of the two has happened. A database that a client has created
-        // again has less than the dropped one, so that case needs the operator's word.
+        // An import follows what it replaces. Only the backups made soon after it may know of it.
+        let mut own = self.all[..=at].iter().map(|(_, it)| it);
+        if own.any(|it| it.is_imported && it.cluster == last.cluster && !is_other(it)) {
+            note(format_args!(
+                "note: an import or a restore has replaced this database: taking the first of {}",
+                both(other)
+            ));
+            return Ok(());
+        }
+
+        // A database that a client has created again has less than the dropped one, so that case
+        // needs the operator's word.
         let header = &other.1;
         let has_less = (last.bytes(), last.version) < (header.bytes(), header.version);
         let is_restored = earlier.iter().any(|(_, it)| is_other(it) && it.digest == last.digest);

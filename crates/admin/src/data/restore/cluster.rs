@@ -5,20 +5,25 @@
 //! a sound database away, and the command fails if anything that existed is not back.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{self, AsOf, Choice, Line, Missing, Plan, Rebuilt, Survey, Unclear};
+use quire_backup::history::{self, AsOf, Choice, Facts, Line, Missing, Plan, Rebuilt};
+use quire_backup::history::{Scope, Survey, Unclear};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
-use super::{Failures, RestoreArgs, check_free, past, preview};
+use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview};
 use crate::api::Api;
 use crate::data::history::past::{LISTINGS_MAX, Source};
-use crate::data::history::past::{list_readings, note_open_end, note_passed, note_surprises};
+use crate::data::history::past::{
+    list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
+};
 use crate::data::history::settings::{self, Archived, Keys};
+use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
 
 const SETTINGS: &str = "the users and settings";
@@ -34,6 +39,10 @@ struct Restore<'a> {
     place: Place,
     place_text: &'a str,
     keys: Identities,
+    /// The running cluster, if it has confirmed that its archives in the place are complete.
+    confirmed: Option<String>,
+    /// After a fork: the survey of all copies, and the copy that the operator has chosen.
+    fork: Option<(Survey, Arc<Facts>)>,
 }
 
 pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Result<()> {
@@ -41,49 +50,77 @@ pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Res
         !matches!(as_of, AsOf::Version(_)),
         "each database has its own versions: name a time, or latest"
     );
-    let restore = Restore {
+    let mut restore = Restore {
         args,
         api: args.cluster.api(),
         client: args.cluster.client()?,
         place: Place::parse(place).await?,
         place_text: place,
         keys: args.past.identity.read()?,
+        confirmed: None,
+        fork: None,
     };
-    restore.run(as_of).await
+    let scope = Scope {
+        as_of,
+        from_cluster: args.from_cluster.as_deref(),
+        lines: &args.past.line,
+        allows_stale: args.allow_stale,
+    };
+    let survey = unless_interrupted(restore.survey(&scope)).await?;
+    restore.run(&survey, &scope).await
 }
 
 impl Restore<'_> {
-    async fn run(&self, as_of: AsOf) -> Result<()> {
-        let survey = unless_interrupted(self.survey()).await?;
-        let mut plan = unless_interrupted(self.plan(&survey, as_of)).await?;
+    async fn run(&self, survey: &Survey, scope: &Scope<'_>) -> Result<()> {
+        let plan = async {
+            history::plan(survey, scope, &self.keys).await.map_err(|error| self.explain(error))
+        };
+        let mut plan = unless_interrupted(plan).await?;
         let system = plan.targets.remove(DatabaseName::system().as_str());
         let mut targets = BTreeMap::new();
         for (name, choice) in &plan.targets {
             targets.insert(DatabaseName::new(name)?, choice);
         }
         check_free(self.args, &self.client, targets.keys()).await?;
-        note_unused(&survey, &plan);
+        let archived = match &system {
+            Some(choice) => self.read_settings(choice.line, choice.version).await,
+            None => Err(anyhow!(why_no_settings(&plan))),
+        };
+        match &archived {
+            Ok(archived) => self.check_write_to(archived).await?,
+            Err(error) if is_interruption(error) => bail!("{error:#}"),
+            Err(_) => {}
+        }
+        note_unused(survey, &plan);
 
         let mut failures = Failures::default();
         let mut restored = Vec::new();
         for (name, choice) in &targets {
+            let id = choice.line.id();
+            // Without the facts, as for an archive of 0.15, only the settings know what was off.
+            let was_off = choice.is_open_end()
+                && !survey.facts.contains_key(&plan.cluster)
+                && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
+            if was_off && !scope.allows_stale {
+                failures.add(name, "its archive was off (--allow-stale restores its last version)");
+                continue;
+            }
             match self.restore_database(name, choice, &mut failures).await {
-                Ok(()) => restored.push((name.clone(), choice.line.id())),
-                Err(error) => failures.note(name, error)?,
+                Ok(()) => restored.push((name.clone(), id)),
+                Err(error) => {
+                    failures.note(name, offer_earlier(error, choice.line, &survey.lines))?;
+                }
             }
         }
 
         // The users may end the caller's access, so all questions come before them.
         let existing = self.client.databases().await.unwrap_or_default();
-        let archived = match &system {
-            Some(choice) => self.read_settings(choice.line, choice.version).await,
-            None => Err(anyhow!(why_no_settings(&plan))),
-        };
-        self.add_missing(&survey, &plan, archived.as_ref().ok(), &existing, &mut failures);
+        self.add_missing(survey, &plan, archived.as_ref().ok(), &existing, &mut failures);
 
         match (archived, &system) {
             (Ok(archived), Some(choice)) => {
-                let settings = self.restore_settings(&survey, choice, &archived, &restored);
+                self.note_end(choice);
+                let settings = self.restore_settings(survey, choice, &archived, &restored);
                 match unless_interrupted(settings).await {
                     Ok(failed) => failures.0.extend(failed),
                     Err(error) => failures.note(SETTINGS, error)?,
@@ -97,30 +134,82 @@ impl Restore<'_> {
 
     /// If the running cluster archives here, it first completes its archives. They may lack the
     /// last second, and an idle one does not show that a copy of the cluster has forked it.
-    async fn survey(&self) -> Result<Survey> {
+    async fn complete_archives(&mut self) {
         let answer = self.api.get("/archives").await.unwrap_or_default();
         let archives = answer["archives"].as_array().into_iter().flatten();
-        let living = archives.filter(|it| it["is_dropped"] == false && it["error"].is_null());
-        for archive in living {
-            let name = archive["database"].as_str().and_then(|it| DatabaseName::new(it).ok());
-            let destination = archive["destination"].as_str().unwrap_or_default().to_owned();
-            if let Some(name) = name
-                && settings::is_among(&destination, &[self.place_text.to_owned()]).await
-                && !Source::complete(&self.api, &name).await
-            {
+        let mut is_complete = true;
+        for archive in archives.filter(|it| it["is_dropped"] == false) {
+            let destination = archive["destination"].as_str().unwrap_or_default();
+            if !settings::is_among(destination, &[self.place_text.to_owned()]).await {
+                continue;
+            }
+            let name = archive["database"].as_str().and_then(|it| DatabaseName::stored(it).ok());
+            let Some(name) = name.filter(|_| archive["error"].is_null()) else {
+                is_complete = false;
+                continue;
+            };
+            // A leader of 0.15 refuses the name of the users and settings.
+            if !Source::complete(&self.api, &name).await && !name.is_hidden() {
+                is_complete = false;
                 break;
             }
+            self.confirmed = answer["cluster"].as_str().map(str::to_owned);
         }
-        Survey::read(&self.place, None).await
+        self.confirmed.take_if(|_| !is_complete);
     }
 
-    async fn plan<'a>(&self, survey: &'a Survey, as_of: AsOf) -> Result<Plan<'a>> {
-        let from_cluster = self.args.from_cluster.as_deref();
-        let plan = history::plan(survey, as_of, from_cluster, &self.args.past.line, &self.keys);
-        plan.await.map_err(|error| {
-            let error = if error.is::<Unclear>() { list_readings(error) } else { error };
-            anyhow!("{}: {error:#}", self.place)
-        })
+    /// Reads the place. After a fork, it keeps only the files of the chosen copy.
+    async fn survey(&mut self, scope: &Scope<'_>) -> Result<Survey> {
+        self.complete_archives().await;
+        let whole = Survey::read(&self.place, None).await?;
+        let Some(copy) = whole.copy_for(scope).map_err(|error| self.explain(error))? else {
+            return Ok(whole);
+        };
+
+        for other in whole.copies.get(&copy.cluster).into_iter().flatten() {
+            let verb = if Arc::ptr_eq(other, &copy) { "took" } else { "passed over" };
+            let (name, what) = (other.copy_name(), whole.describe_copy(other));
+            note(format_args!("note: {verb} --line {name}: {what}"));
+        }
+        let survey = whole.read_copy(&self.place, &copy).await?;
+        // The running cluster may be the other copy.
+        self.confirmed = None;
+        self.fork = Some((whole, copy));
+        Ok(survey)
+    }
+
+    fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        let error = if error.is::<Unclear>() { list_readings(error) } else { error };
+        anyhow!("{}: {error:#}", self.place)
+    }
+
+    /// Fails for a place of `--write-to` that no setting has, as after a typing error.
+    async fn check_write_to(&self, archived: &Archived) -> Result<()> {
+        for place in &self.args.write_to {
+            let mut is_known = false;
+            for destination in archived.destinations() {
+                is_known |= settings::is_among(destination, std::slice::from_ref(place)).await;
+            }
+            ensure!(
+                is_known,
+                "--write-to {place}: the archived cluster wrote only to {}{UNCHANGED}",
+                Vec::from_iter(archived.destinations()).join(", ")
+            );
+        }
+        Ok(())
+    }
+
+    /// Says where an archive ends, if later commits may be missing.
+    fn note_end(&self, choice: &Choice<'_>) {
+        let line = choice.line;
+        if !choice.is_open_end() {
+            return;
+        }
+        if let Some(why) = line.why_stale() {
+            note(format_args!("warning: {} may be outdated, because {why}", line.database()));
+        } else if self.confirmed.as_deref() != Some(line.cluster()) {
+            note_open_end(line);
+        }
     }
 
     /// Lists the line again if its leader has merged files since the survey.
@@ -136,7 +225,10 @@ impl Restore<'_> {
             };
 
             listings += 1;
-            let survey = Survey::read(&self.place, Some(line.database())).await?;
+            let survey = match &self.fork {
+                Some((whole, copy)) => whole.read_copy(&self.place, copy).await?,
+                None => Survey::read(&self.place, Some(line.database())).await?,
+            };
             line = survey.lines.into_iter().find(|it| it.name == line.name).ok_or(error)?;
         }
     }
@@ -149,11 +241,10 @@ impl Restore<'_> {
     ) -> Result<()> {
         let rebuilt = self.rebuild(choice.line, choice.version).await?;
         note_surprises(name.as_str(), choice.line, &rebuilt);
-        if choice.is_open_end() {
-            note_open_end(choice.line);
-        }
+        self.note_end(choice);
         if self.args.dry_run {
-            return preview(&self.client, name, &past::source(&rebuilt, choice.line)).await;
+            return preview(self.args, &self.client, name, &past::source(&rebuilt, choice.line))
+                .await;
         }
 
         let erasures = past::import(self.args, &self.client, name, &rebuilt).await?;
@@ -179,8 +270,15 @@ impl Restore<'_> {
     ) {
         let archives = archived.map_or(&[][..], |it| &it.archives);
         let mut missing: Vec<(DatabaseId, &str, &str)> = Vec::new();
-        for Missing { id, database, why } in &plan.missing {
+        let mut off = Vec::new();
+        for Missing { id, database, why, is_off } in &plan.missing {
             missing.push((*id, database, why));
+            off.extend(is_off.then_some(*id));
+        }
+        // The file that cannot be read may be the newest, or that of another copy of the cluster.
+        let unread = survey.unread_facts.get(&plan.cluster);
+        if let Some(error) = unread {
+            failures.add("the list of databases", format!("{error:#}"));
         }
 
         // Without the list of databases, the settings still know those that had an archive.
@@ -191,12 +289,11 @@ impl Restore<'_> {
             for archive in unknown.filter(|it| !is_back(&it.database)) {
                 missing.push((archive.id, &archive.database, "this place has no file of it"));
             }
-            match survey.unread_facts.get(&plan.cluster) {
-                Some(error) => failures.add("the list of databases", format!("{error:#}")),
-                None => note(
+            if unread.is_none() {
+                note(
                     "warning: the place has no list of this cluster's databases, so those without \
                      an archive cannot be named",
-                ),
+                );
             }
         }
 
@@ -206,8 +303,12 @@ impl Restore<'_> {
             }
             let has_lines =
                 survey.lines.iter().any(|it| it.cluster() == plan.cluster && it.id() == id);
-            match archives.iter().find(|it| it.id == id) {
-                _ if has_lines || archived.is_none() => failures.add(name, why),
+            let archive = archives.iter().find(|it| it.id == id);
+            let is_several =
+                archives.windows(2).any(|two| two[0].destination != two[1].destination);
+            let has_moved = off.contains(&id) && archive.is_some() && is_several;
+            match archive {
+                _ if (has_lines && !has_moved) || archived.is_none() => failures.add(name, why),
                 None => failures.add(name, format!("{why}, because it had no archive")),
                 Some(archive) => {
                     let place = shell_word(&archive.destination);
@@ -215,9 +316,7 @@ impl Restore<'_> {
                         "{why}. It was archived to {place}: see `quire history {name} {place}`"
                     );
                     // A cluster with several places needs a restore from each.
-                    let is_elsewhere =
-                        archives.iter().any(|it| it.destination != archive.destination);
-                    if is_elsewhere && !self.args.replace && existing.iter().any(|it| it == name) {
+                    if is_several && !self.args.replace && existing.iter().any(|it| it == name) {
                         note(format_args!("warning: {name} stays as it is: {why}"));
                     } else {
                         failures.add(name, why);
@@ -266,13 +365,13 @@ impl Restore<'_> {
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<Vec<(String, String)>> {
         let args = self.args;
-        let mut places = args.write_to.clone();
-        places.push(self.place_text.to_owned());
         let request = settings::Request {
             cluster: system.line.cluster(),
             keys: self.newest_keys(survey, system, archived).await,
             restored,
-            places: (!args.no_archives).then_some(places),
+            source: self.place_text,
+            write_to: (!args.no_archives).then_some(&args.write_to[..]),
+            replaces: args.replace,
             with_users: args.with_users,
             with_keys: args.with_keys,
             is_dry_run: args.dry_run,

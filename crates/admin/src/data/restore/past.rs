@@ -66,7 +66,7 @@ pub(super) async fn restore_one(
         }
         Some(path) => save(rebuilt, path),
         None if args.dry_run => {
-            preview(&args.cluster.client()?, target, &source(&rebuilt, &line)).await
+            preview(args, &args.cluster.client()?, target, &source(&rebuilt, &line)).await
         }
         None => import(args, &args.cluster.client()?, target, &rebuilt).await?.repeat().await,
     }

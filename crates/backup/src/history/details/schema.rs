@@ -194,7 +194,7 @@ impl Schema {
 /// Returns the statements of one commit as one text of limited size.
 pub(super) fn join(statements: &[String]) -> String {
     if statements.is_empty() {
-        return "/* the same schema as before: a VACUUM, or a DROP with the same CREATE */".into();
+        return "/* the same schema as before: an ANALYZE, a VACUUM, or a DROP with the same CREATE */".into();
     }
     let mut sql = statements.join(";\n");
     if let Some((cut, _)) = sql.char_indices().find(|(at, _)| *at >= SQL_BYTES_MAX) {

@@ -1,5 +1,6 @@
 //! Reads the users and settings of a cluster from a copy of its `_quire`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Result;
@@ -74,7 +75,7 @@ pub(in crate::data) struct Archive {
 }
 
 /// What `quire archive on --all` has set. It is the body of `PUT /archives`.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Rule {
     pub destination: String,
     pub keep_seconds: u64,
@@ -93,9 +94,19 @@ impl Archived {
         Ok(archived)
     }
 
+    /// Returns the places of the archives and schedules.
+    pub(in crate::data) fn destinations(&self) -> BTreeSet<&str> {
+        let archives = self.archives.iter().map(|it| it.destination.as_str());
+        archives.chain(self.schedules.iter().map(|it| it.destination.as_str())).collect()
+    }
+
     /// Returns the archive of a restored database. One that has just replaced another may still
     /// lack its own row.
-    pub(super) fn archive_of(&self, name: &DatabaseName, id: DatabaseId) -> Option<&Archive> {
+    pub(in crate::data) fn archive_of(
+        &self,
+        name: &DatabaseName,
+        id: DatabaseId,
+    ) -> Option<&Archive> {
         let own = self.archives.iter().find(|it| it.id == id);
         own.or_else(|| self.archives.iter().rfind(|it| it.database == name.as_str()))
     }

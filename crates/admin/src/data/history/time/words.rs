@@ -47,6 +47,8 @@ enum HalfOfDay {
 enum NamedDay {
     Today,
     Yesterday,
+    /// The weekday before today.
+    Last,
 }
 
 /// The parts of a time that a text has.
@@ -141,6 +143,7 @@ impl Written {
             "at" => Ok(()),
             "today" => set(&mut self.named_day, NamedDay::Today),
             "yesterday" => set(&mut self.named_day, NamedDay::Yesterday),
+            "last" => set(&mut self.named_day, NamedDay::Last),
             "noon" => self.read_clock("12:00"),
             "midnight" => self.read_clock("00:00"),
             _ if name.starts_with(|c: char| c.is_ascii_digit()) => self.read_digits(word),
@@ -290,6 +293,9 @@ impl Written {
             }
             (Some(NamedDay::Today), None, None, None) => today(),
             (Some(NamedDay::Yesterday), None, None, None) => Ok(today()?.yesterday()?),
+            (Some(NamedDay::Last), None, None, None) => {
+                Ok(today()?.nth_weekday(-1, self.weekday.context(FORMS)?)?)
+            }
             (None, None, None, None) => match self.weekday {
                 // The search leaves out the day on which it begins.
                 Some(weekday) => Ok(today()?.tomorrow()?.nth_weekday(-1, weekday)?),

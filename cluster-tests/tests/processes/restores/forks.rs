@@ -1,0 +1,112 @@
+//! A copy of a cluster has written to the original's place. A restore takes all from one of them.
+
+use super::*;
+
+/// Starts a cluster that archives all its databases, each with the row 1. Returns the place too.
+async fn start_production() -> Result<(Cluster, String)> {
+    let cluster = Cluster::start(1).await?;
+    let place = cluster.scratch("place");
+    for name in ["conf", "pii", "shop"] {
+        create(&cluster, name, [1]).await?;
+    }
+    run(&cluster, &format!("archive on --all {place} --except notes"))?;
+    Ok((cluster, place))
+}
+
+/// Staging drops a database, changes another and adds an admin. Production never touches those, and
+/// makes a database without an archive. With production chosen, nothing of staging may come back.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
+    let (mut production, place) = start_production().await?;
+    let mut staging = start_copy(&mut production).await?;
+    insert(&production, "shop", [2]).await?;
+    create(&production, "notes", [5]).await?;
+    settle(&production).await?;
+    run(&staging, "database drop pii")?;
+    insert(&staging, "conf", [-1]).await?;
+    create(&staging, "scratch", [-2]).await?;
+    run(&staging, "user add dev --role admin")?;
+    settle(&staging).await?;
+    let warns = || says(&staging, "archive status --strict", 1, &["has a fork"]);
+    wait_for("a warning", async || Ok(warns().ok())).await?;
+    staging.kill(1)?;
+    production.kill(1)?;
+
+    let new = start_another().await?;
+    says(&new, &format!("archive verify --all {place}"), 1, &["has a fork"])?;
+
+    let all = format!("restore --all {place} --as-of latest --no-archives --replace");
+    let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
+    let flag = option(&said, "shop at version 3")?;
+    says(&new, &format!("{all} {flag}"), 1, &["notes: this place has no file of it"])?;
+    assert_eq!(databases(&new).await?, ["conf", "pii", "shop"]);
+    assert_eq!(rows(&new, "conf").await?, [1]);
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
+    ensure!(!run(&new, "user list")?.contains("dev"));
+
+    let flag = option(&said, "pii dropped")?;
+    says(&new, &format!("{all} {flag}"), 0, &["set the user dev"])?;
+    assert_eq!(rows(&new, "conf").await?, [1, -1]);
+    assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}
+
+/// The copy is a snapshot of a machine that goes on running. So production has no new leader, and
+/// staging looks like its successor. No database has commits of both.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
+    let (mut production, place) = start_production().await?;
+    let mut staging = Cluster::launch(Options::new(1))?;
+    staging.kill(1)?;
+    settle(&production).await?;
+    production.pause(1)?;
+    let _ = fs::remove_dir_all(staging.dir(1));
+    copy_dir(production.dir(1), staging.dir(1))?;
+    restart(&mut staging).await?;
+    insert(&staging, "conf", [-1]).await?;
+    settle(&staging).await?;
+    staging.kill(1)?;
+
+    production.resume(1)?;
+    insert(&production, "shop", [2]).await?;
+    run(&production, "history shop")?;
+    wait_for("the facts of both copies", async || {
+        let mut names = file_names(&Path::new(&place).join("_archive"))?;
+        names.retain(|it| it.ends_with("-facts.json"));
+        Ok((names.len() == 2).then_some(()))
+    })
+    .await?;
+    production.kill(1)?;
+
+    let new = start_another().await?;
+    let one = format!("restore conf {place} --as-of latest");
+    says(&new, &one, 1, &["one side of a fork", "--as-of 2: the last version that all copies"])?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
+    run(&new, &format!("{all} {}", option(&said, "shop at version 3")?))?;
+    assert_eq!(rows(&new, "conf").await?, [1]);
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
+    Ok(())
+}
+
+/// Staging keeps its history for a second. It must not remove the files that production needs.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
+    let (mut production, place) = start_production().await?;
+    let staging = start_copy(&mut production).await?;
+    let before = files(&place)?;
+
+    run(&staging, &format!("archive on --all {place} --keep 1s"))?;
+    // Each look renews the backup, and then removes what has expired.
+    wait_for("several looks", async || {
+        let mut new = files(&place)?;
+        new.retain(|it| !before.contains(it) && it.to_string_lossy().contains("_conf.db."));
+        Ok((new.len() >= 4).then_some(()))
+    })
+    .await?;
+    let mut backups = before.iter().filter(|it| it.to_string_lossy().contains(".db."));
+    assert_eq!(backups.find(|it| !it.exists()), None);
+    Ok(())
+}

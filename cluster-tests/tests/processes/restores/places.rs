@@ -1,0 +1,119 @@
+//! The place of an archive is away for a time, has files of other programs, or is used again.
+
+use super::*;
+
+/// While the place is away, two databases trade a name, one rename is refused, and a third database
+/// is made. The renames must keep their times, and the late start is a gap.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_moves_no_rename_and_hides_no_gap() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let [place, away] = ["place", "away"].map(|name| cluster.scratch(name));
+    create(&cluster, "shop", [1]).await?;
+    create(&cluster, "next", [7]).await?;
+    run(&cluster, &format!("archive on --all {place}"))?;
+    settle(&cluster).await?;
+
+    fs::rename(&place, &away)?;
+    says(&cluster, "database rename next shop", 1, &["exists"])?;
+    let before = moment().await;
+    run(&cluster, "database rename shop bad")?;
+    run(&cluster, "database rename next shop")?;
+    insert(&cluster, "shop", [8]).await?;
+    let after = moment().await;
+    insert(&cluster, "shop", [9]).await?;
+    create(&cluster, "fresh", [3]).await?;
+    wait_for("the failure of the new archive", async || {
+        let status = said(&quire(&cluster, "archive status --mode csv")?);
+        Ok(status
+            .lines()
+            .any(|it| it.starts_with("fresh,") && it.contains("missing"))
+            .then_some(()))
+    })
+    .await?;
+    fs::rename(&away, &place)?;
+    settle(&cluster).await?;
+
+    says(&cluster, "archive status --strict", 1, &["the archive of fresh has a gap"])?;
+    for (time, into, expected) in [(before, "a", &[1][..]), (after, "b", &[7, 8])] {
+        run(&cluster, &format!("restore shop {place} --as-of {time} --into {into}"))?;
+        assert_eq!(rows(&cluster, into).await?, expected);
+    }
+    Ok(())
+}
+
+/// A tool has left copies beside a segment and its directory. They change no restore. A damaged
+/// backup in the same place is a fault of the place.
+#[tokio::test(flavor = "multi_thread")]
+async fn stray_copies_are_ignored_and_plain_backups_are_verified() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    run(&old, &format!("backup shop {place}"))?;
+    settle(&old).await?;
+    old.kill(1)?;
+    for file in files(&place)? {
+        let path = file.to_string_lossy();
+        let Some(start) = path.strip_suffix("_shop.log.zst") else { continue };
+        for name in ["shop (1)", "shop-copy"] {
+            fs::copy(&file, format!("{start}_{name}.log.zst"))?;
+        }
+    }
+    let directory = files(&place)?[0].parent().context("a directory")?.to_owned();
+    copy_dir(&directory, Path::new(&format!("{}-copy", directory.display())))?;
+
+    let new = start_another().await?;
+    run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    assert_eq!(databases(&new).await?, ["shop"]);
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
+
+    let verify = format!("archive verify --all {place}");
+    run(&new, &verify)?;
+    let backups = Path::new(&place).join("shop");
+    let name = file_names(&backups)?.pop().context("a backup")?;
+    fs::write(backups.join(&name), "damaged")?;
+    says(&new, &verify, 1, &[&name]).map(drop)
+}
+
+/// After a damaged file, the operator turns the archive off and on. That must not shorten its time.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_is_turned_on_again_keeps_its_time() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("archive on shop {place} --keep 365d"))?;
+    for (off, on) in [("shop", "shop"), ("--all", "--all"), ("shop", "--all")] {
+        run(&cluster, &format!("archive off {off}"))?;
+        run(&cluster, &format!("archive on {on} {place}"))?;
+        says(&cluster, "archive status --mode csv", 0, &[&format!("shop,{place},365d")])?;
+    }
+    run(&cluster, "archive off shop")?;
+    says(&cluster, &format!("archive on shop {place} --keep 2d"), 0, &["for 2d"]).map(drop)
+}
+
+/// The only backup of an idle archive is cut to nothing. The listing shows that, so the leader
+/// begins a new line.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_empty_backup_counts_as_lost() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let backup = files(&place)?.into_iter().find(|it| it.to_string_lossy().contains("_shop.db."));
+    fs::write(backup.context("a backup")?, "")?;
+
+    says(&cluster, "history shop", 1, &["it is empty"])?;
+    says(&cluster, "archive status --strict", 1, &["has a gap"])?;
+    run(&cluster, "restore shop --as-of latest --into copy")?;
+    assert_eq!(rows(&cluster, "copy").await?, [1]);
+    Ok(())
+}
+
+/// A restore replaces a database, whose versions then begin again. Its later backups are still the
+/// newest ones.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plain_backup_after_a_restore_follows_the_earlier_ones() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = cluster.scratch("backups");
+    create(&cluster, "shop", [1, 2, 3]).await?;
+    run(&cluster, &format!("backup shop {place}"))?;
+    run(&cluster, &format!("restore shop {place} --replace"))?;
+    insert(&cluster, "shop", [4]).await?;
+    run(&cluster, &format!("backup shop {place}"))?;
+
+    run(&cluster, &format!("restore shop {place} --into copy"))?;
+    assert_eq!(rows(&cluster, "copy").await?, [1, 2, 3, 4]);
+    Ok(())
+}

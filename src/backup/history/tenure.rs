@@ -1,0 +1,83 @@
+//! One member's time as the leader, as the archives know it. Two copies of a cluster count the same
+//! terms, so only a random token tells their leaders apart.
+//!
+//! *Invariant*: a leader archives no log entry of a later term. Its files would look like those of
+//! a copy that has gone on beside its successor.
+
+use std::sync::Arc;
+
+use crate::member::{Failure, Member, naming};
+use quire_backup::history::Leader;
+use quire_base::millis;
+use quire_store::log::Entry;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Tenure {
+    pub term: u64,
+    /// The source of the token, and of the id of each run.
+    pub random: u64,
+}
+
+impl Tenure {
+    pub(super) async fn begin(member: &Member, cluster: &str, term: u64) -> Tenure {
+        // Without the list, a token is still very unlikely to repeat.
+        let earlier = naming::leaders(member, cluster).await.unwrap_or_default();
+        loop {
+            let tenure = Tenure { term, random: member.env().random.next_u64() };
+            if earlier.iter().all(|(_, it)| it.token != tenure.token()) {
+                return tenure;
+            }
+        }
+    }
+
+    pub(super) fn token(self) -> u64 {
+        Leader::token_for(self.random)
+    }
+
+    /// Adds this leader to the cluster's list, if it is not there yet. Returns the list.
+    pub(super) async fn note(
+        self,
+        member: &Arc<Member>,
+        cluster: &str,
+    ) -> Result<Vec<Leader>, Failure> {
+        let mut all = naming::leaders(member, cluster).await?;
+        if all.last().is_none_or(|(_, last)| last.token != self.token()) {
+            let next_index = member.core().applied_index().unwrap_or(0) + 1;
+            // A member that has lost its quorum for a moment leads again in the same term.
+            let first_index = if all.last().is_some_and(|(term, _)| *term == self.term) {
+                next_index
+            } else {
+                self.first_index(member, next_index).await
+            };
+            let since_ms = millis(member.env().clock.unix());
+            let leader = Leader { token: self.token(), first_index, since_ms };
+            naming::note_leader(member, cluster, self.term, leader).await?;
+            all = naming::leaders(member, cluster).await?;
+        }
+        Ok(all.into_iter().map(|(_, leader)| leader).collect())
+    }
+
+    /// Finds the first entry of this term before `end`. In doubt it returns a later index.
+    async fn first_index(self, member: &Member, end: u64) -> u64 {
+        let mut low = 0;
+        let mut high = end;
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if read_entry(member, middle).await.is_some_and(|it| it.id.term >= self.term) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        high
+    }
+}
+
+/// Returns `None` if this member's log no longer has the entry.
+pub(super) async fn read_entry(member: &Member, index: u64) -> Option<Entry> {
+    let log = member.log().clone();
+    let read =
+        move || log.read(index, index.saturating_add(1), quire_base::limits::LOG_READ_BYTES_MAX);
+    let entries = member.env().executor.blocking(read).await?.ok()?;
+    entries.into_iter().next().filter(|it| it.id.index == index)
+}
