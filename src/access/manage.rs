@@ -143,6 +143,11 @@ pub(super) fn set_access(value: &str) -> BatchStatement {
     statement("REPLACE INTO settings VALUES('access', ?)", [value.into()])
 }
 
+/// A restore of all databases must not take this cluster for a new one, and undo the revocation.
+fn note_revocation() -> BatchStatement {
+    statement("REPLACE INTO settings VALUES('has_revoked', 'yes')", [])
+}
+
 /// Adds a new user. An existing user with the name [`FIRST_ADMIN`] keeps its roles.
 fn add_first_admin(rules: &Rules, token: &str) -> [BatchStatement; 3] {
     let mut name = FIRST_ADMIN.to_owned();
@@ -246,7 +251,9 @@ impl Access {
             check_user(rules, name)?;
             check_other_admin(rules, name)?;
             let rows = ["users WHERE name", "grants WHERE user", "tokens WHERE user"];
-            Ok(rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), [name.into()])).into())
+            let removals =
+                rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), [name.into()]));
+            Ok(removals.into_iter().chain([note_revocation()]).collect())
         })
         .await
     }
@@ -271,7 +278,10 @@ impl Access {
 
     pub(crate) async fn remove_token(&self, id: &str) -> Result<(), Failure> {
         self.change(|rules| match rules.tables().tokens.contains_key(id) {
-            true => Ok(vec![statement("DELETE FROM tokens WHERE id = ?", [id.into()])]),
+            true => Ok(vec![
+                statement("DELETE FROM tokens WHERE id = ?", [id.into()]),
+                note_revocation(),
+            ]),
             false => refuse("there is no token with this id: see `quire user list`"),
         })
         .await

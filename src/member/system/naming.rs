@@ -1,5 +1,5 @@
-//! What the node's own database stores about the cluster itself: its name, and the clusters that
-//! have had this database. A recovery keeps the database, and gives the cluster a new id.
+//! What the node's own database stores about the cluster itself: its name, its leaders, and the
+//! clusters that have had this database. A recovery keeps the database, and gives the cluster a new id.
 //!
 //! *Invariant*: a cluster is noted once, after all that it was recovered from.
 
@@ -7,12 +7,19 @@ use std::sync::Arc;
 
 use crate::member::{Failure, Member};
 use crate::sqlite::Value;
+use quire_backup::history::Leader;
 
 use super::{read, write};
 
 const NAME: &str = "CREATE TABLE IF NOT EXISTS cluster_name(name TEXT)";
 
 const CLUSTERS: &str = "CREATE TABLE IF NOT EXISTS clusters(cluster TEXT UNIQUE, since_ms INTEGER)";
+
+/// The slot of a row is its number modulo [`LEADERS_MAX`], so the table keeps only the last ones.
+const LEADERS: &str = "CREATE TABLE IF NOT EXISTS leaders(slot INTEGER PRIMARY KEY, \
+    number INTEGER, cluster TEXT, term INTEGER, token INTEGER, first_index INTEGER, \
+    since_ms INTEGER)";
+const LEADERS_MAX: u64 = 1000;
 
 /// Reads this member's copy.
 pub(crate) async fn name(member: &Member) -> Result<Option<String>, Failure> {
@@ -48,4 +55,45 @@ pub(crate) async fn note_cluster(
 ) -> Result<(), Failure> {
     let row = vec![cluster.into(), Value::Integer(now_ms.cast_signed())];
     write(member, CLUSTERS, "INSERT OR IGNORE INTO clusters VALUES(?, ?)", row).await
+}
+
+/// Returns the last leaders that have archived for `cluster`, with their terms, the oldest first.
+pub(crate) async fn leaders(member: &Member, cluster: &str) -> Result<Vec<(u64, Leader)>, Failure> {
+    use Value::{Integer, Text};
+    let sql = "SELECT cluster, term, token, first_index, since_ms FROM leaders ORDER BY number";
+    let leader = |row: Vec<Value>| match &row[..] {
+        [Text(of), Integer(term), Integer(token), Integer(first_index), Integer(since_ms)]
+            if of.as_str() == Some(cluster) =>
+        {
+            let leader = Leader {
+                token: token.cast_unsigned(),
+                first_index: first_index.cast_unsigned(),
+                since_ms: since_ms.cast_unsigned(),
+            };
+            Some((term.cast_unsigned(), leader))
+        }
+        _ => None,
+    };
+    Ok(read(member, sql.to_owned()).await?.into_iter().filter_map(leader).collect())
+}
+
+/// On the leader.
+pub(crate) async fn note_leader(
+    member: &Arc<Member>,
+    cluster: &str,
+    term: u64,
+    leader: Leader,
+) -> Result<(), Failure> {
+    let replace = "REPLACE INTO leaders SELECT next % ?2, next, ?1, ?3, ?4, ?5, ?6 \
+        FROM (SELECT coalesce(max(number), 0) + 1 AS next FROM leaders)";
+    let numbers = [LEADERS_MAX, term, leader.token, leader.first_index, leader.since_ms];
+    let mut row = vec![cluster.into()];
+    row.extend(numbers.map(|number| Value::Integer(number.cast_signed())));
+    write(member, LEADERS, replace, row).await
+}
+
+/// True once a user was removed or a token revoked. Reads this member's copy.
+pub(crate) async fn has_revoked(member: &Member) -> Result<bool, Failure> {
+    let sql = "SELECT 1 FROM settings WHERE key = 'has_revoked'";
+    Ok(!read(member, sql.to_owned()).await?.is_empty())
 }

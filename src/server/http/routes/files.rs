@@ -16,6 +16,7 @@ use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
 use hyper::http::{HeaderValue, StatusCode};
 
 use crate::access::Need;
+use crate::backup::history::facts::is_imported;
 use crate::backup::job::{header_of, pieces};
 use crate::backup::{self, Header};
 use crate::member::Failure;
@@ -64,7 +65,8 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
     let store = member.catalog().by_name(&name).ok_or(Failure::NoDatabase(name.clone()))?;
     call.client.audit(&copy);
     let snapshot = store.snapshot_applied().map_err(Failure::from)?;
-    let header = header_of(&member, &snapshot, &name);
+    let mut header = header_of(&member, &snapshot, &name);
+    header.is_imported = as_backup && is_imported(&member, store.id()).await;
     let (content_type, suffix) =
         if as_backup { ("application/zstd", "db.zst") } else { ("application/vnd.sqlite3", "db") };
     let mut headers = vec![

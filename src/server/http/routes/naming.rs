@@ -20,7 +20,17 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
         let noted = naming::clusters(member).await?.into_iter().map(|(id, _)| id);
         let ancestors: Vec<String> = noted.filter(|id| Some(id) != cluster.as_ref()).collect();
         let name = naming::name(member).await?;
-        Ok(json(&json!({ "cluster": cluster, "name": name, "recovered_from": ancestors })))
+        let is_imported = match call.option("database_id").and_then(|id| id.parse().ok()) {
+            Some(id) => Some(facts::is_imported(member, id).await),
+            None => None,
+        };
+        Ok(json(&json!({
+            "cluster": cluster,
+            "name": name,
+            "recovered_from": ancestors,
+            "is_imported": is_imported,
+            "has_revoked": naming::has_revoked(member).await?,
+        })))
     })
     .await
 }
