@@ -148,6 +148,18 @@ impl ClientSession {
         Ok(())
     }
 
+    /// Waits until the client has no role on the database. The wait does not borrow the session.
+    pub(crate) fn loses_access(&self) -> impl Future<Output = ()> + use<> {
+        let mut rules = self.client.context.access.watch();
+        let caller = self.client.caller.clone();
+        let name = self.name().clone();
+        async move {
+            let need = Need::On(name.as_str(), Permission::Read);
+            // The rules end only when the node stops, and the access with them.
+            drop(rules.wait_for(|rules| rules.check(&caller, need).is_err()).await);
+        }
+    }
+
     /// Continues with the proof that `client` has shown since.
     pub(crate) fn authenticate(&mut self, client: &Client) {
         (self.client.caller, self.rules) = (client.caller.clone(), None);

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
@@ -113,6 +114,7 @@ pub(super) enum StreamEnd {
     /// A request failed as a whole, or its client left.
     Broken,
     ByOperator,
+    AccessLost,
     LeaderChanged,
     MemberGone,
     /// The client has lost the answer to a request in a transaction, and shows its baton again.
@@ -126,6 +128,7 @@ impl StreamEnd {
             StreamEnd::Idle => ("idle", "it was not used for 10 s"),
             StreamEnd::Broken => ("broken", "an earlier request on it failed"),
             StreamEnd::ByOperator => ("operator", "an operator ended it"),
+            StreamEnd::AccessLost => ("operator", "its user has lost access"),
             StreamEnd::LeaderChanged => ("leader", "the leader has changed"),
             StreamEnd::MemberGone => ("gone", "its member has stopped or restarted"),
             StreamEnd::AnswerLost => ("broken", "its baton was used before"),
@@ -331,8 +334,14 @@ impl Stream {
         if let Some(entry) = ticket.streams.table.lock().open.get_mut(&ticket.id) {
             entry.is_blank = is_blank && ticket.asked.is_empty();
         }
+
+        // A request without access is refused before it reaches its stream. If that was a COMMIT,
+        // no later request may store the transaction.
+        let session = &self.session.session;
+        let loses_access = session.client_has_transaction().then(|| session.loses_access());
         let end = tokio::select! {
             biased;
+            Some(()) = OptionFuture::from(loses_access) => StreamEnd::AccessLost,
             // If the request has gone meanwhile, the stream ends here.
             Some(give) = ticket.asked.recv() => match give.is_closed() && is_blank {
                 true => StreamEnd::Idle,

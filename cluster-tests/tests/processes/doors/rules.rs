@@ -42,6 +42,7 @@ table! {
     only_the_role_schema_creates_a_database [Remote];
     a_lowered_role_ends_the_transaction [Remote, Transactions];
     a_removed_user_cannot_commit [Remote, Transactions];
+    a_refused_commit_stays_refused_when_access_returns [Remote, Transactions];
     a_full_node_refuses_a_client [] limits.connections = 1;
     a_long_request_is_refused [] limits.frame_bytes = 128 << 10;
     #[ignore = "a_client_gets_half_of_the_memory runs it"]
@@ -105,6 +106,15 @@ async fn a_removed_user_cannot_commit(case: &Case) -> Result<()> {
     let mut client = case.begin().await?;
     case.admin.http().ok(&format!("DELETE /users/{}", case.protocol.name), "").await?;
     client.fails("COMMIT", "or was removed").await?;
+    case.has_rows(0).await
+}
+
+async fn a_refused_commit_stays_refused_when_access_returns(case: &Case) -> Result<()> {
+    let mut client = case.begin().await?;
+    case.set_roles(json!({ "other": "read" })).await?;
+    client.fails("COMMIT", "lacks the role read").await?;
+    case.set_roles(json!({ "*": "write" })).await?;
+    ensure!(client.runs("COMMIT").await.is_err(), "the second COMMIT has succeeded");
     case.has_rows(0).await
 }
 
