@@ -135,7 +135,9 @@ func (c *conn) execStatement(ctx context.Context, s boundStatement) (result, err
 		return result{}, err
 	}
 	if answer := frames[0]; !s.yieldsRows {
-		return result{lastInsertID: int64(answer.takeWord()), affected: int64(answer.takeWord())}, nil
+		done := result{lastInsertID: int64(answer.takeWord()), affected: int64(answer.takeWord())}
+		c.counters.followRowid(done.lastInsertID)
+		return done, nil
 	}
 	rows := c.newRows(ctx, frames)
 	defer rows.Close()

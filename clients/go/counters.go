@@ -44,11 +44,19 @@ func (c *counters) check(use counterUse) error {
 
 // follow takes a statement that has succeeded.
 func (c *counters) follow(use counterUse) {
-	if use.setsRowid {
+	// An upsert or an ignored row makes no rowid, so only followRowid brings a lost one back.
+	if use.setsRowid && c.rowid != counterLost {
 		c.rowid = counterOnSocket
 	}
 	if use.setsChanges {
 		c.changes = counterOnSocket
+	}
+}
+
+// followRowid takes the socket's rowid. It is 0 until an insert on that socket has made one.
+func (c *counters) followRowid(rowid int64) {
+	if rowid != 0 {
+		c.rowid = counterOnSocket
 	}
 }
 

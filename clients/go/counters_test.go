@@ -30,8 +30,8 @@ func TestLostCountersAreNotReadAsZero(t *testing.T) {
 		expectError(t, err, ErrSessionLost)
 	}
 
-	// An UPDATE brings back changes() alone, and an INSERT both.
-	mustExec(t, c, "UPDATE t SET rowid = rowid")
+	// Writes that make no rowid bring back changes() alone.
+	mustExec(t, c, "INSERT INTO t SELECT 5 WHERE 0; UPDATE t SET rowid = rowid")
 	expectValue(t, c, "1", "SELECT changes()")
 	_, err := c.ExecContext(ctx, insertWithRowid)
 	expectError(t, err, ErrSessionLost)
