@@ -179,9 +179,18 @@ class Connection:
             self._use(Session.rollback)
 
     def _take_slot(self) -> None:
-        """With `autocommit=False`, begins the implicit transaction with BEGIN IMMEDIATE."""
-        if self._use(Session.get_transaction) is None:
-            self._use(lambda session: session.begin("BEGIN IMMEDIATE"))
+        """Replaces the transaction that an ORM's pool or hook has begun by BEGIN IMMEDIATE."""
+        transaction = self._use(Session.get_transaction)
+        if transaction is not None:
+            steps = transaction.steps
+            texts = [step.statement.text.lstrip().upper() for step in steps or ()]
+            # A rollback would undo any statement but a query.
+            if steps is None or not all(text.startswith("SELECT") for text in texts):
+                return
+            if "IMMEDIATE" in transaction.begin_text.upper():
+                return
+            self._use(Session.rollback)
+        self._use(lambda session: session.begin("BEGIN IMMEDIATE"))
 
     def _watch_commit(self) -> Callable[[], bool]:
         """Returns a function that tells if the transaction which is open now has been committed."""

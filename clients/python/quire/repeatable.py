@@ -14,6 +14,7 @@ import fractions
 import functools
 import inspect
 import pathlib
+import sys
 import types
 import uuid
 from collections.abc import Callable, Iterator
@@ -46,9 +47,9 @@ _COMPOSITE = (tuple, frozenset, functools.partial, types.MethodType, types.Funct
 class Orm:
     """What the decision needs to know of an ORM."""
 
-    # Types that hold nothing of a call, such as an engine.
-    stateless: tuple[type, ...]
     is_model: Callable[[type], bool]
+    # Types that hold nothing of a call, such as an engine.
+    stateless: tuple[type, ...] = ()
 
 
 def is_repeatable(call: Callable[..., object], orm: Orm) -> bool:
@@ -93,12 +94,27 @@ def _captured(function: types.FunctionType) -> Iterator[object]:
 
 
 def _globals(function: types.FunctionType) -> Iterator[object]:
-    """Yields the global variables that the function names, also in its inner functions."""
-    pending = [function.__code__]
-    while pending:
-        code = pending.pop()
-        pending.extend(filter(inspect.iscode, code.co_consts))
-        yield from (function.__globals__.get(name) for name in code.co_names)
+    """Yields the global variables that a function may name, also as in `sys.stdin`."""
+    names = set(_names(function.__code__))
+    found = [function.__globals__.get(name) for name in names]
+    # The function may import a module itself.
+    found += [sys.modules.get(name) for name in names]
+
+    modules: set[types.ModuleType] = set()
+    while found:
+        value = found.pop()
+        yield value
+        if type(value) is types.ModuleType and value not in modules:
+            modules.add(value)
+            found += [vars(value).get(name) for name in names]
+
+
+def _names(code: types.CodeType) -> Iterator[str]:
+    """Yields the names of outer variables and of attributes, also those in inner functions."""
+    yield from code.co_names
+    yield from code.co_freevars
+    for inner in filter(inspect.iscode, code.co_consts):
+        yield from _names(inner)
 
 
 def _is_changed_by_use(kind: type, orm: Orm) -> bool:

@@ -202,7 +202,7 @@ def _classify_pragma(words: list[str]) -> tuple[Kind, str]:
         return Kind.SETTING, name
     if has_value and name in ("user_version", "application_id"):
         return Kind.WRITE, ""
-    if name in ("optimize", "incremental_vacuum"):
+    if name in ("optimize", "incremental_vacuum", "delete_database"):
         return Kind.MAINTENANCE, ""
     return Kind.READ, ""
 

@@ -123,9 +123,9 @@ def _begin(connection: Connection, run: retry.Run) -> Callable[[], bool]:
             "retrying needs an engine of sqlite+quire://, without autocommit=True in connect_args"
         )
 
-    if driver.autocommit is False:
-        if run.takes_slot:
-            driver._take_slot()
+    if run.takes_slot and driver.in_transaction:
+        driver._take_slot()
+    elif driver.autocommit is False:
         # In this mode the driver begins a transaction before any statement.
         connection.exec_driver_sql("SELECT 1")
     elif not driver.in_transaction:

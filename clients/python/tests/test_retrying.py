@@ -11,6 +11,7 @@ import datetime
 import functools
 import io
 import itertools
+import sys
 import threading
 import types
 import uuid
@@ -253,7 +254,11 @@ class Patterns:
         def by_global(*_):
             return [lose_transaction(GLOBAL_ENTRY) for _ in range(1)]
 
+        def by_module(*_):
+            lose_transaction(sys.stdin)
+
         functions = [
+            by_module,
             by_closure,
             by_global,
             functools.partial(lose_transaction, entry),
@@ -429,6 +434,13 @@ class Django(Patterns, NodeTest):
         work()
         self.assert_account(21, runs=3)
 
+    def test_a_manager_is_no_plain_argument(self):
+        """A related manager keeps its prefetched instances, with the changes of a failed run."""
+        LOSSES.clear()
+        work = self.decorator(lose_transaction)
+        self.assertRaises(quire.TransactionRolledBack, work, self.accounts)
+        self.assertEqual(len(LOSSES), 1)
+
     def test_an_outer_transaction_is_refused(self):
         work = self.retrying(self.conflict_twice)
         refusal = self.db.transaction.TransactionManagementError
@@ -573,6 +585,20 @@ class SQLAlchemy(Patterns, NodeTest):
             engine = self.create_engine(connect_args=mode)
             self.assertEqual(self.retrying_on(engine)(hide(self.conflict_twice))(), 21)
             self.assert_account(21, runs=3)
+
+    def test_the_slot_is_taken_although_a_hook_or_the_pool_has_begun(self):
+        impatient = self.connect(isolation_level=None, timeout=0)
+        hooked = self.create_engine(connect_args={"isolation_level": None})
+        self.sa.event.listen(hooked, "begin", lambda it: it.exec_driver_sql("BEGIN"))
+        pinged = self.create_engine(connect_args={"autocommit": False}, pool_pre_ping=True)
+
+        def work(connection):
+            self.assertRaisesRegex(quire.Error, "locked", impatient.execute, "DELETE FROM entry")
+            self.add(connection, 1, 1)
+
+        for engine in hooked, pinged, pinged:
+            self.retrying_on(engine)(work)()
+        self.assert_account(3, runs=0)
 
     def test_a_failed_call_is_rolled_back_on_an_engine_that_skips_rollbacks(self):
         engine = self.create_engine(isolation_level="AUTOCOMMIT", skip_autocommit_rollback=True)

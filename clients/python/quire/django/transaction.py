@@ -17,9 +17,7 @@ from .. import repeatable, retry
 P = ParamSpec("P")
 T = TypeVar("T")
 
-_ORM = repeatable.Orm(
-    stateless=(models.Manager,), is_model=lambda kind: issubclass(kind, models.Model)
-)
+_ORM = repeatable.Orm(is_model=lambda kind: issubclass(kind, (models.Model, models.QuerySet)))
 
 # Django's connections whose open transaction `retrying` has begun. Each thread has its own.
 _repeating: weakref.WeakSet[Any] = weakref.WeakSet()
