@@ -86,6 +86,8 @@ pub(super) struct Finder {
     by_name: HashMap<String, usize>,
     /// `None` if several columns have these letters.
     by_letters: HashMap<String, Option<usize>>,
+    /// The [`signs`] of each column's name.
+    signs: Vec<String>,
 }
 
 impl Finder {
@@ -97,7 +99,8 @@ impl Finder {
             by_letters.entry(letters(name)).and_modify(|found| *found = None).or_insert(Some(at));
         }
         by_letters.remove("");
-        Finder { by_name, by_letters }
+        let signs = columns.iter().map(|column| signs(&column.name)).collect();
+        Finder { by_name, by_letters, signs }
     }
 
     pub(super) fn find(&self, name: &str) -> Option<usize> {
@@ -106,8 +109,22 @@ impl Finder {
         }
         let lower = name.to_ascii_lowercase();
         let exact = self.by_name.get(&lower).or_else(|| self.by_name.get(lower.trim()));
-        exact.copied().or_else(|| *self.by_letters.get(&letters(name))?)
+        exact.copied().or_else(|| self.find_by_letters(name))
     }
+
+    fn find_by_letters(&self, name: &str) -> Option<usize> {
+        let at = (*self.by_letters.get(&letters(name))?)?;
+        let in_file = signs(name);
+        let in_table = self.signs.get(at)?;
+
+        // `<5` is not `>5`, and `A+` is not `A-`.
+        let contradict = !in_file.is_empty() && !in_table.is_empty() && in_file != *in_table;
+        if contradict { None } else { Some(at) }
+    }
+}
+
+fn signs(name: &str) -> String {
+    name.chars().filter(|c| "<>=+-".contains(*c)).collect()
 }
 
 fn letters(name: &str) -> String {
@@ -119,4 +136,17 @@ fn letters(name: &str) -> String {
 
 pub(super) fn names(columns: &[Column]) -> String {
     columns.iter().map(|column| &*column.name).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_with_another_sign_is_another_column() {
+        let columns = [">5", "A+", "first_name", "date"].map(|name| Column::new(name, "TEXT"));
+        let finder = Finder::new(&columns);
+        let found = ["<5", "> 5", "A-", "First-Name", "<DATE>"].map(|name| finder.find(name));
+        assert_eq!(found, [None, Some(0), None, Some(2), Some(3)]);
+    }
 }
