@@ -34,7 +34,7 @@ pub enum Remark {
     LastZero,
     #[value(skip)]
     Journal,
-    /// A value that no form of dates fits. See [`Remarks::settle_dates`].
+    /// A value that no form of dates fits. See `Remarks::settle_dates`.
     #[value(skip)]
     NoDate,
 
