@@ -148,3 +148,18 @@ async fn the_deadline_does_not_end_a_migration() {
     let (started, ()) = tokio::join!(cluster.start("", dir(), Duration::from_secs(5)), meanwhile);
     assert_eq!(started, Ok(1));
 }
+
+/// A user applied an update by hand and raised the baseline. The gate ran the update again.
+#[tokio::test]
+async fn an_update_under_a_raised_baseline_never_runs() {
+    let updates = ["CREATE TABLE t AS SELECT 250 AS x", "UPDATE t SET x = x * 100"];
+    let database = local();
+    ensure(node(&database, 1, app(&updates[..1]))).await.unwrap();
+    execute(&*database, updates[1]).await;
+
+    let raised = app(&updates).with_baseline(2);
+    let error = ensure(node(&database, 1, raised.clone())).await.unwrap_err();
+    assert!(error.contains("the baseline covers 0002_a.sql"), "{error}");
+    ensure(node(&database, 1, raised.ignoring_history())).await.unwrap();
+    assert_eq!(select(&*database, "SELECT x FROM t").await, ["25000"]);
+}

@@ -283,3 +283,41 @@ async fn a_dirty_file_is_completed_or_undone() -> Result<()> {
     }
     Ok(())
 }
+
+/// golang-migrate orders dates of two widths by number. The advised baseline ran an applied file
+/// again, or recorded a pending one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_highest_version_is_read_by_number() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let dir =
+        &folder(cluster, "m_widths", &files("20240101_a.sql 20240102120000_b.sql 20240301_c.sql"))?;
+    let all = format!("{GOLANG_MIGRATE} (20240102120000, 0)");
+    let two = format!("{GOLANG_MIGRATE} (20240301, 0)");
+    for (name, trace, history, baseline, words) in [
+        ("m_widths_all", 132, all.as_str(), "20240102120000", "pass --baseline 20240301 "),
+        ("m_widths_two", 13, two.as_str(), "20240301", "implies no baseline"),
+        ("m_widths_none", 132, "", "20240102120000", "depends on the order"),
+    ] {
+        let tables = format!("CREATE TABLE t AS SELECT {trace} AS n; {history}");
+        run(cluster, &["sql", "--create", name, &tables])?;
+        refused(&cluster.quire(&["migrate", name, dir, "--baseline", baseline])?, words)?;
+        run(cluster, &["migrate", name, dir, "--baseline", baseline, "--numeric-order"])?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 132, "{name}");
+    }
+    Ok(())
+}
+
+/// After a merge, a new file reached goose's last number. The only advice was to skip it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_reused");
+    run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {GOOSE}, (1, 1), (2, 1)")])?;
+    let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
+    run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
+
+    folder(cluster, name, &[("1_all.sql", FIRST), ("2_new.sql", THIRD)])?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "add --ignore-history to run it")?;
+    run(cluster, &["migrate", name, dir, "--ignore-history"])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}

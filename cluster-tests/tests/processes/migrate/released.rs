@@ -250,3 +250,33 @@ async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }
+
+/// A wrong line in `down-sections` cut the WHERE off a statement.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_down_section_cannot_begin_inside_a_statement() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_cut");
+    let second = ("2.sql", "DELETE FROM t\nWHERE n < 0;\nDROP TABLE t;\n");
+    let dir = &folder(cluster, name, &[("1.sql", FIRST), second, ("down-sections", "2.sql 2")])?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "inside a statement")?;
+    fs::write(format!("{dir}/down-sections"), "2.sql 3")?;
+    run(cluster, &["migrate", name, dir])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 1);
+    Ok(())
+}
+
+/// `--recursive` ran the down files in `rollbacks`, and a listed file silently lost its value.
+#[tokio::test(flavor = "multi_thread")]
+async fn down_directories_do_not_run_and_an_unused_value_is_named() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_rollbacks");
+    let files = [
+        ("1_a.sql", "CREATE TABLE t AS SELECT length('${o}') AS n"),
+        ("run-as-written", "1_a.sql"),
+        ("rollbacks/2_b.sql", DOWN),
+        ("down_migrations/3_c.sql", DOWN),
+    ];
+    let dir = &folder(cluster, name, &files)?;
+    let command = ["migrate", name, dir, "--recursive", "--placeholder", "o=ann"];
+    warned(&cluster.quire(&command)?, "stays text in spite of its value")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 4);
+    Ok(())
+}

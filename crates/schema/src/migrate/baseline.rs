@@ -56,6 +56,22 @@ impl Takeover {
         // But a project that has merged its old files uses their numbers again, for new ones.
         let mut warning = None;
         if let Some(place) = start.first_to_run().filter(|it| Some(*it) <= self.last_certain()) {
+            // Only the user knows whether the number still means the file that the tool has run.
+            if !start.is_first_run && self.fits_files() && self.has_same(place) {
+                let same = (place..files.texts.len()).take_while(|it| self.has_same(*it));
+                let last = same.last().unwrap_or(place);
+                return Err(Error::other(format!(
+                    "{} is pending, and the history of {} has its number, which may mean another \
+                     file: if the file is new, as after a merge of old files, or if that table is \
+                     the application's own, {} to run it; only if you have checked that the \
+                     database contains the files up to {}, pass {} to record them without running",
+                    name(place),
+                    self.sources(),
+                    advice.ignore_history,
+                    name(last),
+                    (advice.baseline)(last),
+                )));
+            }
             if start.is_first_run || self.fits_files() && !self.differs(place) {
                 return Err(Error::other(explained()));
             }

@@ -16,6 +16,10 @@ const DEPTH_MAX: usize = 8;
 
 const DOWN: &str = "down undo rollback revert";
 
+/// More names of a directory of down files.
+const DOWN_DIRECTORIES: &str =
+    "downs downgrade downgrades down_migrations down-migrations reverts rollbacks";
+
 /// Last words that give a direction if another file has the same name but for that word.
 const PAIRED_DOWN: &str = "back backward backwards dn down downgrade reverse revert rollback undo";
 const PAIRED_UP: &str = "apply do forward forwards up upgrade";
@@ -71,6 +75,7 @@ impl Kinds {
         let is_paired = ends_with(path, PAIRED_DOWN)
             && self.up_names.contains(&name_without(path, PAIRED_DOWN));
         is_paired
+            || path.rsplit('/').skip(1).any(|directory| is_listed(directory, DOWN_DIRECTORIES))
             || path.split(['.', '/']).any(|part| is_listed(part, DOWN))
             || is_flyway_undo && name.contains("__")
             || ends_with(path, DOWN) && is_last_word_enough

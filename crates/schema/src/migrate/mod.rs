@@ -213,7 +213,16 @@ impl Migration<'_> {
     /// Refuses a placeholder without a value, or returns a warning if it may be meant as text.
     fn check_placeholders(&self, file: &File, sql: &str) -> Result<Option<String>, Error> {
         if file.is_as_written {
-            return Ok(None);
+            let mut all = placeholders::find(sql).into_iter();
+            let unfilled = all.find(|found| self.folder.placeholders.contains_key(found.name));
+            return Ok(unfilled.map(|found| {
+                format!(
+                    "the placeholder {} stays text in spite of its value, because the file is \
+                     listed in {}",
+                    found.text.escape_debug(),
+                    as_written::FILE
+                )
+            }));
         }
 
         // A user who gives values has files with placeholders, and may have misspelled a name. A

@@ -42,6 +42,9 @@ impl<'a> Plan<'a> {
         let mut warnings = Vec::new();
         if !run.ignores_history {
             warnings.extend(others.judge(baseline, is_first_run)?);
+            if let Some(baseline) = baseline.filter(|_| is_first_run) {
+                others.check_order(baseline)?;
+            }
         }
 
         let mut pending = Vec::new();
@@ -99,6 +102,26 @@ impl<'a> Others<'a> {
         let is_pending = |place: &usize| comparison.files[*place].applied_at.is_none();
         let pending = (0..folder.files.len()).filter(is_pending).collect();
         Ok(Others { folder, files, takeover, pending })
+    }
+
+    /// Refuses a baseline that covers other files by date than by number, unless a history shows
+    /// which of them the database contains.
+    fn check_order(&self, baseline: usize) -> Result<(), Error> {
+        let is_proven = self.takeover.fits_files() && self.takeover.has_same(baseline);
+        if !self.folder.is_reordered || is_proven {
+            return Ok(());
+        }
+
+        let by_number = self.files.versions.up_to(baseline);
+        let is_disputed =
+            |place: &&usize| (**place <= baseline) != by_number.binary_search(place).is_ok();
+        let Some(place) = self.pending.iter().find(is_disputed) else { return Ok(()) };
+        Err(Error::other(format!(
+            "whether the baseline covers {} depends on the order of the files: if they were \
+             applied by their plain numbers, as by most tools and by Quire 0.15, pass \
+             --numeric-order; if they were applied by their dates, add --ignore-history",
+            self.files.versions.path(*place).escape_debug()
+        )))
     }
 
     /// See [`Takeover::judge`].

@@ -85,14 +85,16 @@ impl Takeover {
                     self.repeated.insert(row.version.clone(), row.checksum.clone());
                 }
                 // Flyway's own baseline, for one, need not be the version of a file.
-                (Outcome::AppliedUpTo, None) => match files.versions.count_before(&row.version) {
-                    Some(count) => self.applied.extend(0..count),
+                (Outcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
+                    Some(places) => self.applied.extend(places),
                     None => unknown = Some(row.version.clone()),
                 },
                 (Outcome::Applied, None) => unknown = Some(row.version.clone()),
                 (outcome, Some(place)) => {
-                    let first = if outcome == Outcome::AppliedUpTo { 0 } else { place };
-                    self.applied.extend(first..=place);
+                    self.applied.insert(place);
+                    if outcome == Outcome::AppliedUpTo {
+                        self.applied.extend(files.versions.up_to(place));
+                    }
                     unknown = None;
 
                     if let Some(text) = files.texts[place].filter(|_| outcome == Outcome::Applied)

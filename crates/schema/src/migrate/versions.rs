@@ -68,9 +68,24 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// Returns how many files come before a version that no file has. `None` if no file follows.
-    pub(super) fn count_before(&self, version: &str) -> Option<usize> {
-        self.by_number.range(Number::of(version)?..).map(|(_, index)| *index).min()
+    /// Returns the files with a lower number than a version that no file has. `None` if no file
+    /// has a higher one.
+    pub(super) fn below(&self, version: &str) -> Option<Vec<usize>> {
+        let number = Number::of(version)?;
+        self.by_number.range(&number..).next()?;
+        let is_lower = |index: &usize| Number::of(self.path(*index)).is_some_and(|it| it < number);
+        Some((0..self.paths.len()).filter(is_lower).collect())
+    }
+
+    /// Returns the files up to the one at `last` in the order of plain numbers, which other tools
+    /// use. With dates of different widths, they need not be the first files.
+    pub(super) fn up_to(&self, last: usize) -> Vec<usize> {
+        let limit = Number::of(self.path(last));
+        let is_included = |index: &usize| match (Number::of(self.path(*index)), &limit) {
+            (Some(number), Some(limit)) if number != *limit => number < *limit,
+            _ => *index <= last,
+        };
+        (0..self.paths.len()).filter(is_included).collect()
     }
 
     /// Returns the value of `--baseline` that means this file.

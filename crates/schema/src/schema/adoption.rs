@@ -21,7 +21,7 @@ pub(super) enum Baseline<'a> {
     Unused,
     /// It counts for a module without a recorded update.
     AtFirst,
-    /// It also counts for this module, because another tool has applied its next updates.
+    /// It also counts for this module, whose next updates the database already contains.
     AlsoLater(&'a str),
 }
 
@@ -58,15 +58,14 @@ impl Schema {
             return Ok(Baseline::Unused);
         }
         if self.modules.iter().any(|module| module.ignores_history) {
-            return Ok(Baseline::AtFirst);
+            return Ok(Baseline::AlsoLater(module.name()));
         }
 
-        // Once the gate has recorded an update, only another tool's history lets a baseline count.
+        // Once the gate has recorded an update, a raised baseline needs another tool's history.
         let pending: Vec<usize> = (position(applied)..updates.len()).collect();
         let covered = position(applied)..position(module.baseline);
         let is_first_run = applied == 0;
-        let counts = is_first_run || covered.clone().all(|place| takeover.has_same(place));
-        let baseline = covered.max().filter(|_| counts);
+        let baseline = covered.max();
 
         let advice = Advice {
             baseline: &|place: usize| format!("--schema-baseline {}", place + 1),
@@ -80,7 +79,7 @@ impl Schema {
         if let Some(warning) = warning {
             tracing::warn!(module = module.name(), "{warning}");
         }
-        Ok(if counts { Baseline::AlsoLater(module.name()) } else { Baseline::AtFirst })
+        Ok(Baseline::AlsoLater(module.name()))
     }
 
     /// Returns the module that another tool may have applied: that with a baseline, or the first.

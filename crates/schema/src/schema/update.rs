@@ -197,8 +197,11 @@ impl Module {
     /// contains when it first uses the gate.
     ///
     /// The baseline counts if the database has tables of an application, but no recorded update of
-    /// this module. Then these updates are recorded as applied, without being run. Later, it counts
-    /// only for updates that another tool has applied. An empty database still gets all updates.
+    /// this module. Then these updates are recorded as applied, without being run. An empty
+    /// database still gets all updates.
+    ///
+    /// If a later baseline covers a missing update that no history of another tool lists, the gate
+    /// fails. With [`Module::ignoring_history`], it records the update without running it.
     #[must_use]
     pub fn with_baseline(self, updates: u64) -> Module {
         Module { baseline: updates, ..self }

@@ -71,7 +71,15 @@ impl Sections {
             DownSection::Absent => Sections::without(text, &[]),
             DownSection::FromLine(line) => {
                 let before = text.split_inclusive('\n').take(line.saturating_sub(1));
-                let mut sections = Sections::until(text, before.map(str::len).sum());
+                let cut: usize = before.map(str::len).sum();
+                let mut sections = Sections::until(text, cut);
+                // The first part of a statement could run without its WHERE.
+                if splits_statement(text, cut) {
+                    let text = format!(
+                        "its down section cannot begin in line {line}, which is inside a statement"
+                    );
+                    sections.doubt = Some(Doubt { text, is_likely: true });
+                }
                 // With a mistyped line, the real down section would run.
                 if !sections.has_down {
                     let text =
@@ -153,6 +161,13 @@ pub(crate) fn blank(text: &str, ranges: &[Range<usize>]) -> String {
     }
     let rest = &text[kept.len()..];
     kept + rest
+}
+
+/// True when the line at `cut` goes on with a statement. A comment there may be a heading after a
+/// statement that lacks its semicolon.
+fn splits_statement(text: &str, cut: usize) -> bool {
+    !is_comment(text[cut..].trim_start())
+        && sql::pieces(text).any(|piece| piece.start < cut && cut < piece.start + piece.text.len())
 }
 
 fn is_comment(token: &str) -> bool {
