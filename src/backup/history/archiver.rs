@@ -111,6 +111,9 @@ impl Archiver {
                 None => self.link_to(&listed, end.as_ref()).await?,
             };
             let run = Run::begin(&listed, link, self.files.now_ms(), tenure.random);
+            // A leader that was deposed during a pause would take the files of its successor for
+            // another history, and begin a second line beside them.
+            member.confirm_by_quorum().await?;
             self.files.note_gaps(listed.gaps());
             state.send_modify(|state| state.version = None);
 

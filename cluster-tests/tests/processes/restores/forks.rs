@@ -110,3 +110,40 @@ async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
     assert_eq!(backups.find(|it| !it.exists()), None);
     Ok(())
 }
+
+/// A leader is paused before its last segments reach the place. Its successor has led before,
+/// and archives the same commit again. The late segments then arrive, and are no fork.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(3), &[1]).await?;
+    let first = cluster.wait_for_leader().await?;
+    run(&cluster, "cluster transfer")?;
+    settle(&cluster).await?;
+    let before = files(&place)?;
+    insert(&cluster, "shop", [2]).await?;
+    settle(&cluster).await?;
+
+    let mut late = Vec::new();
+    for file in files(&place)? {
+        if !before.contains(&file) && file.to_string_lossy().contains("_shop.log.") {
+            late.push((fs::read(&file)?, file.clone()));
+            fs::remove_file(file)?;
+        }
+    }
+    assert!(!late.is_empty());
+
+    // While the place is away, the commits of both leaders gather for one segment.
+    let away = format!("{place}-away");
+    fs::rename(&place, &away)?;
+    run(&cluster, &format!("cluster transfer {first}"))?;
+    insert(&cluster, "shop", [3]).await?;
+    fs::rename(&away, &place)?;
+    settle(&cluster).await?;
+    for (bytes, file) in late {
+        fs::write(file, bytes)?;
+    }
+
+    run(&cluster, "restore shop --as-of latest --into back")?;
+    assert_eq!(rows(&cluster, "back").await?, [1, 2, 3]);
+    Ok(())
+}

@@ -127,11 +127,9 @@ fn repeats(own: &Head, other: &Head, began_ms: u64) -> bool {
         return (own.end.digest, own.end.delta) == (other.end.digest, other.end.delta);
     }
 
-    // A delta has its leader's term, and its number among that leader's deltas.
-    let (term, sequence) = other.end.delta;
-    let is_other_leader = term != own.end.delta.0;
-    let has_made_version = other.end.version.saturating_sub(sequence) < own.end.version;
-    if own.end.delta >= other.end.delta || (is_other_leader && has_made_version) {
+    // The ids of deltas grow along one history. A member's count goes on from its earlier terms,
+    // so an id does not say which versions the leader of that term has made.
+    if own.end.delta >= other.end.delta {
         return false;
     }
 
