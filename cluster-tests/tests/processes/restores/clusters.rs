@@ -144,3 +144,34 @@ async fn a_dry_run_fails_like_the_restore() -> Result<()> {
     }
     Ok(())
 }
+
+/// Production is lost, and so is its successor, which nobody has named. The runbook has the name.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_loss_names_the_successor() -> Result<()> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&first, "cluster name production")?;
+    settle(&first).await?;
+    first.kill(1)?;
+
+    let runbook = format!("restore --all {place} --as-of latest --from-cluster production");
+    let mut second = start_another().await?;
+    says(&second, &runbook, 0, &["run `quire cluster name production`"])?;
+    settle(&second).await?;
+    let advice = format!("it has later data: use --from-cluster {}", id_of(&second)?);
+    second.kill(1)?;
+
+    says(&start_another().await?, &runbook, 0, &[&advice])?;
+    Ok(())
+}
+
+/// Backups and archives share a place, and the operator forgets `--as-of`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_of_backups_names_the_archives_beside_them() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup --all {place}"))?;
+    settle(&cluster).await?;
+
+    let restore = format!("restore --all --replace {place}");
+    says(&cluster, &restore, 0, &["continuous archives of shop", "--as-of latest"])?;
+    Ok(())
+}

@@ -15,6 +15,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 
+use quire_backup::history::{Survey, show_time};
 use quire_backup::{BackupReader, Header, Place, archive};
 use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
@@ -330,5 +331,29 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     let mut chosen = choice::choose(&source, found, args.from_cluster.as_deref())?;
     chosen.failures.0.append(&mut unlisted.0);
     check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
+    warn_of_archives(&source).await;
     Ok(chosen)
+}
+
+/// Names the continuous archives beside the backups. They usually have later commits.
+async fn warn_of_archives(place: &Place) {
+    // The backups do not depend on the archives, so a fault there must not keep them away.
+    let Ok(survey) = Survey::read(place, None).await else { return };
+    let Some(end_ms) = survey.lines.iter().map(|line| line.end_ms()).max() else { return };
+
+    let living = survey.lines.iter().filter(|line| !line.is_dropped());
+    let mut names: Vec<&str> = living.map(|line| line.database()).collect();
+    names.retain(|name| !name.starts_with('_'));
+    names.sort_unstable();
+    names.dedup();
+    if names.is_empty() {
+        return;
+    }
+
+    note(format_args!(
+        "warning: this takes the backups, but {place} also has continuous archives of {}, up to \
+         {}: add `--as-of latest` to restore those",
+        names.join(", "),
+        show_time(end_ms)
+    ));
 }

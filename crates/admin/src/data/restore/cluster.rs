@@ -92,6 +92,7 @@ impl Restore<'_> {
             Err(_) => {}
         }
         note_unused(survey, &plan);
+        self.warn_of_successors(survey, &plan);
 
         let mut failures = Failures::default();
         let mut restored = Vec::new();
@@ -176,6 +177,29 @@ impl Restore<'_> {
         self.confirmed = None;
         self.fork = Some((whole, copy));
         Ok(survey)
+    }
+
+    /// A name stays with the lost cluster. So after a second loss, it still chooses the first one.
+    fn warn_of_successors(&self, survey: &Survey, plan: &Plan<'_>) {
+        let Some(facts) = survey.facts.get(&plan.cluster) else { return };
+        let Some(name) = &facts.name else { return };
+
+        for (cluster, other) in &survey.facts {
+            let since_ms = other.leaders.first().map_or(0, |it| it.since_ms);
+            if other.name.is_none() && since_ms > facts.written_ms {
+                note(format_args!(
+                    "warning: a cluster without a name began here after {name} had ended. If it \
+                     was restored from {name}, it has later data: use --from-cluster {cluster}"
+                ));
+            }
+        }
+
+        if !self.args.no_archives && self.confirmed.as_ref() != Some(&plan.cluster) {
+            note(format_args!(
+                "note: a restore does not copy the cluster's name. If this cluster takes the \
+                 place of {name}, run `quire cluster name {name}`"
+            ));
+        }
     }
 
     fn explain(&self, error: anyhow::Error) -> anyhow::Error {
