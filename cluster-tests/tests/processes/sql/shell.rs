@@ -72,6 +72,19 @@ async fn a_script_with_a_part_that_has_no_effect_fails() -> Result<()> {
     Ok(())
 }
 
+/// The shell sends neighbouring writes together, and repeats them one by one after a failure.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_before_a_failed_one_keeps_its_rowid() -> Result<()> {
+    const SCRIPT: &str = "CREATE TABLE orders(id INTEGER PRIMARY KEY); CREATE TABLE line(o);
+        INSERT INTO orders VALUES (7); SELECT 1;
+        INSERT INTO line VALUES (last_insert_rowid());
+        INSERT INTO orders VALUES (8); INSERT INTO orders VALUES (7);";
+    let cluster = CLUSTER.get().await?;
+    refused(&cluster.quire(&["sql", "regrouped", SCRIPT])?, "UNIQUE")?;
+    assert_eq!(integer(&cluster, "regrouped", "SELECT o FROM line").await?, 7);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_that_rebuilds_a_table_keeps_the_children() -> Result<()> {
     const FAMILY: &str = "PRAGMA foreign_keys = ON;

@@ -201,7 +201,15 @@ fn goes_together(statement: &str) -> bool {
     const FIRST: [&str; 7] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER"];
     let end = statement.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(statement.len());
     let first = statement.get(..end).unwrap_or_default();
-    FIRST.iter().any(|word| word.eq_ignore_ascii_case(first)) && !sql::may_yield_rows(statement)
+    FIRST.iter().any(|word| word.eq_ignore_ascii_case(first))
+        && !sql::may_yield_rows(statement)
+        && !reads_counters(statement)
+}
+
+/// A rollback does not set these counters back. So after a failed batch, a statement that runs
+/// again would get the values of the attempt that was undone.
+fn reads_counters(statement: &str) -> bool {
+    ["last_insert_rowid", "changes"].iter().any(|function| sql::calls(statement, function))
 }
 
 /// Returns true if a statement of a dump creates or fills one of the node's own tables.
