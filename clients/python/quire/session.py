@@ -303,6 +303,10 @@ class Session:
         return answer
 
     def _write_once(self, statement: Statement, request: bytes) -> wire.Answer:
+        # An attempt that the node undoes for its size would leave other counters for the second.
+        if statement.has_rows and (statement.reads_rowid or statement.reads_changes):
+            return self._write_in_transaction(statement, request)
+
         request_id = RequestId()
         # Set when a repeat has failed, but an earlier attempt may still arrive and succeed.
         must_settle = False
@@ -338,6 +342,9 @@ class Session:
             if "request with an id" not in str(error):
                 raise
         # The rows of RETURNING are too large for a request id. A transaction stores no rows.
+        return self._write_in_transaction(statement, request)
+
+    def _write_in_transaction(self, statement: Statement, request: bytes) -> wire.Answer:
         self.begin("BEGIN IMMEDIATE", is_internal=True)
         try:
             answer, _ = self._run_in_transaction(self._transaction, statement, request)

@@ -34,6 +34,7 @@ fn the_python_client() -> Result<()> {
         "lost_messages",
         "concurrent",
         "retrying",
+        "counters",
         "credentials",
         "events",
         "django",
