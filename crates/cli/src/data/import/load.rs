@@ -199,7 +199,8 @@ impl Load {
         let committed = progress.committed.rows;
         match progress.in_doubt {
             Some(Extent::Rest) if committed == 0 => anyhow!(
-                "{name}: all rows were imported, or none ({error:#}): look before you repeat it"
+                "{name}: all rows were imported, or none ({error:#}). The commit may still be on \
+                 its way, so count the rows after BEGIN IMMEDIATE, which waits for it"
             ),
             Some(Extent::Rest) => anyhow!(
                 "{name}: the first {committed} rows are stored, or all ({error:#}): go on with \
