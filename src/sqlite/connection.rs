@@ -667,13 +667,11 @@ impl Connection {
             // SQLite has undone the failed ALTER in the database, but not in its cached schema.
             self.internally(FORGET_SCHEMA)?;
         }
-        if let Err(error) = &stepped
-            && error.code == ffi::SQLITE_BUSY_SNAPSHOT
-        {
+        if stepped.as_ref().is_err_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT) {
             // The session may run the statement again on newer data. SQLite has set `changes()` to
             // 0, but that run must read the count of the statement before it.
             self.seed(&earlier_counters);
-            return Err(error.clone());
+            return stepped.map(|_| Ran::default());
         }
         if Verb::of(sql).counts_changes() {
             self.counters.counted.store(true, Ordering::Relaxed);
