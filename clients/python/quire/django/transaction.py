@@ -11,13 +11,17 @@ from collections.abc import Callable, Iterator
 from typing import Any, ParamSpec, TypeVar, overload
 
 from django.db import models, transaction  # type: ignore[import-untyped]
+from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
 
 from .. import repeatable, retry
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
-_ORM = repeatable.Orm(is_model=lambda kind: issubclass(kind, (models.Model, models.QuerySet)))
+_ORM = repeatable.Orm(
+    is_model=lambda kind: issubclass(kind, (models.Model, models.QuerySet)),
+    stateless=(ConnectionProxy,),
+)
 
 # Django's connections whose open transaction `retrying` has begun. Each thread has its own.
 _repeating: weakref.WeakSet[Any] = weakref.WeakSet()
