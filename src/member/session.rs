@@ -637,6 +637,10 @@ impl Session {
         self.own = Some(own);
         let error = done.result.as_ref().err();
         if is_first_write && Box::pin(self.catch_up(error, &cancel, pending)).await? {
+            // The refused attempt has set `changes()` to 0, and the client knows of no such attempt.
+            if let Some(own) = &self.own {
+                own.borrowed.connection.seed(&self.counters);
+            }
             return Box::pin(self.run_on_own(work, pending)).await;
         }
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;

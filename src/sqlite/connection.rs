@@ -648,7 +648,6 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         let before = self.raw.total_changes();
-        let earlier_counters = self.counters();
         let returning = statement.column_count() > 0;
         let mut changes = None;
         let stepped = if returning {
@@ -666,12 +665,6 @@ impl Connection {
         if stepped.is_err() && Verb::of(sql) == Verb::Alter {
             // SQLite has undone the failed ALTER in the database, but not in its cached schema.
             self.internally(FORGET_SCHEMA)?;
-        }
-        if stepped.as_ref().is_err_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT) {
-            // The session may run the statement again on newer data. SQLite has set `changes()` to
-            // 0, but that run must read the count of the statement before it.
-            self.seed(&earlier_counters);
-            return stepped.map(|_| Ran::default());
         }
         if Verb::of(sql).counts_changes() {
             self.counters.counted.store(true, Ordering::Relaxed);
