@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
-use serde::{Deserialize, Serialize};
 
 use super::choice::{Unclear, named};
 use super::directory::{Line, Piece};
-use super::facts::Facts;
+use super::facts::{Facts, Leader};
 use super::lineage::show_cluster;
 use super::name::RANDOM_BITS;
 use super::summary::show_time;
@@ -20,15 +19,6 @@ use super::survey::Survey;
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;
-
-/// One member's time as the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Leader {
-    pub token: u64,
-    /// The leaders before it have made only the log entries below this index.
-    pub first_index: u64,
-    pub since_ms: u64,
-}
 
 impl Leader {
     /// Returns the token of the runs that [`Run::begin`](super::Run::begin) makes with `random`.
@@ -64,13 +54,13 @@ impl Facts {
         self.leaders.iter().skip_while(|it| it.token != token).nth(1)
     }
 
-    /// True when these facts are of a later leader, whose log has all that `earlier` knew.
+    /// True when these facts are of a later leader that has in its log all that `earlier` knew.
     pub(super) fn succeeds(&self, earlier: &Facts) -> bool {
         let next = self.leader_after(earlier.token());
         next.is_some_and(|next| earlier.next_index <= next.first_index)
     }
 
-    /// True when these facts are of another copy than that whose present leader has `token`.
+    /// True when these facts are of another copy than the one that `token` leads now.
     /// `all` are the facts of the cluster in one place.
     pub fn is_rival_of(&self, token: u64, all: &[Facts]) -> bool {
         self.token() != token && all.iter().all(|other| !other.succeeds(self))
@@ -133,7 +123,7 @@ pub(super) fn is_foreign(run: u64, own: &Facts, copies: &[Arc<Facts>]) -> bool {
     !own.has_leader(token) && copies.iter().any(|it| it.has_leader(token))
 }
 
-/// Returns the copies in whose history `line` ends.
+/// Returns the copies that have the end of `line` in their history.
 pub(super) fn owners<'a>(line: &Line, copies: &'a [Arc<Facts>]) -> Vec<&'a Arc<Facts>> {
     let owns = |copy: &&Arc<Facts>| !is_foreign(line.run(), copy, copies) && !copy.has_left(line);
     copies.iter().filter(owns).collect()
@@ -205,7 +195,7 @@ impl Survey {
 
         let since_ms = copy.leaders.last().map_or(0, |it| it.since_ms);
         format!(
-            "a copy of {}, whose last leader began at {} and wrote until {}; only it has {}",
+            "a copy of {}: its last leader began at {} and wrote until {}; only it has {}",
             show_cluster(&copy.cluster, Some(copy)),
             show_time(since_ms),
             show_time(last_ms),

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
 
-use super::copies::Leader;
 use super::directory::ROOT;
 use crate::place::{Place, PlaceError};
 
@@ -77,6 +76,15 @@ pub enum Origin {
     Created,
     /// An import or a restore has made it, so an operator meant it to have this name.
     Imported,
+}
+
+/// One member's time as the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leader {
+    pub token: u64,
+    /// The leaders before it have made only the log entries below this index.
+    pub first_index: u64,
+    pub since_ms: u64,
 }
 
 impl Facts {

@@ -56,9 +56,9 @@ pub use writer::{Run, Writer};
 pub use {
     choice::{Unclear, Wanted, select},
     condition::{Condition, Witness, check_storage},
-    copies::Leader,
     details::{REPLAYED_BYTES_MAX, add_details},
     directory::renew_mark,
+    facts::Leader,
     facts::{Ancestor, Facts, Known, Origin},
     plan::{Missing, Plan, Scope, plan},
     segment::PageUse,

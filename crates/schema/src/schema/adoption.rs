@@ -21,7 +21,7 @@ pub(super) enum Baseline<'a> {
     Unused,
     /// It counts for a module without a recorded update.
     AtFirst,
-    /// It also counts for this module, whose next updates the database already contains.
+    /// It also counts for this module: the database already contains its next updates.
     AlsoLater(&'a str),
 }
 
