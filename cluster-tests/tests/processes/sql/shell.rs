@@ -76,7 +76,7 @@ async fn a_script_with_a_part_that_has_no_effect_fails() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_before_a_failed_one_keeps_its_rowid() -> Result<()> {
     const SCRIPT: &str = "CREATE TABLE orders(id INTEGER PRIMARY KEY); CREATE TABLE line(o);
-        INSERT INTO orders VALUES (7); SELECT 1;
+        INSERT INTO orders VALUES (7); BEGIN; COMMIT;
         INSERT INTO line VALUES (last_insert_rowid());
         INSERT INTO orders VALUES (8); INSERT INTO orders VALUES (7);";
     let cluster = CLUSTER.get().await?;
