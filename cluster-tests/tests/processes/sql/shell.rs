@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, program};
 
-use crate::import::{CLUSTER, integer, refused, run};
+use crate::import::{CLUSTER, integer, refused, refused_at_last, run};
 
 pub fn write(cluster: &Cluster, name: &str, text: &str) -> Result<String> {
     let path = cluster.scratch(name);
@@ -80,7 +80,7 @@ async fn a_write_before_a_failed_one_keeps_its_rowid() -> Result<()> {
         INSERT INTO line VALUES (last_insert_rowid());
         INSERT INTO orders VALUES (8); INSERT INTO orders VALUES (7);";
     let cluster = CLUSTER.get().await?;
-    refused(&cluster.quire(&["sql", "regrouped", SCRIPT])?, "UNIQUE")?;
+    refused_at_last(&cluster.quire(&["sql", "regrouped", SCRIPT])?, "UNIQUE")?;
     assert_eq!(integer(&cluster, "regrouped", "SELECT o FROM line").await?, 7);
     Ok(())
 }
