@@ -32,6 +32,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::access::Access;
+use crate::backup::history::finish::finish as finish_archives;
 use crate::backup::schedule;
 use crate::member::roles::Targets;
 use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
@@ -493,6 +494,7 @@ impl Node {
         // Waits until the clients have their answers. An error means that the serving task
         // panicked, and the panic is already logged.
         let _ = serving.await;
+        finish_archives(&member).await;
         member.stop().await;
         for task in tasks {
             task.abort();
@@ -504,8 +506,12 @@ impl Node {
     /// Makes another voter the leader, and another member a voter in place of this node, if
     /// possible.
     pub async fn hand_over(&self) {
-        let handed =
-            tokio::time::timeout(limits::HANDOVER_AT_STOP_MAX, self.member.leave_leadership());
+        let leave = async {
+            // The next leader may be stopping too, and then cannot finish the archives.
+            finish_archives(&self.member).await;
+            self.member.leave_leadership().await
+        };
+        let handed = tokio::time::timeout(limits::HANDOVER_AT_STOP_MAX, leave);
         let made_voter = handed.await.unwrap_or_else(|_| {
             tracing::warn!("no other node became leader in time; stopping without a handover");
             false

@@ -12,6 +12,7 @@
 //! | `status` | lag, gaps and errors, for operators |
 //! | `watch` | each member's task: starts and wakes archivers, or asks the leader what they need of the log |
 //! | `waiting` | how a request waits for an archiver |
+//! | `finish` | writes the last commits when the leader stops |
 //! | `settings` | turns archives and encryption on and off |
 //! | `requests` | what else an operator asks for |
 //!
@@ -20,6 +21,7 @@
 mod archiver;
 mod cursor;
 pub(crate) mod facts;
+pub(crate) mod finish;
 mod forks;
 pub(crate) mod requests;
 pub(crate) mod settings;

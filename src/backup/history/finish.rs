@@ -1,0 +1,83 @@
+//! On a leader that stops: writes the commits that the archives still lack.
+//!
+//! *Invariant*: it needs no quorum, because the other members may be stopping too. An archive that
+//! stays behind is named in the log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::waiting::{LOOK, State, state_of};
+use crate::member::{Failure, Member, archives};
+use quire_base::DatabaseId;
+
+/// Longest time by which the archives delay a stop.
+const FINISH_MAX: Duration = Duration::from_secs(1);
+
+/// Waits briefly until each archive has the commits that are applied now.
+pub(crate) async fn finish(member: &Arc<Member>) {
+    let states = member.archiving().states.lock().clone();
+    if states.is_empty() {
+        return;
+    }
+
+    let mut behind = Vec::new();
+    for ((id, _), state) in states {
+        behind.extend(Behind::wake(member, id, state));
+    }
+
+    let written = async {
+        // This needs a quorum. Without one, the archivers that run can still finish.
+        let _ = wake_new_archives(member, &mut behind).await;
+        while !behind.iter().all(Behind::has_caught_up) {
+            tokio::time::sleep(LOOK).await;
+        }
+    };
+    let _ = tokio::time::timeout(FINISH_MAX, written).await;
+
+    for late in behind.iter().filter(|it| !it.has_caught_up()) {
+        let database = late.state.borrow().database.clone();
+        tracing::warn!(
+            database,
+            version = late.version,
+            "the node stops before an archive has all commits: the next leader adds them"
+        );
+    }
+}
+
+/// Adds the archives of databases that are too new to have an archiver.
+async fn wake_new_archives(member: &Arc<Member>, behind: &mut Vec<Behind>) -> Result<(), Failure> {
+    for archive in archives::follow_catalog(member).await? {
+        let state = state_of(member, &archive).await?;
+        if !behind.iter().any(|it| Arc::ptr_eq(&it.state, &state)) {
+            behind.extend(Behind::wake(member, archive.id, state));
+        }
+    }
+    Ok(())
+}
+
+/// An archive that has not reached `version`.
+struct Behind {
+    state: State,
+    version: u64,
+}
+
+impl Behind {
+    /// Has the archiver write at once. Returns `None` if its archive is complete.
+    fn wake(member: &Member, id: DatabaseId, state: State) -> Option<Behind> {
+        let version = member.catalog().by_id(id)?.applied().version;
+        let behind = Behind { state, version };
+        if behind.has_caught_up() {
+            return None;
+        }
+
+        // A check begins with the new commits. Unlike a request for a segment, it asks no quorum.
+        behind.state.send_modify(|state| {
+            state.ask_for_check();
+        });
+        Some(behind)
+    }
+
+    fn has_caught_up(&self) -> bool {
+        self.state.borrow().version >= Some(self.version)
+    }
+}
