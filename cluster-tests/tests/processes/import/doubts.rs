@@ -182,6 +182,17 @@ async fn a_doubt_about_the_layout_gets_a_warning() -> Result<()> {
             .or("--header", "'shirt',7,4"),
         Doubt::new(NEW, "ann,rome\nbob,rome\n", "header", "'bob','rome'")
             .or("--no-header", "'ann','rome' 'bob','rome'"),
+        Doubt::new(NEW, "ann\t\\N\nbob\t3\n", "header", "'bob',3")
+            .or("--no-header", "'ann',NULL 'bob',3"),
+        Doubt::new(NEW, "ann@x.org\nbob.b@y.org\n", "header", "'bob.b@y.org'")
+            .or("--no-header", "'ann@x.org' 'bob.b@y.org'"),
+        Doubt::new(NEW, "A-1001,Rome\nB-7,Oslo\n", "header", "'B-7','Oslo'")
+            .or("--no-header", "'A-1001','Rome' 'B-7','Oslo'"),
+        Doubt::new(T, "name,qty\na,1\nb,2\nc,4\nAll,7\n", "totals", "'a',1 'b',2 'c',4 'All',7")
+            .or("--skip-last 1", "'a',1 'b',2 'c',4"),
+        Doubt::new(NEW, "name,qty\na,1\nb,2\n,3\n", "totals", "'a',1 'b',2 NULL,3")
+            .or("--skip-last 1", "'a',1 'b',2"),
+        Doubt::new(T, "name,qty\ntea,1\nTOTAL (1),1\n", "totals", "'tea',1 'TOTAL (1)',1"),
         Doubt::new(NEW, "a,b\nx,y,z\nu,1,2\nv,1,2\n", "title", "'u',1,2 'v',1,2"),
         Doubt::new(
             T,

@@ -5,7 +5,7 @@ use std::io::{BufRead, Read as _};
 use anyhow::{Result, bail};
 
 use super::column::{Column, Finder};
-use super::field::repeats;
+use super::field::{NULL, repeats};
 use super::plan::Options;
 use super::records::{Record, Records};
 use super::remarks::{Remark, excerpt};
@@ -145,6 +145,20 @@ fn ends_with_series(row: &Record, next: &Record) -> bool {
     }
 }
 
+/// True when a name is an address, or a code such as `A-1001`, like most values below it.
+fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
+    let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
+    let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
+    let marks = |text: &str| text.chars().filter(|c| !c.is_alphanumeric()).collect::<String>();
+
+    let name = first.field(field).0;
+    let is_alike = |text: &str| {
+        let is_same_code = has_digit(name) && has_digit(text) && marks(name) == marks(text);
+        is_same_code || is_address(name) && is_address(text)
+    };
+    2 * others.iter().filter(|row| is_alike(row.field(field).0)).count() > others.len()
+}
+
 /// The first rows that are not empty, as one separator splits them.
 struct Sample<'a> {
     table: &'a [Column],
@@ -242,9 +256,12 @@ impl<'a> Sample<'a> {
             same > 0 && same < first.filled().count()
         };
         let heads_data = || (0..first.width()).any(|field| self.heads_data(at, field));
+        let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
+        let is_like_data = others.iter().any(repeats_a_name)
+            || (0..first.width()).any(|field| is_like_values(first, others, field));
+
         let is_unproven = self.table.is_empty() && !options.as_sqlite3;
-        (is_unproven && others.iter().any(repeats_a_name) && !heads_data())
-            .then_some(Remark::Header)
+        (is_unproven && (has_null || is_like_data && !heads_data())).then_some(Remark::Header)
     }
 
     /// Counts the rows above the header. Such a row fills at most half of the columns.

@@ -18,6 +18,7 @@
 //! | `doubts` | finds values with a second reading, by their whole column |
 //! | `table` | the rows of data in a CSV file |
 //! | `skipped` | the lines that `--skip-first` and `--skip-last` leave out |
+//! | `totals` | notices a last row of totals |
 //! | `objects` | the rows of a JSON file |
 //! | `csv`, `json` | the two passes over a file of rows |
 //!
@@ -44,4 +45,5 @@ mod skipped;
 pub(crate) mod spelling;
 pub mod statements;
 mod table;
+mod totals;
 mod types;

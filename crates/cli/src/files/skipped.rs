@@ -8,6 +8,7 @@ use anyhow::Result;
 use super::layout::is_data;
 use super::records::{Record, Records};
 use super::remarks::{Remark, Remarks};
+use super::totals::Totals;
 
 /// Reads `count` rows that are not empty.
 pub(super) fn first_rows(
@@ -32,8 +33,14 @@ pub(super) fn first_rows(
     Ok(())
 }
 
-/// Reads the rest of the file. A row of data has at least `width_min` fields.
-pub(super) fn last_lines(records: &mut Records<'_>, width_min: usize, remarks: &mut Remarks) {
+/// Reads the rest of the file. A row of data has at least `width_min` fields. `totals` has seen the
+/// rows before.
+pub(super) fn last_lines(
+    records: &mut Records<'_>,
+    width_min: usize,
+    mut totals: Totals,
+    remarks: &mut Remarks,
+) {
     let mut record = Record::default();
     let mut follows_note = false;
     loop {
@@ -46,10 +53,11 @@ pub(super) fn last_lines(records: &mut Records<'_>, width_min: usize, remarks: &
             Err(_) => return remarks.add(Remark::SkippedData, None, line, ""),
         }
 
+        totals.add(&record);
         let is_alone = record.used_width() == 1;
         let is_no_row = record.width() < width_min
             || is_ruler(&record)
-            || record.texts().take(2).any(is_totals)
+            || totals.line.is_some()
             || is_alone && (follows_note || is_note(record.field(0).0));
         follows_note |= is_no_row;
         report(&record, !is_no_row, remarks);
@@ -59,11 +67,6 @@ pub(super) fn last_lines(records: &mut Records<'_>, width_min: usize, remarks: &
 fn report(record: &Record, may_be_data: bool, remarks: &mut Remarks) {
     let remark = if may_be_data { Remark::SkippedData } else { Remark::SkippedLine };
     remarks.add(remark, None, record.line, &record.shown());
-}
-
-pub(super) fn is_totals(text: &str) -> bool {
-    let words = ["total", "totals", "total:", "grand total", "sum"];
-    quire_base::sql::lexer::is_any(text.trim_ascii(), &words)
 }
 
 pub(super) fn is_note(text: &str) -> bool {

@@ -16,7 +16,8 @@ use super::layout::{self, Layout, separator_name};
 use super::plan::{Open, Options};
 use super::records::{Record, Records};
 use super::remarks::{Remark, Remarks};
-use super::skipped::{self, is_note, is_ruler, is_totals};
+use super::skipped::{self, is_note, is_ruler};
+use super::totals::Totals;
 
 /// Most rows at the end of a file that are taken for notes.
 const NOTES_MAX: usize = 30;
@@ -130,7 +131,7 @@ impl CsvFile {
         let may_repeat = layout.has_header && !options.all_rows && field::is_telling(first.texts());
         // With one column, an empty line is NULL if a row follows.
         let mut gap = None;
-        let mut totals = None;
+        let mut totals = Totals::default();
         let mut notes: Option<Range<u64>> = None;
         let mut first_width = None;
         let mut is_uneven = false;
@@ -166,7 +167,7 @@ impl CsvFile {
             }
             is_uneven |= *first_width.get_or_insert(width) != width;
             self.remark_on(&record, &mut remarks);
-            totals = record.texts().take(2).any(is_totals).then_some(line);
+            totals.add(&record);
             // A spreadsheet pads a note below the table with empty fields.
             notes = match notes {
                 _ if self.width == 1 || record.used_width() > 1 => None,
@@ -180,11 +181,12 @@ impl CsvFile {
             remarks.add(Remark::EmptyRow, None, line, "");
         }
         let width_min = if options.pad { 1 } else { self.width_min };
-        skipped::last_lines(&mut records, width_min, &mut remarks);
+        let totals_line = totals.line;
+        skipped::last_lines(&mut records, width_min, totals, &mut remarks);
         for line in notes.unwrap_or_default() {
             remarks.add(Remark::Footnotes, None, line, "");
         }
-        if let Some(line) = totals {
+        if let Some(line) = totals_line {
             remarks.add(Remark::Totals, None, line, "");
         }
         // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
