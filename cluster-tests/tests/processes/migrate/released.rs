@@ -143,6 +143,12 @@ async fn files_in_a_directory_run_or_are_named() -> Result<()> {
     run(cluster, &["migrate", name, dir, "--recursive", "--skip", "test"])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
 
+    let name = "m_disordered";
+    let files = [("1.0/V1__a.sql", FIRST), ("2.0/V5__c.sql", THIRD), ("3.0/V3__b.sql", SECOND)];
+    let dir = &folder(cluster, name, &files)?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "3.0/V3__b.sql runs before 2.0/V5__c.sql")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+
     let name = "m_versions";
     let files = [("1.9/1_a.sql", FIRST), ("1.9/2_b.sql", SECOND), ("1.10/1_c.sql", THIRD)];
     let dir = &folder(cluster, name, &[&files[..], &[("old/5_d.sql", DOWN)]].concat())?;

@@ -6,6 +6,7 @@ use super::Migration;
 use super::baseline::{Start, warn_of_tables};
 use super::folder::{File, Folder};
 use super::history::{self, Comparison, State};
+use super::number::{self, Number};
 use super::takeover::{Advice, Files, Takeover};
 use crate::database::Tx;
 use crate::error::Error;
@@ -77,6 +78,7 @@ impl<'a> Plan<'a> {
             warnings.push(warn_of_tables(tx, "--baseline").await?);
         }
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
+        warnings.extend(warn_of_directories(&pending));
         Ok(Plan { pending, lacks_history, warnings })
     }
 }
@@ -150,5 +152,23 @@ fn warn_of_order(pending: &[Pending<'_>]) -> Option<String> {
          pass --numeric-order",
         pair[0].name.escape_debug(),
         pair[1].name.escape_debug()
+    ))
+}
+
+/// Names two files of Flyway that run against the order of their numbered directories.
+fn warn_of_directories(pending: &[Pending<'_>]) -> Option<String> {
+    let mut runs = Vec::new();
+    for Pending { file, is_baseline } in pending {
+        let directory = file.name.split_once('/').and_then(|(directory, _)| Number::of(directory));
+        if let Some(directory) = directory.filter(|_| !is_baseline && number::is_flyway(&file.name))
+        {
+            runs.push((directory, file.name.escape_debug()));
+        }
+    }
+
+    let pair = runs.windows(2).find(|pair| pair[0].0 > pair[1].0)?;
+    Some(format!(
+        "by its version, {} runs before {}, as in Flyway; Quire 0.15 went by the directories",
+        pair[0].1, pair[1].1
     ))
 }
