@@ -145,33 +145,82 @@ async fn a_dry_run_fails_like_the_restore() -> Result<()> {
     Ok(())
 }
 
-/// Production is lost, and so is its successor, which nobody has named. The runbook has the name.
+/// Production is lost, and so is the cluster that was restored from it. The runbook has the name,
+/// which must not bring back the state of the first loss.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_loss_names_the_successor() -> Result<()> {
-    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&first, "cluster name production")?;
-    settle(&first).await?;
-    first.kill(1)?;
+#[ignore = "long"]
+async fn after_a_second_loss_the_name_fits_both_clusters() -> Result<()> {
+    for is_by_hand in [false, true] {
+        let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+        run(&first, "cluster name production")?;
+        run(&first, &format!("backup --all {place}"))?;
+        settle(&first).await?;
+        first.kill(1)?;
 
-    let runbook = format!("restore --all {place} --as-of latest --from-cluster production");
-    let mut second = start_another().await?;
-    says(&second, &runbook, 0, &["run `quire cluster name production`"])?;
-    settle(&second).await?;
-    let advice = format!("it has later data: use --from-cluster {}", id_of(&second)?);
-    second.kill(1)?;
+        let all = format!("restore --all {place} --as-of latest --from-cluster");
+        let mut second = start_another().await?;
+        if is_by_hand {
+            run(&second, &format!("{all} production --no-archives"))?;
+            run(&second, &format!("archive on --all {place}"))?;
+            ensure!(run(&second, "cluster name")?.contains("has no name"));
+        } else {
+            says(&second, &format!("{all} production"), 0, &["set the cluster's name production"])?;
+        }
+        insert(&second, "shop", [2]).await?;
+        // The names of backups tell only seconds.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        run(&second, &format!("backup --all {place}"))?;
+        settle(&second).await?;
+        let successor = id_of(&second)?;
+        second.kill(1)?;
 
-    says(&start_another().await?, &runbook, 0, &[&advice])?;
+        let third = start_another().await?;
+        for restore in ["--all", "shop"] {
+            for as_of in ["--as-of latest", ""] {
+                let words = format!("restore {restore} {place} {as_of} --from-cluster production");
+                says(&third, &words, 1, &[&format!("--from-cluster {successor}")])?;
+            }
+        }
+        assert_eq!(databases(&third).await?, [""; 0]);
+        run(&third, &format!("{all} {successor} --no-archives"))?;
+        assert_eq!(rows(&third, "shop").await?, [1, 2]);
+    }
     Ok(())
 }
 
 /// Backups and archives share a place, and the operator forgets `--as-of`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_of_backups_names_the_archives_beside_them() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&cluster, &format!("backup --all {place}"))?;
-    settle(&cluster).await?;
+async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> {
+    let (old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("backup --all {place}"))?;
+    create(&old, "later", [2]).await?;
+    run(&old, &format!("archive on later {place}"))?;
+    settle(&old).await?;
 
     let restore = format!("restore --all --replace {place}");
-    says(&cluster, &restore, 0, &["continuous archives of shop", "--as-of latest"])?;
+    says(&old, &restore, 0, &["continuous archives of later, shop", "--as-of latest"])?;
+
+    let new = start_another().await?;
+    says(&new, &restore, 1, &["later: it has no backup, but an archive"])?;
+    assert_eq!(databases(&new).await?, ["shop"]);
+    Ok(())
+}
+
+/// A cluster moves by its archive. It is stopped right after its last writes, and one of those made
+/// a database.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
+    let mut old = Cluster::start(1).await?;
+    let place = old.scratch("place");
+    create(&old, "shop", []).await?;
+    run(&old, &format!("archive on --all {place}"))?;
+    insert(&old, "shop", 1..=20).await?;
+    create(&old, "last", [7]).await?;
+    assert_eq!(old.stop(1)?, Some(0));
+
+    let new = start_another().await?;
+    run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    assert_eq!(rows(&new, "shop").await?, Vec::from_iter(1..=20));
+    assert_eq!(rows(&new, "last").await?, [7]);
     Ok(())
 }

@@ -85,3 +85,36 @@ async fn a_lost_last_file_is_noticed() -> Result<()> {
     ensure!(!run(&new, "user list")?.contains("bob"));
     Ok(())
 }
+
+/// During an upgrade, a member of 0.15 leads last. It turns an archive off, and keeps no list of
+/// the databases, so the list of the leader before it is outdated.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_list_that_a_leader_of_the_last_release_has_outdated_is_not_trusted() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&old, "books", [7]).await?;
+    run(&old, &format!("archive on books {place}"))?;
+    settle(&old).await?;
+    old.stop(1)?;
+
+    old.run_program(cluster_tests::tools::last_release()?);
+    old.restart(1)?;
+    old.wait_for_leader().await?;
+    let mut http = http(&old);
+    http.ok("DELETE /db/books/archive", "").await?;
+    insert(&old, "books", [8]).await?;
+    insert(&old, "shop", [2]).await?;
+    wait_for("the archives", async || {
+        let all = http.ok("GET /archives", "").await?["archives"].take();
+        let all = all.as_array().context("archives")?;
+        Ok(all.iter().all(|it| it["lag_seconds"] == 0.0).then_some(()))
+    })
+    .await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &all, 1, &["books: its archive was off", "no list of this cluster's databases"])?;
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
+    Ok(())
+}

@@ -26,7 +26,7 @@ use crate::data::database::{ClusterArgs, granted_on, look_up};
 use crate::data::erasures::{Erasures, RepeatArgs};
 use crate::data::history::past::PastArgs;
 use crate::process::{CommandError, note, say, unless_interrupted};
-use choice::{Candidates, Chosen};
+use choice::{Asked, Candidates, Chosen};
 
 #[derive(Clone, Debug, Args)]
 #[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
@@ -139,9 +139,18 @@ async fn check_may_import(args: &RestoreArgs) -> Result<()> {
     answer.map(drop).context("the cluster would refuse this restore")
 }
 
+/// Returns the id of the running cluster, if `--from-cluster` needs it and the cluster tells it.
+async fn own_cluster(args: &RestoreArgs) -> Result<Option<String>> {
+    if args.from_cluster.is_none() {
+        return Ok(None);
+    }
+    let answer = args.cluster.api().get("/cluster").await.unwrap_or_default();
+    Ok(answer["cluster"].as_str().map(str::to_owned))
+}
+
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
-    let Chosen { files, mut failures } = match database {
+    let Chosen { files, mut failures, .. } = match database {
         Some(name) => unless_interrupted(choose_one(args, name, source)).await?,
         None => unless_interrupted(choose_all(args, &client, source)).await?,
     };
@@ -288,7 +297,7 @@ async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chos
     let (name, place) = (DatabaseName::new(name)?, Place::parse(source).await?);
     let named_file = async || {
         check_cluster(args, &place).await?;
-        Ok(Chosen { files: vec![(name.clone(), place.clone())], failures: Failures::default() })
+        Ok(Chosen { files: vec![(name.clone(), place.clone())], ..Chosen::default() })
     };
     // The key of a bucket may be valid only below the prefix. So the listing comes first there.
     let is_local = matches!(place, Place::Local(_));
@@ -305,7 +314,9 @@ async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chos
         ),
         Err(error) => return Err(error),
     };
-    let mut chosen = choice::choose(&place, vec![found], args.from_cluster.as_deref())?;
+    let own = own_cluster(args).await?;
+    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
+    let mut chosen = choice::choose(&place, vec![found], asked)?;
     match chosen.failures.0.pop() {
         Some((_, why)) => Err(anyhow!(why)),
         None => Ok(chosen),
@@ -328,17 +339,44 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
         bail!("there are no backups in {source}: {LAYOUT}; a continuous archive needs --as-of");
     }
 
-    let mut chosen = choice::choose(&source, found, args.from_cluster.as_deref())?;
+    let own = own_cluster(args).await?;
+    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
+    let mut chosen = choice::choose(&source, found, asked)?;
     chosen.failures.0.append(&mut unlisted.0);
     check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
-    warn_of_archives(&source).await;
+
+    // The backups do not depend on the archives, so a fault there must not keep them away.
+    if let Ok(survey) = Survey::read(&source, None).await {
+        warn_of_archives(&source, &survey);
+        add_without_backup(&mut chosen, &survey, &client.databases().await?);
+    }
     Ok(chosen)
 }
 
+/// The archives in a place list all databases of their cluster. Notes each one that will not be
+/// back. `existing` has the names in the running cluster.
+fn add_without_backup(chosen: &mut Chosen, survey: &Survey, existing: &[String]) {
+    let Some(facts) = survey.facts.get(&chosen.cluster) else { return };
+    for known in facts.databases.iter().filter(|it| it.until_ms.is_none()) {
+        let name = &known.name;
+        let is_settled = name.starts_with('_')
+            || existing.contains(name)
+            || chosen.files.iter().any(|(it, _)| it.as_str() == name)
+            || chosen.failures.0.iter().any(|(it, _)| it == name);
+        if is_settled {
+            continue;
+        }
+
+        if facts.archived.contains_key(&known.id) {
+            chosen.failures.add(name, "it has no backup, but an archive: use `--as-of latest`");
+        } else {
+            chosen.failures.add(name, "this place has no file of it");
+        }
+    }
+}
+
 /// Names the continuous archives beside the backups. They usually have later commits.
-async fn warn_of_archives(place: &Place) {
-    // The backups do not depend on the archives, so a fault there must not keep them away.
-    let Ok(survey) = Survey::read(place, None).await else { return };
+fn warn_of_archives(place: &Place, survey: &Survey) {
     let Some(end_ms) = survey.lines.iter().map(|line| line.end_ms()).max() else { return };
 
     let living = survey.lines.iter().filter(|line| !line.is_dropped());

@@ -333,7 +333,13 @@ fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
         lines.retain(|line| asked.iter().any(|it| it.name == line.name));
     }
     if let Some(cluster) = wanted.from_cluster {
-        lines.retain(|line| line.is_of(cluster) || line.is_named(cluster));
+        // After a second loss, the name alone would choose the state of the first loss.
+        let is_successor = |line: &Line| {
+            let mut named = all.iter().filter_map(|it| it.facts.as_deref());
+            let facts = line.facts.as_deref().filter(|_| Some(line.cluster()) != wanted.own);
+            facts.is_some_and(|facts| named.any(|named| facts.may_stand_for(cluster, named)))
+        };
+        lines.retain(|line| line.is_of(cluster) || line.is_named(cluster) || is_successor(line));
     }
     if lines.is_empty() && !all.is_empty() {
         let words: Vec<&str> =

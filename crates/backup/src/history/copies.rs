@@ -13,7 +13,7 @@ use super::choice::{Unclear, named};
 use super::directory::{Line, Piece};
 use super::facts::{Facts, Leader};
 use super::lineage::show_cluster;
-use super::name::RANDOM_BITS;
+use super::name::{RANDOM_BITS, began_ms};
 use super::summary::show_time;
 use super::survey::Survey;
 
@@ -170,6 +170,15 @@ pub(super) fn first_disputed(line: &Line, copies: &[Arc<Facts>]) -> Option<u64> 
 }
 
 impl Survey {
+    /// False if the cluster has no facts here, or if a later leader has written files but no facts,
+    /// as one of 0.15 does.
+    pub fn has_current_facts(&self, cluster: &str) -> bool {
+        let Some(facts) = self.facts.get(cluster) else { return false };
+        let since_ms = facts.leaders.last().map_or(0, |it| it.since_ms);
+        let is_later = |run: u64| !facts.has_leader(token_of(run)) && began_ms(run) > since_ms;
+        !self.lines_in(cluster).iter().any(|line| is_later(line.run()))
+    }
+
     /// Says what tells `copy` from the others.
     pub fn describe_copy(&self, copy: &Facts) -> String {
         let copies = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
@@ -180,11 +189,11 @@ impl Survey {
 
         let mut changes: Vec<String> = Vec::new();
         for line in own.iter().filter(|it| it.is_dropped() || it.disputed_from.is_some()) {
-            let (name, version) = (line.database(), line.last_version());
+            let name = line.database();
             changes.push(if line.is_dropped() {
                 format!("{name} dropped")
             } else {
-                format!("{name} at version {version}")
+                format!("{name} at version {}", line.last_version())
             });
         }
         changes.sort_by_key(|it| it.starts_with('_'));

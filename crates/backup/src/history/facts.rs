@@ -112,6 +112,13 @@ impl Facts {
         self.recovered_from.iter().any(|it| it.cluster == cluster)
     }
 
+    /// True when this cluster may have taken the place of the one that is called `name`: it has no
+    /// name, and began after `named` had ended.
+    pub(super) fn may_stand_for(&self, name: &str, named: &Facts) -> bool {
+        let has_begun_later = self.leaders.first().is_some_and(|it| it.since_ms > named.written_ms);
+        self.name.is_none() && named.name.as_deref() == Some(name) && has_begun_later
+    }
+
     /// Makes the list of databases that of `present`. The others are noted as dropped. Returns the
     /// ids that are new, in their order.
     pub fn observe(

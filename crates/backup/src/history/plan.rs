@@ -28,6 +28,8 @@ pub struct Scope<'a> {
     pub as_of: AsOf,
     /// The id or the name of a cluster.
     pub from_cluster: Option<&'a str>,
+    /// The running cluster.
+    pub own: Option<&'a str>,
     /// Names of lines, or of a copy of the cluster.
     pub lines: &'a [String],
     /// True when an archive that is known to end too early may give its last version.
@@ -162,7 +164,7 @@ impl Survey {
 
     fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Line]) -> Result<String> {
         let of_copy = scope.lines.iter().find_map(|word| cluster_of_copy(word));
-        let cluster = self.choose_cluster(scope.as_of, scope.from_cluster.or(of_copy), asked)?;
+        let cluster = self.choose_cluster(scope, scope.from_cluster.or(of_copy), asked)?;
         ensure!(of_copy.is_none_or(|it| it == cluster), "that copy is of another cluster");
         Ok(cluster)
     }
@@ -177,12 +179,32 @@ impl Survey {
         Ok(copy)
     }
 
-    fn choose_cluster(&self, as_of: AsOf, asked: Option<&str>, lines: &[&Line]) -> Result<String> {
+    /// True when `word` is the id or the name of `cluster`, or the name of a cluster that it may
+    /// have replaced. After a second loss, the name alone would choose the state of the first loss.
+    fn may_mean(&self, word: &str, cluster: &str, scope: &Scope<'_>) -> bool {
+        let Some(facts) = self.facts_of(cluster) else { return word == cluster };
+        let has_begun = match scope.as_of {
+            AsOf::Time(ms) => facts.leaders.first().is_some_and(|it| it.since_ms <= ms),
+            AsOf::Latest | AsOf::Version(_) => true,
+        };
+        let is_successor = has_begun
+            && scope.own != Some(cluster)
+            && self.facts.values().any(|named| facts.may_stand_for(word, named));
+
+        word == cluster || facts.name.as_deref() == Some(word) || is_successor
+    }
+
+    fn choose_cluster(
+        &self,
+        scope: &Scope<'_>,
+        asked: Option<&str>,
+        lines: &[&Line],
+    ) -> Result<String> {
+        let as_of = scope.as_of;
         let all = self.clusters();
         ensure!(!all.is_empty(), "there is no archive");
         let is_asked = |cluster: &&str| {
-            let name = self.facts_of(cluster).and_then(|facts| facts.name.as_deref());
-            asked.is_none_or(|asked| asked == *cluster || Some(asked) == name)
+            asked.is_none_or(|asked| self.may_mean(asked, cluster, scope))
                 && (lines.is_empty() || lines.iter().any(|line| line.cluster() == *cluster))
         };
         let possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
@@ -196,6 +218,8 @@ impl Survey {
 
         let (why, listed) = if possible.is_empty() {
             ("there is no archive of such a cluster", Vec::from_iter(all))
+        } else if asked.is_some() {
+            ("there are archives of several clusters that this name may mean", possible)
         } else {
             ("there are archives of several clusters", possible)
         };

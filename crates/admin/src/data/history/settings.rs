@@ -2,8 +2,8 @@
 //!
 //! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
 //! them, and no place is written that the operator has not named. Encryption comes before all that
-//! writes files, and is never turned off. Each change is named. Members, invitations and the
-//! cluster's name stay behind.
+//! writes files, and is never turned off. Each change is named. Members and invitations stay
+//! behind.
 
 mod archived;
 mod users;
@@ -38,6 +38,8 @@ pub(in crate::data) enum Keys {
 pub(in crate::data) struct Request<'a> {
     /// The archived cluster.
     pub cluster: &'a str,
+    /// Its name.
+    pub name: Option<&'a str>,
     pub keys: Keys,
     /// The databases that are back, with the ids that they had.
     pub restored: &'a [(DatabaseName, DatabaseId)],
@@ -81,7 +83,8 @@ pub(in crate::data) async fn restore(
     let has_own_users = has_revoked || accounts.has_own_users(&archived.accounts);
     let is_new = !is_same_cluster && own_keys.is_empty() && !has_own_users;
 
-    let mut changes = Changes { api, client, archived, request, failures: Vec::new() };
+    let mut changes =
+        Changes { api, client, archived, request, has_taken_over: false, failures: Vec::new() };
     let is_encryption_sound = changes.restore_keys(&own_keys, is_same_cluster).await;
     if is_encryption_sound && let Some(write_to) = request.write_to {
         let with_source = [write_to, &[request.source.to_owned()]].concat();
@@ -96,6 +99,9 @@ pub(in crate::data) async fn restore(
         let goes_back = is_same_cluster || (request.replaces && has_archives);
         changes.restore_schedules(if goes_back { write_to } else { &with_source }).await?;
     }
+    if identity["name"].is_null() && !is_same_cluster {
+        changes.restore_name().await;
+    }
     // The users come last, because they may end the caller's access.
     changes.restore_users(&accounts, is_new || request.with_users).await?;
     Ok(changes.failures)
@@ -106,6 +112,8 @@ struct Changes<'a> {
     client: &'a Client,
     archived: &'a Archived,
     request: &'a Request<'a>,
+    /// True once this cluster writes to a place of the archived one.
+    has_taken_over: bool,
     failures: Vec<(String, String)>,
 }
 
@@ -165,6 +173,14 @@ impl Changes<'_> {
         self.put(what, "/encryption", json!({ "recipients": archived })).await
     }
 
+    /// A cluster that goes on in a place gets the name too. Otherwise, after a second loss, the name
+    /// would choose the first cluster and its old data.
+    async fn restore_name(&mut self) {
+        let Some(name) = self.request.name.filter(|_| self.has_taken_over) else { return };
+        let what = format!("the cluster's name {name}");
+        self.put(what, "/cluster/name", json!({ "name": name })).await;
+    }
+
     /// `answer` is the running cluster's list of its archives.
     async fn restore_archives(&mut self, answer: &Json, places: &[String]) {
         let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
@@ -193,6 +209,7 @@ impl Changes<'_> {
             let keep = format_duration(Duration::from_secs(keep_seconds)).to_string();
             let what = format!("the archive of {name} to {destination}");
             if is_among(destination, places).await {
+                self.has_taken_over = true;
                 let body = json!({ "destination": destination, "keep_seconds": keep_seconds });
                 self.put(format!("{what}, for {keep}"), &format!("/db/{name}/archive"), body).await;
             } else {
@@ -215,6 +232,7 @@ impl Changes<'_> {
                 "note: this cluster keeps its own archives. The archived one had `quire {command}`"
             ));
         } else if is_among(&rule.destination, places).await {
+            self.has_taken_over = true;
             self.put(format!("{what}, for {keep}"), "/archives", json!(rule)).await;
         } else {
             warn_unnamed(&what, &command);
@@ -242,6 +260,7 @@ impl Changes<'_> {
                     "warning: {what} stays off, because that database is not restored"
                 ));
             } else if is_among(destination, places).await {
+                self.has_taken_over = true;
                 self.make(
                     format!("{what}, every {every}, keeping {keep}"),
                     schedule.add_to(client),

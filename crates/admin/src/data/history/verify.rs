@@ -127,10 +127,22 @@ impl Check<'_> {
     /// Checks that a restore of all databases would not refuse the place. `running` is the cluster
     /// that keeps it up to date, if that knows of no recent fork.
     fn usability(&mut self, survey: &Survey, running: Option<&str>) {
+        let mut forked = BTreeSet::new();
         for (cluster, copies) in &survey.copies {
             for copy in copies {
                 note(format_args!("--line {}: {}", copy.copy_name(), survey.describe_copy(copy)));
             }
+            forked.insert(cluster.as_str());
+        }
+        // Under leaders of 0.15, only the lines of a database show a fork.
+        for line in survey.lines.iter().filter(|it| it.is_fork()) {
+            if !survey.copies.contains_key(line.cluster()) {
+                note(format_args!("--line {}: {}", line.name, line.describe()));
+                forked.insert(line.cluster());
+            }
+        }
+
+        for cluster in forked {
             let text = format!("the cluster {cluster} has a fork, so a restore needs --line");
             if running == Some(cluster) {
                 note(format_args!("warning: {text}"));

@@ -25,9 +25,20 @@ const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
 const ADVICE: &str = "name a file of `quire backup list`";
 
 /// The file of each database, and the databases for which none could be chosen.
+#[derive(Default)]
 pub(super) struct Chosen {
+    /// The cluster that has made the files.
+    pub cluster: String,
     pub files: Vec<(DatabaseName, Place)>,
     pub failures: Failures,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Asked<'a> {
+    /// The value of `--from-cluster`.
+    pub cluster: Option<&'a str>,
+    /// The running cluster.
+    pub own: Option<&'a str>,
 }
 
 /// The backups of one database.
@@ -147,15 +158,31 @@ impl Candidates {
     }
 }
 
+/// True when `cluster` has no name, and has made all its backups after the last one of a cluster
+/// that is called `name`. After a second loss, the name alone would choose the state of the first.
+fn may_stand_for(
+    cluster: &str,
+    name: &str,
+    newest: &BTreeMap<&str, &Header>,
+    all: &[Candidates],
+) -> bool {
+    let headers = all.iter().flat_map(|it| &it.all).map(|(_, header)| header);
+    let first = headers.filter(|it| it.cluster_or_unnamed() == cluster).map(|it| &it.taken).min();
+    let mut named = newest.values().filter(|it| it.cluster_name.as_deref() == Some(name));
+    newest[cluster].cluster_name.is_none() && named.any(|last| Some(&last.taken) < first)
+}
+
 /// Returns the only cluster of `newest` that `asked` allows. `newest` has each cluster's last backup.
 fn choose_cluster(
     archive: &Place,
     newest: &BTreeMap<&str, &Header>,
-    asked: Option<&str>,
+    all: &[Candidates],
+    Asked { cluster: asked, own }: Asked<'_>,
 ) -> Result<String> {
     let is_asked = |cluster: &&str| {
-        let name = newest[cluster].cluster_name.as_deref();
-        asked.is_none_or(|asked| asked == *cluster || Some(asked) == name)
+        let Some(asked) = asked else { return true };
+        let is_successor = own != Some(cluster) && may_stand_for(cluster, asked, newest, all);
+        asked == *cluster || newest[cluster].cluster_name.as_deref() == Some(asked) || is_successor
     };
     let possible: Vec<&str> = newest.keys().copied().filter(is_asked).collect();
     let option = |(cluster, header): (&&str, &&Header)| {
@@ -182,11 +209,11 @@ fn choose_cluster(
 
 /// Returns a file for each database. The cluster is `asked`, or else the only one in `archive`. The
 /// cluster that gets the databases has no preference: after a loss, its own backups are empty.
-pub(super) fn choose(archive: &Place, all: Vec<Candidates>, asked: Option<&str>) -> Result<Chosen> {
+pub(super) fn choose(archive: &Place, all: Vec<Candidates>, asked: Asked<'_>) -> Result<Chosen> {
     // A database that was dropped before an upgrade has only unnamed backups. That is no sign of a
     // second cluster.
     let mut newest: BTreeMap<&str, &Header> = BTreeMap::new();
-    for candidates in all.iter().filter(|it| asked.is_some() || !it.has_only_unnamed()) {
+    for candidates in all.iter().filter(|it| asked.cluster.is_some() || !it.has_only_unnamed()) {
         for (cluster, at) in &candidates.by_cluster {
             let header = &candidates.all[*at].1;
             let known = newest.entry(cluster).or_insert(header);
@@ -195,12 +222,12 @@ pub(super) fn choose(archive: &Place, all: Vec<Candidates>, asked: Option<&str>)
             }
         }
     }
-    let cluster = choose_cluster(archive, &newest, asked)?;
+    let cluster = choose_cluster(archive, &newest, &all, asked)?;
 
-    let mut chosen = Chosen { files: Vec::new(), failures: Failures::default() };
+    let mut chosen = Chosen { cluster: cluster.clone(), ..Chosen::default() };
     for candidates in all {
         let name = candidates.name.clone();
-        let is_unnamed = asked.is_none() && candidates.has_only_unnamed();
+        let is_unnamed = asked.cluster.is_none() && candidates.has_only_unnamed();
         match candidates.take(if is_unnamed { UNNAMED } else { &cluster }) {
             Ok(Some(file)) => chosen.files.push((name, file)),
             Ok(None) => {

@@ -60,9 +60,11 @@ pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Res
         confirmed: None,
         fork: None,
     };
+    let own = unless_interrupted(super::own_cluster(args)).await?;
     let scope = Scope {
         as_of,
         from_cluster: args.from_cluster.as_deref(),
+        own: own.as_deref(),
         lines: &args.past.line,
         allows_stale: args.allow_stale,
     };
@@ -92,7 +94,6 @@ impl Restore<'_> {
             Err(_) => {}
         }
         note_unused(survey, &plan);
-        self.warn_of_successors(survey, &plan);
 
         let mut failures = Failures::default();
         let mut restored = Vec::new();
@@ -100,7 +101,7 @@ impl Restore<'_> {
             let id = choice.line.id();
             // Without the facts, as for an archive of 0.15, only the settings know what was off.
             let was_off = choice.is_open_end()
-                && !survey.facts.contains_key(&plan.cluster)
+                && !survey.has_current_facts(&plan.cluster)
                 && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
             if was_off && !scope.allows_stale {
                 failures.add(name, "its archive was off (--allow-stale restores its last version)");
@@ -169,37 +170,14 @@ impl Restore<'_> {
 
         for other in whole.copies.get(&copy.cluster).into_iter().flatten() {
             let verb = if Arc::ptr_eq(other, &copy) { "took" } else { "passed over" };
-            let (name, what) = (other.copy_name(), whole.describe_copy(other));
-            note(format_args!("note: {verb} --line {name}: {what}"));
+            let what = whole.describe_copy(other);
+            note(format_args!("note: {verb} --line {}: {what}", other.copy_name()));
         }
         let survey = whole.read_copy(&self.place, &copy).await?;
         // The running cluster may be the other copy.
         self.confirmed = None;
         self.fork = Some((whole, copy));
         Ok(survey)
-    }
-
-    /// A name stays with the lost cluster. So after a second loss, it still chooses the first one.
-    fn warn_of_successors(&self, survey: &Survey, plan: &Plan<'_>) {
-        let Some(facts) = survey.facts.get(&plan.cluster) else { return };
-        let Some(name) = &facts.name else { return };
-
-        for (cluster, other) in &survey.facts {
-            let since_ms = other.leaders.first().map_or(0, |it| it.since_ms);
-            if other.name.is_none() && since_ms > facts.written_ms {
-                note(format_args!(
-                    "warning: a cluster without a name began here after {name} had ended. If it \
-                     was restored from {name}, it has later data: use --from-cluster {cluster}"
-                ));
-            }
-        }
-
-        if !self.args.no_archives && self.confirmed.as_ref() != Some(&plan.cluster) {
-            note(format_args!(
-                "note: a restore does not copy the cluster's name. If this cluster takes the \
-                 place of {name}, run `quire cluster name {name}`"
-            ));
-        }
     }
 
     fn explain(&self, error: anyhow::Error) -> anyhow::Error {
@@ -306,7 +284,7 @@ impl Restore<'_> {
         }
 
         // Without the list of databases, the settings still know those that had an archive.
-        if !survey.facts.contains_key(&plan.cluster) {
+        if !survey.has_current_facts(&plan.cluster) {
             let planned = plan.ids();
             let is_back = |name: &str| plan.targets.contains_key(name);
             let unknown = archives.iter().filter(|it| !planned.contains(&it.id));
@@ -315,8 +293,8 @@ impl Restore<'_> {
             }
             if unread.is_none() {
                 note(
-                    "warning: the place has no list of this cluster's databases, so those without \
-                     an archive cannot be named",
+                    "warning: the place has no list of this cluster's databases from its last \
+                     leader, so those without an archive cannot be named",
                 );
             }
         }
@@ -391,6 +369,7 @@ impl Restore<'_> {
         let args = self.args;
         let request = settings::Request {
             cluster: system.line.cluster(),
+            name: survey.facts.get(system.line.cluster()).and_then(|it| it.name.as_deref()),
             keys: self.newest_keys(survey, system, archived).await,
             restored,
             source: self.place_text,
