@@ -3,10 +3,10 @@
 use std::io::BufReader;
 
 use quire_base::sql;
-use quire_cli::files::column::Column;
-use quire_cli::files::plan::Options;
-use quire_cli::files::statements::{self, Part};
-use quire_cli::files::{csv, dialects, field, json};
+use quire_cli::data::files::column::Column;
+use quire_cli::data::files::plan::Options;
+use quire_cli::data::files::statements::{self, Part};
+use quire_cli::data::files::{csv, dialects, field, json};
 use quire_client::Value;
 use quire_text::Reader;
 

@@ -1,8 +1,8 @@
 //! Checks the shell's parsers. The steps of any script are in the order of their lines, and any text
 //! can be the argument of a dot command.
 
-use quire_cli::shell::command::Command;
-use quire_cli::shell::script::{self, Script, Step};
+use quire_cli::sql::command::Command;
+use quire_cli::sql::script::{self, Script, Step};
 
 const PARTS: [&str; 16] = [
     "\n.print ",

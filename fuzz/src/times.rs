@@ -4,8 +4,8 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use quire_admin::data::history::time::{LocalZone, parse_at};
 use quire_backup::history::{AsOf, show_time};
+use quire_cli::backup::history::time::{LocalZone, parse_at};
 
 use super::Input;
 

@@ -13,9 +13,9 @@ use clap::{Args, Subcommand};
 use crate::node::security::SECRET_FILE;
 use crate::tls::{Secret, marks};
 
-use quire_admin::args::parse_timeout;
-use quire_admin::cluster::users::user_name;
-use quire_admin::process::{note, say};
+use quire_cli::access::users::user_name;
+use quire_cli::args::parse_timeout;
+use quire_cli::process::{note, say};
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum CertCommand {

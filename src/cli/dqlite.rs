@@ -21,7 +21,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use crate::node::hosted::HostDir;
-use quire_admin::process::CommandError;
+use quire_cli::process::CommandError;
 
 pub(crate) use export::{ExportArgs, export};
 pub(crate) use import::{ImportArgs, import};

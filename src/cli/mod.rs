@@ -1,5 +1,4 @@
-//! The command line, and the commands that need the node's code. `quire-cli` and `quire-admin` have
-//! the others.
+//! The command line, and the commands that need the node's code. `quire-cli` has the others.
 //!
 //! Exit code 0 means success, and 1 means that the operation failed. Exit code 2 means that the
 //! user must first fix the command line, the configuration or the machine. Examples are an address
@@ -23,11 +22,10 @@ use clap::{Parser, Subcommand};
 use crate::access::Accounts;
 use crate::node::NodeError;
 use crate::sqlite::functions;
-pub use quire_admin::ask;
-use quire_admin::cluster::members::ClusterCommand;
-use quire_admin::process::{CommandError, note};
-use quire_admin::{Command as Admin, NodeRules, args, credentials, logging};
-use quire_cli::Command;
+pub use quire_cli::ask;
+use quire_cli::cluster::members::ClusterCommand;
+use quire_cli::process::{CommandError, note};
+use quire_cli::{Command, NodeRules, args, credentials, logging};
 
 /// Replicated SQLite: the Raft log is the write-ahead log.
 #[derive(Debug, Parser)]
@@ -80,7 +78,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
     match cli.command {
         // A node's environment may name credentials for the commands that run next to it later.
-        Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Admin(Admin::Config(_))) => {}
+        Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Config(_)) => {}
         Action::Client(Command::Up(_)) => logging::start_client(log)?,
         _ => {
             cli.credentials.load()?;
@@ -89,9 +87,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     }
     match cli.command {
         Action::Serve(args) => serve::run(&args, log)?,
-        Action::Client(Command::Admin(Admin::Cluster(ClusterCommand::Recover(args)))) => {
-            recover::run(&args)?
-        }
+        Action::Client(Command::Cluster(ClusterCommand::Recover(args))) => recover::run(&args)?,
         Action::Client(command) => {
             let node = NodeRules { functions: functions::register, check_accounts };
             return quire_cli::run(command, log, node);

@@ -21,11 +21,11 @@ use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
 use crate::raft::connection::NodeDial;
-use quire_admin::cluster::members::RecoverArgs;
-use quire_admin::process::{CommandError, block_on, say, say_json};
 use quire_backup::owner::cluster_name;
+use quire_cli::cluster::members::RecoverArgs;
+use quire_cli::output::table::with_header;
+use quire_cli::process::{CommandError, block_on, say, say_json};
 use quire_client::Dial;
-use quire_output::table::with_header;
 
 #[derive(Serialize)]
 struct RecoveredLine {

@@ -16,7 +16,7 @@ use clap::Args;
 
 use crate::node::salvage::{self, Salvaged};
 
-use quire_admin::process::{CommandError, say};
+use quire_cli::process::{CommandError, say};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SalvageArgs {

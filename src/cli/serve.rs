@@ -15,10 +15,10 @@ use tokio::signal::unix::SignalKind;
 
 use crate::node::{Config, Node};
 
-use quire_admin::args::{LogArgs, NodeArgs};
-use quire_admin::logging;
-use quire_admin::process::CommandError;
-use quire_admin::run::signals::{StopSignals, Why, on};
+use quire_cli::args::{LogArgs, NodeArgs};
+use quire_cli::logging;
+use quire_cli::process::CommandError;
+use quire_cli::run::signals::{StopSignals, Why, on};
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.
 const STOP_MAX: Duration = Duration::from_secs(9);

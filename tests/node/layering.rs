@@ -12,7 +12,7 @@ const ORDER: [&str; 10] =
     ["metrics", "tls", "sqlite", "raft", "member", "backup", "access", "server", "node", "cli"];
 
 /// Places of the commands, which no node or simulation runs.
-const COMMANDS: [&str; 2] = ["admin", "cli"];
+const COMMANDS: [&str; 1] = ["cli"];
 
 /// Words that made comments, names and messages hard to understand.
 const FORBIDDEN: [&str; 10] = [

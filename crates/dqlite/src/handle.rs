@@ -135,7 +135,7 @@ impl Handle {
         let ignored = applied.map_err(|error| Failure::Error(error.to_string()))?;
 
         // Only a wrong level fails here, and that was checked above.
-        let _ = quire_admin::logging::start(&config.log);
+        let _ = quire_cli::logging::start(&config.log);
         for name in ignored {
             tracing::warn!(
                 "{name} has no effect: libdqlite reads only variables for the settings in limits, \

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use quire_admin::process::{CommandError, say};
 use quire_base::DatabaseName;
+use quire_cli::process::{CommandError, say};
 
 /// The value of `--rename OLD=NEW`.
 #[derive(Clone, Debug)]

@@ -18,7 +18,7 @@ use super::snapshot::{self, PAGE_BYTES};
 use super::target::Target;
 use crate::node::hosted::HostDir;
 use crate::node::salvage::{self, Salvaged};
-use quire_admin::process::{CommandError, note, say};
+use quire_cli::process::{CommandError, note, say};
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ExportArgs {

@@ -20,8 +20,8 @@ use super::target::Target;
 use crate::node::hosted::HostDir;
 use crate::raft::connection::NodeDial;
 use crate::server::Listener;
-use quire_admin::process::{CommandError, block_on, note, say, unless_interrupted};
 use quire_base::{DatabaseName, MemberInfo, address, limits};
+use quire_cli::process::{CommandError, block_on, note, say, unless_interrupted};
 use quire_client::wire::ImportTarget;
 use quire_client::{Client, Options};
 

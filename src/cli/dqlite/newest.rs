@@ -9,8 +9,8 @@ use anyhow::anyhow;
 
 use super::source::Source;
 use crate::node::hosted::HostDir;
-use quire_admin::process::{CommandError, note, say};
 use quire_base::MemberInfo;
+use quire_cli::process::{CommandError, note, say};
 
 /// Advice for a member's directory that cannot be used.
 pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it out, and name only \

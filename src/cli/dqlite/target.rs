@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use tempfile::{Builder, TempDir};
 
-use quire_admin::process::{CommandError, say};
 use quire_base::MemberInfo;
+use quire_cli::process::{CommandError, say};
 
 /// A new directory. It gets its name when it is complete.
 pub(super) struct Target<'a> {

@@ -9,17 +9,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 
-use quire_admin::data::database::ClusterArgs;
-use quire_admin::process::unless_interrupted;
+use crate::data::database::ClusterArgs;
+use crate::process::unless_interrupted;
 use quire_base::sql::{self, lexer::quoted};
 use quire_client::{Options, Session, params};
 use quire_disk::directory_of;
 
 use super::import::table::Table;
 use super::sql_dump::{self, Selection};
-use crate::files::column::Column;
-use crate::files::input::Format;
-use crate::files::{field, json};
+use crate::data::files::column::Column;
+use crate::data::files::input::Format;
+use crate::data::files::{field, json};
 
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
@@ -64,7 +64,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
     let session = &mut client.database(&args.database).session();
     match file {
         Some(path) => unless_interrupted(to_file(args, format, session, path)).await,
-        None => match write(args, format, session, &mut quire_output::escape::stdout()).await {
+        None => match write(args, format, session, &mut crate::output::escape::stdout()).await {
             // `quire export .. | head` is no error.
             Err(error)
                 if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) =>
@@ -148,7 +148,7 @@ async fn write(
     let mut rows = session.query_stream(&query, params![]).await?;
     let columns = table.map(|table| table.columns).unwrap_or_else(|| {
         let mut names = rows.columns().to_vec();
-        quire_output::table::make_unique(&mut names);
+        crate::output::table::make_unique(&mut names);
         names.iter().map(|name| Column::new(name, "")).collect()
     });
 

@@ -33,16 +33,16 @@ use std::path::PathBuf;
 use anyhow::{Result, ensure};
 use clap::Args;
 
-use quire_admin::data::Functions;
-use quire_admin::data::database::{ClusterArgs, explain, is_missing_database};
-use quire_admin::data::erasures::RepeatArgs;
-use quire_admin::data::upload::UNCHANGED;
-use quire_admin::process::say;
+use crate::data::Functions;
+use crate::data::database::{ClusterArgs, explain, is_missing_database};
+use crate::data::upload::UNCHANGED;
+use crate::events::erasures::RepeatArgs;
+use crate::process::say;
 use quire_base::{DatabaseName, sql};
 use quire_client::Client;
 
-use crate::files::input::Format;
-use crate::files::plan::Options;
+use crate::data::files::input::Format;
+use crate::data::files::plan::Options;
 use load::Load;
 use report::{RunArgs, count_of_rows};
 use table::Table;
@@ -112,7 +112,7 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
     let file = (&*args.file, args.format);
     let options = (args.options.clone(), args.run);
     let present = (!is_missing).then_some(&mut session);
-    let out = &mut quire_output::escape::stdout();
+    let out = &mut crate::output::escape::stdout();
     let load = Load::check(present, file, table, options, out).await?;
     if args.run.dry_run {
         let rows =

@@ -1,5 +1,16 @@
-//! Commands that copy rows into and out of a cluster.
+//! Commands that manage databases and their schemas, and copy rows into and out of them.
 
-pub(super) mod export;
+pub(crate) mod concurrent;
+pub mod database;
+pub(crate) mod dump;
+pub(crate) mod export;
+pub mod files;
 pub(crate) mod import;
+pub(crate) mod migrate;
+pub(crate) mod replicas;
+pub(crate) mod schema;
 pub(crate) mod sql_dump;
+pub mod upload;
+
+/// Adds the SQL functions of a node to a connection.
+pub type Functions = fn(&rusqlite::Connection) -> rusqlite::Result<()>;

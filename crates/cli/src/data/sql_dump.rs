@@ -11,9 +11,9 @@ use std::io::Write;
 
 use anyhow::{Context as _, Result, ensure};
 
+use crate::output::literal;
 use quire_base::sql::{self, lexer};
 use quire_client::{Session, Value};
-use quire_output::literal;
 
 /// Most columns of a result in SQLite.
 const COLUMNS_MAX: usize = 2000;

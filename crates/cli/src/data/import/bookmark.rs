@@ -9,8 +9,8 @@ use quire_client::{DriverError, Session, Value, params};
 
 use super::report::RunArgs;
 use super::table::Table;
-use crate::files::column::Column;
-use crate::files::remarks::{Finding, Remark};
+use crate::data::files::column::Column;
+use crate::data::files::remarks::{Finding, Remark};
 
 const DEFINITION: &str = "quire_imports(target TEXT NOT NULL COLLATE NOCASE, \
                           stored INTEGER NOT NULL, checksum INTEGER NOT NULL, \

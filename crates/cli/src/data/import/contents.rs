@@ -7,10 +7,10 @@ use std::time::Duration;
 use anyhow::{Result, anyhow, ensure};
 use rusqlite::Connection;
 
-use quire_admin::data::database::explain;
+use crate::data::database::explain;
+use crate::output::escape::one_line;
 use quire_base::sql::lexer::quoted;
 use quire_client::{Client, DriverError, params};
-use quire_output::escape::one_line;
 
 use super::report::{count_of_rows, first_rows, show_rows};
 

@@ -8,19 +8,19 @@ use std::path::Path;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 
-use quire_admin::data::Functions;
-use quire_admin::data::erasures::Erasures;
-use quire_admin::data::upload::{UNCHANGED, upload};
-use quire_admin::process::{note, say, unless_interrupted};
+use crate::data::Functions;
+use crate::data::upload::{UNCHANGED, upload};
+use crate::events::erasures::Erasures;
+use crate::output::escape;
+use crate::process::{note, say, unless_interrupted};
 use quire_client::ImportTarget;
-use quire_output::escape;
 
 use super::contents::{self, Present};
 use super::report::script_command;
 use super::source::Source;
 use super::{ImportArgs, dump, rows};
-use crate::files::input::{Format, Input, name_of};
-use crate::files::remarks::{Finding, Remark};
+use crate::data::files::input::{Format, Input, name_of};
+use crate::data::files::remarks::{Finding, Remark};
 
 /// A file that is ready to be sent.
 struct Opened {

@@ -14,15 +14,15 @@ use rusqlite::Connection;
 use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
-use quire_admin::data::Functions;
+use crate::data::Functions;
 use quire_client::sql::{self, Piece, Verb, lexer};
 
 use super::contents::has_rows;
 use super::literals::Literals;
-use crate::files::dialects;
-use crate::files::plan::Options;
-use crate::files::remarks::{Finding, Remark, Remarks};
-use crate::files::statements::{self, Part};
+use crate::data::files::dialects;
+use crate::data::files::plan::Options;
+use crate::data::files::remarks::{Finding, Remark, Remarks};
+use crate::data::files::statements::{self, Part};
 
 const CUT: &str = "the dump is cut short: it ends without COMMIT";
 

@@ -10,8 +10,8 @@ use quire_client::{DriverError, Session, params};
 
 use super::rows::Batch;
 use super::table::Table;
-use crate::files::column::Column;
-use crate::files::remarks::{Finding, Remark};
+use crate::data::files::column::Column;
+use crate::data::files::remarks::{Finding, Remark};
 
 pub(super) fn definitions(columns: &[Column], name: fn(&str) -> String) -> String {
     let all = columns.iter().map(|it| format!("{} {}", name(&it.name), it.declared));

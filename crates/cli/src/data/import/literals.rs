@@ -11,10 +11,10 @@ use rusqlite::Connection;
 use quire_base::sql::lexer::{self, is_any};
 use quire_base::sql::{Piece, Verb};
 
-use crate::files::column::{Column, Kind};
-use crate::files::field;
-use crate::files::remarks::{Remark, Remarks};
-use crate::files::spelling::{self, Amount};
+use crate::data::files::column::{Column, Kind};
+use crate::data::files::field;
+use crate::data::files::remarks::{Remark, Remarks};
+use crate::data::files::spelling::{self, Amount};
 
 pub(super) struct Literals {
     is_mysql: bool,

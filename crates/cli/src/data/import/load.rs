@@ -13,7 +13,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
-use quire_admin::process::{note, unless_interrupted};
+use crate::process::{note, unless_interrupted};
 use quire_client::{DriverError, Session};
 
 use super::bookmark::{self, Bookmark, Unfinished};
@@ -22,9 +22,9 @@ use super::references;
 use super::report::{RunArgs, show_rows};
 use super::rows::{RowFile, advice, refusal};
 use super::table::Table;
-use crate::files::input::Format;
-use crate::files::plan::Options;
-use crate::files::remarks::{Finding, Remark};
+use crate::data::files::input::Format;
+use crate::data::files::plan::Options;
+use crate::data::files::remarks::{Finding, Remark};
 
 /// A file that has passed the first pass.
 pub(crate) struct Load {

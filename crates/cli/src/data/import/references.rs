@@ -9,7 +9,7 @@ use quire_base::sql::lexer::quoted;
 use quire_client::{Session, Value, params};
 
 use super::table::Table;
-use crate::files::column::Column;
+use crate::data::files::column::Column;
 
 /// Most missing parents that are looked for in the file, for each foreign key.
 const MISSING_MAX: usize = 10_000;
@@ -37,7 +37,7 @@ fn text_of(value: &Value) -> String {
     match value {
         Value::Float(float) => float.to_string(),
         Value::Text(text) => text.to_string_lossy().into_owned(),
-        value => quire_output::literal::value(value, false),
+        value => crate::output::literal::value(value, false),
     }
 }
 

@@ -5,12 +5,12 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use quire_admin::process::{note, shell_word};
+use crate::output::literal;
+use crate::output::table::{Mode, Output};
+use crate::process::{note, shell_word};
 use quire_client::Value;
-use quire_output::literal;
-use quire_output::table::{Mode, Output};
 
-use crate::files::remarks::{Finding, Remark};
+use crate::data::files::remarks::{Finding, Remark};
 
 /// Number of rows that a dry run shows.
 pub(super) const SHOWN_ROWS: usize = 5;

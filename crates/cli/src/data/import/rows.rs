@@ -9,18 +9,18 @@ use std::path::Path;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use tokio::sync::mpsc;
 
-use quire_admin::process::progress_bar;
+use crate::process::progress_bar;
 use quire_base::sql::lexer::quoted;
 use quire_client::Value;
 use quire_text::{Encoding, Reader};
 
 use super::bookmark::{Bookmark, RowHasher};
 use super::report::{SHOWN_ROWS, first_rows, script_command};
-use crate::files::column::Column;
-use crate::files::input::{Format, Input, name_of};
-use crate::files::plan::{Emit, Options, Plan};
-use crate::files::remarks::Finding;
-use crate::files::{csv, json};
+use crate::data::files::column::Column;
+use crate::data::files::input::{Format, Input, name_of};
+use crate::data::files::plan::{Emit, Options, Plan};
+use crate::data::files::remarks::Finding;
+use crate::data::files::{csv, json};
 
 /// Size of one INSERT. The node keeps a statement with this many parameters prepared.
 const BATCH_VALUES: usize = 4000;
@@ -150,7 +150,7 @@ impl RowFile {
         sqlite.execute(&format!("CREATE TABLE t({})", definitions.join(",")), [])?;
 
         for row in rows {
-            sqlite.execute_batch(&quire_output::literal::insert("t", row, false))?;
+            sqlite.execute_batch(&crate::output::literal::insert("t", row, false))?;
         }
         Ok(first_rows(&sqlite, "SELECT * FROM t")?)
     }

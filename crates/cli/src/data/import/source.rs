@@ -15,11 +15,11 @@ use bytes::Bytes;
 use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 
-use quire_admin::data::Functions;
+use crate::data::Functions;
 use quire_base::limits::IMPORT_PIECE_BYTES;
 use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
 
-use crate::files::input::beside;
+use crate::data::files::input::beside;
 
 pub(super) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file

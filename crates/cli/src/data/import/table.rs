@@ -3,7 +3,7 @@
 use quire_base::sql::lexer::{self, is_any, quoted};
 use quire_client::{DriverError, Session, params};
 
-use crate::files::column::{Column, Kind};
+use crate::data::files::column::{Column, Kind};
 
 #[derive(Default)]
 pub(crate) struct Table {

@@ -1,0 +1,3 @@
+//! Commands for users, tokens and access control.
+
+pub mod users;

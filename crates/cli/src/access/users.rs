@@ -1,0 +1,265 @@
+//! `quire user`, `quire access` and `quire changes`. The commands call the HTTP API.
+//!
+//! *Invariant*: a token is the only line on stdout, so that `> FILE` saves it.
+
+pub(crate) mod saved;
+
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::Result;
+use bytesize::ByteSize;
+use clap::{Args, Subcommand};
+use hyper::Method;
+use serde_json::{Map, Value as Json, json};
+
+use crate::output::table::{Mode, Output};
+use quire_base::{DatabaseName, Permission};
+use quire_client::Value;
+use quire_config::duration::in_words;
+
+use crate::api::{Api, text};
+use crate::args::parse_timeout;
+use crate::credentials::read_password;
+use crate::data::database::ClusterArgs;
+use crate::process::{note, say};
+pub use saved::CheckAccounts;
+
+#[derive(Clone, Debug, Args)]
+pub struct AdminArgs<C: Subcommand> {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    #[command(subcommand)]
+    command: C,
+}
+
+impl<C: Subcommand> AdminArgs<C> {
+    pub(crate) async fn run(&self, perform: impl AsyncFn(&Api, &C) -> Result<()>) -> Result<()> {
+        perform(&self.cluster.api(), &self.command).await
+    }
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum UserCommand {
+    /// Add a user, or change its roles or password
+    Add {
+        /// Name of the user
+        #[arg(value_parser = user_name)]
+        name: String,
+        /// A role (read, write, schema, admin) on all databases, or DATABASE=ROLE; may be repeated;
+        /// replaces all earlier roles
+        #[arg(long, value_name = "[DATABASE=]ROLE", value_parser = grant)]
+        role: Vec<(String, Permission)>,
+        /// File with a password for HTTP Basic
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
+        /// Remove the user's password; its tokens stay valid
+        #[arg(long, conflicts_with = "password_file")]
+        remove_password: bool,
+    },
+    /// List the users with their roles and tokens
+    List {
+        /// Output format
+        #[arg(long, value_enum, default_value_t)]
+        mode: Mode,
+    },
+    /// Remove a user with its tokens; its open transactions are rolled back
+    Remove {
+        /// Name of the user
+        #[arg(value_parser = user_name)]
+        name: String,
+    },
+    /// Make a token for a user, and print it
+    Token {
+        /// Name of the user
+        #[arg(value_parser = user_name)]
+        name: String,
+        /// Limit the token to one database
+        #[arg(long)]
+        database: Option<String>,
+        /// Limit the token to this role
+        #[arg(long)]
+        role: Option<Permission>,
+        /// Let the token expire after this time, such as 30d
+        #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+        valid_for: Option<Duration>,
+    },
+    /// Remove a token
+    Revoke {
+        /// Id of the token, as `quire user list` shows it
+        id: String,
+    },
+    /// Save all users, roles, tokens and backup schedules in a file; it has only hashes
+    Export {
+        /// File to write; it must not exist
+        file: PathBuf,
+    },
+    /// Bring back the users, roles, tokens and backup schedules of an export; others stay
+    Import {
+        /// File of `quire user export`
+        file: PathBuf,
+        /// Leave the backup schedules out
+        #[arg(long)]
+        no_schedules: bool,
+    },
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum AccessCommand {
+    /// Let only users in; prints the token of an admin if the cluster had none
+    On,
+    /// Let every client in, as an admin
+    Off,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum ChangesCommand {
+    /// Record the changed rows of a database, for GET /db/NAME/changes
+    On {
+        /// Name of the database
+        #[arg(value_parser = DatabaseName::new)]
+        database: DatabaseName,
+        /// Time for which changes are kept [default: as before, or 24h]
+        #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
+        keep: Option<Duration>,
+        /// Size up to which changes are kept [default: as before, or 256MiB]
+        #[arg(long, value_name = "SIZE")]
+        keep_bytes: Option<ByteSize>,
+    },
+    /// Stop recording, and remove the recorded changes
+    Off {
+        /// Name of the database
+        #[arg(value_parser = DatabaseName::new)]
+        database: DatabaseName,
+    },
+}
+
+pub fn user_name(text: &str) -> Result<String, &'static str> {
+    let checked = DatabaseName::new(text).map(|_| text.to_owned());
+    checked.map_err(|_| "use letters, digits, '_', '.' and '-', and begin with a letter or digit")
+}
+
+fn grant(text: &str) -> Result<(String, Permission), &'static str> {
+    let (database, role) = text.split_once('=').unwrap_or(("*", text));
+    Ok((database.to_owned(), role.parse()?))
+}
+
+pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts) -> Result<()> {
+    match command {
+        UserCommand::Add { name, role, password_file, remove_password } => {
+            let password = password_file.as_deref().map(read_password).transpose()?;
+            let roles: Map<_, _> =
+                role.iter().map(|(on, role)| (on.clone(), role.name().into())).collect();
+            let change = json!({
+                "password": password,
+                "remove_password": remove_password,
+                "roles": (!roles.is_empty()).then_some(roles),
+            });
+            api.call(Method::PUT, &format!("/users/{name}"), change).await?;
+            say(format_args!("{name}: saved"));
+        }
+        UserCommand::List { mode } => list(&api.get("/users").await?, *mode)?,
+        UserCommand::Remove { name } => {
+            api.call(Method::DELETE, &format!("/users/{name}"), Json::Null).await?;
+            say(format_args!("{name}: removed"));
+        }
+        UserCommand::Token { name, database, role, valid_for } => {
+            let (role, seconds) =
+                (role.map(Permission::name), valid_for.map(|time| time.as_secs()));
+            let scope = json!({ "database": database, "role": role, "valid_for_seconds": seconds });
+            let answer = api.call(Method::POST, &format!("/users/{name}/tokens"), scope).await?;
+            say(text(&answer["token"]));
+            if let Some(seconds) = seconds {
+                let time = in_words(Duration::from_secs(seconds));
+                note(format_args!("the token expires in {time}"));
+            }
+            warn(&answer);
+        }
+        UserCommand::Revoke { id } => {
+            api.call(Method::DELETE, &format!("/tokens/{id}"), Json::Null).await?;
+            say("the token is removed");
+        }
+        UserCommand::Export { file } => saved::export(api, file).await?,
+        UserCommand::Import { file, no_schedules } => {
+            saved::import(api, file, !no_schedules, check).await?
+        }
+    }
+    Ok(())
+}
+
+fn warn(answer: &Json) {
+    answer["warning"].as_str().inspect(|warning| note(format_args!("warning: {warning}")));
+}
+
+fn list(listed: &Json, mode: Mode) -> Result<()> {
+    if listed["access"] == "open" {
+        eprintln!("access control is off, so every client is an admin: see `quire access on`");
+    }
+    let token = |token: &Json| {
+        let until = token["expires"].as_u64().map(|at| UNIX_EPOCH + Duration::from_secs(at));
+        let until = until.map(|at| format!("until {}", humantime::format_rfc3339_seconds(at)));
+        let parts = [text(&token["id"]), text(&token["database"]), text(&token["role"])];
+        parts
+            .into_iter()
+            .chain(until.as_deref())
+            .filter(|it| !it.is_empty())
+            .collect::<Vec<_>>()
+            .join(" ")
+    };
+    let row = |user: &Json| -> [Value; 4] {
+        let roles = user["roles"].as_object().into_iter().flatten();
+        let roles: Vec<_> = roles.map(|(on, role)| format!("{on}={}", text(role))).collect();
+        let tokens: Vec<_> = user["tokens"].as_array().into_iter().flatten().map(token).collect();
+        let password = if user["has_password"] == true { "yes" } else { "no" };
+        [
+            text(&user["name"]).into(),
+            roles.join(", ").into(),
+            password.into(),
+            tokens.join(", ").into(),
+        ]
+    };
+    let rows: Vec<_> = listed["users"].as_array().into_iter().flatten().map(row).collect();
+    Output::stdout(mode).table(&["user", "roles", "password", "tokens"], &rows)
+}
+
+pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
+    let (setting, said) = match command {
+        AccessCommand::On => ("users", "access control is on"),
+        AccessCommand::Off => ("open", "access control is off: every client is an admin"),
+    };
+    let answer = api.call(Method::PUT, "/access", json!({ "access": setting })).await?;
+    match answer["token"].as_str() {
+        Some(token) => {
+            eprintln!("{said}; keep this token of its first admin");
+            say(token);
+        }
+        None => eprintln!("{said}"),
+    }
+    warn(&answer);
+    Ok(())
+}
+
+pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
+    let (database, method, body, said) = match command {
+        ChangesCommand::On { database, keep, keep_bytes } => {
+            if let Some(keep) = keep {
+                note(format_args!("--keep is read as {}", in_words(*keep)));
+            }
+            let seconds = keep.map(|time| time.as_secs() + u64::from(time.subsec_nanos() > 0));
+            let kept =
+                [("keep_seconds", seconds), ("keep_bytes", keep_bytes.map(|it| it.as_u64()))];
+            let named = kept.into_iter().filter_map(|(name, limit)| Some((name, limit?)));
+            (database, Method::PUT, named.collect(), "recorded")
+        }
+        ChangesCommand::Off { database } => (database, Method::DELETE, Json::Null, "not recorded"),
+    };
+    let answer = api.call(method, &format!("/db/{database}/changes"), body).await?;
+    say(format_args!("{database}: changes are {said}"));
+    if let Some((seconds, bytes)) =
+        answer["keep_seconds"].as_u64().zip(answer["keep_bytes"].as_u64())
+    {
+        let time = humantime::format_duration(Duration::from_secs(seconds));
+        say(format_args!("they are kept for {time}, up to {}", ByteSize(bytes)));
+    }
+    Ok(())
+}

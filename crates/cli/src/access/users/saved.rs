@@ -1,0 +1,143 @@
+//! `quire user export` and `quire user import`: one file with the users, roles, tokens and
+//! schedules of a cluster. Backups hold only databases.
+//!
+//! *Invariant*: the file appears whole or not at all, and only its owner can read it. An import
+//! can be repeated.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+use quire_base::limits;
+use quire_client::{Client, Options, Schedule};
+
+use super::warn;
+use crate::api::Api;
+use crate::backup::keys::write_new;
+use crate::credentials;
+use crate::data::database::explain;
+use crate::process::say;
+
+const FORMAT: u32 = 1;
+
+/// Fails if a node would refuse the `accounts` of this file.
+pub type CheckAccounts = fn(&[u8]) -> Result<()>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Saved {
+    format: u32,
+    accounts: Json,
+    schedules: Vec<SavedSchedule>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedSchedule {
+    pub database: String,
+    pub destination: String,
+    pub every_ms: u64,
+    pub keep: u64,
+}
+
+impl SavedSchedule {
+    pub(crate) async fn add_to(&self, client: &Client) -> Result<()> {
+        let schedule = Schedule {
+            database: self.database.as_str().into(),
+            destination: self.destination.as_str().into(),
+            every_ms: self.every_ms,
+            keep: self.keep,
+        };
+        client.add_schedule(schedule).await.map_err(explain)
+    }
+}
+
+/// Adds the users and tokens of `accounts`, which has the form of `GET /accounts`.
+pub(crate) async fn put_accounts(api: &Api, accounts: Json) -> Result<()> {
+    let imported = api.call(Method::PUT, "/accounts", accounts).await;
+    warn(&imported.context("the import of the users failed")?);
+    Ok(())
+}
+
+fn count_users(accounts: &Json) -> usize {
+    accounts["users"].as_array().map_or(0, Vec::len)
+}
+
+fn client(api: &Api) -> Result<Client> {
+    let options = Options { call_timeout: api.timeout, ..Options::default() };
+    Ok(Client::new(api.addresses.clone(), credentials::apply(options))?)
+}
+
+pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
+    let name = path.display();
+    // An export of a new cluster must not replace the only copy of the old users.
+    ensure!(path.symlink_metadata().is_err(), "{name} exists: name another file");
+    let accounts = api.get("/accounts").await?;
+    let mut saved = Saved { format: FORMAT, accounts, schedules: Vec::new() };
+    for status in client(api)?.schedules().await.map_err(explain)? {
+        let Schedule { database, destination, every_ms, keep } = status.schedule;
+        let (database, destination) = (database.to_string(), destination.to_string());
+        saved.schedules.push(SavedSchedule { database, destination, every_ms, keep });
+    }
+    let text = serde_json::to_string_pretty(&saved)? + "\n";
+    write_new(path, &text)?;
+    let (users, schedules) = (count_users(&saved.accounts), saved.schedules.len());
+    say(format_args!("{name}: saved users: {users}, schedules: {schedules}"));
+    Ok(())
+}
+
+fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
+    #[derive(Deserialize)]
+    struct Format {
+        format: u32,
+    }
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
+    let bytes = quire_text::tidy(&quire_text::decode(&bytes)?).into_bytes();
+    let wrong = |error| anyhow!("it is damaged, or no file of `quire user export` ({error})");
+    let Format { format } = serde_json::from_slice(&bytes).map_err(wrong)?;
+    ensure!(format <= FORMAT, "it has format {format}, of a newer version of quire");
+    let saved: Saved = serde_json::from_slice(&bytes).map_err(wrong)?;
+    check(&bytes).map_err(|error| error.downcast().map_or_else(|other| other, wrong))?;
+    Ok(saved)
+}
+
+pub(super) async fn import(
+    api: &Api,
+    path: &Path,
+    with_schedules: bool,
+    check: CheckAccounts,
+) -> Result<()> {
+    let saved = read(path, check).with_context(|| path.display().to_string())?;
+    apply(api, saved, with_schedules).await
+}
+
+async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
+    let Saved { accounts, schedules, .. } = saved;
+    // Fails early for a caller that is no admin.
+    let was_open = api.get("/users").await?["access"] == "open";
+    // The schedules come first, because the users may end the caller's access.
+    let (client, mut failures) = (client(api)?, Vec::new());
+    for saved in schedules.into_iter().filter(|_| with_schedules) {
+        let what = format!("the schedule of {} to {}", saved.database, saved.destination);
+        match saved.add_to(&client).await {
+            Ok(()) => say(format_args!("imported {what}")),
+            Err(error) => failures.push(format!("{what}: {error}")),
+        }
+    }
+    put_accounts(api, accounts.clone()).await?;
+    say(format_args!("imported users: {}", count_users(&accounts)));
+    if was_open && accounts["access"] == "users" {
+        say("access control is on, as in the saved cluster");
+    }
+    ensure!(
+        failures.is_empty(),
+        "{}; fix that and import the file again, or use --no-schedules",
+        failures.join("; ")
+    );
+    Ok(())
+}

@@ -1,0 +1,124 @@
+//! `quire archive` and `quire history`.
+//!
+//! | file | content |
+//! |---|---|
+//! | `switch` | `quire archive on` and `off` |
+//! | `verify` | `quire archive verify` |
+//! | `listing` | `quire history` |
+//! | `past` | reads an archive for the other commands |
+//! | `time` | reads the times of `--as-of` |
+//! | `settings` | brings back the settings of a cluster |
+
+mod listing;
+pub mod past;
+pub(super) mod settings;
+mod switch;
+pub mod time;
+mod verify;
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use clap::Subcommand;
+
+use crate::output::table::Mode;
+use quire_base::DatabaseName;
+
+use crate::api::Api;
+use crate::backup::keys::IdentityArgs;
+use crate::backup::statuses;
+use crate::process::unless_interrupted;
+pub use listing::HistoryArgs;
+pub(crate) use listing::history;
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum ArchiveCommand {
+    /// Archive each commit of a database from now on; waits for the first backup
+    #[command(override_usage = "quire archive on [OPTIONS] <DATABASE> <PLACE>\n       \
+        quire archive on [OPTIONS] --all <PLACE>")]
+    On {
+        /// Name of the database
+        #[arg(value_parser = name_or_place)]
+        database: String,
+        /// Directory that all members share, or s3://bucket/prefix
+        #[arg(required_unless_present = "all", conflicts_with = "all")]
+        place: Option<String>,
+        /// Archive all databases, also those that are created later
+        #[arg(long)]
+        all: bool,
+        /// With --all: begin no archive for this name; may be repeated
+        #[arg(long, value_name = "DATABASE", value_parser = DatabaseName::new)]
+        #[arg(conflicts_with = "place")]
+        except: Vec<DatabaseName>,
+        /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
+        #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
+        keep: Option<Duration>,
+        /// Do not ask before a shorter time removes history
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// End the archive of a database; its files stay
+    Off {
+        /// Name of the database; `on --all` then leaves this name out
+        #[arg(value_parser = DatabaseName::new, required_unless_present = "all")]
+        database: Option<DatabaseName>,
+        /// End all archives, and begin none for new databases
+        #[arg(long, conflicts_with = "database")]
+        all: bool,
+    },
+    /// List the archives with their lags and gaps; exits with 1 if one fails
+    Status {
+        /// Output format
+        #[arg(long, value_enum, default_value_t)]
+        mode: Mode,
+        /// Also exit with 1 if an archive has a gap, or is more than 10 s behind
+        #[arg(long)]
+        strict: bool,
+    },
+    /// Read and replay all files of an archive
+    #[command(override_usage = "quire archive verify [OPTIONS] <DATABASE> [PLACE]\n       \
+        quire archive verify [OPTIONS] --all [PLACE]")]
+    Verify {
+        /// Name of the database, or _quire for the users and settings
+        #[arg(value_parser = name_or_place, required_unless_present = "all")]
+        database: Option<String>,
+        /// Directory or s3://bucket/prefix; with it, no cluster is needed
+        #[arg(conflicts_with = "all")]
+        place: Option<String>,
+        /// Check all archives of the place, with the users and settings
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        identity: IdentityArgs,
+    },
+}
+
+/// Checks the first word of a command, which after `--all` is a place.
+fn name_or_place(text: &str) -> Result<String> {
+    if !text.contains('/') && text != "." {
+        DatabaseName::stored(text)?;
+    }
+    Ok(text.to_owned())
+}
+
+pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
+    match command {
+        ArchiveCommand::On { database: first, place, except, keep, yes, .. } => {
+            let (database, place) = match place {
+                Some(place) => (Some(DatabaseName::new(first)?), place),
+                None => (None, first),
+            };
+            switch::turn_on(api, database.as_ref(), except, place, *keep, *yes).await
+        }
+        ArchiveCommand::Off { database, .. } => switch::turn_off(api, database.as_ref()).await,
+        ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
+        ArchiveCommand::Verify { database: place, all: true, identity, .. } => {
+            unless_interrupted(verify::all(api, place.as_deref(), &identity.read()?)).await
+        }
+        ArchiveCommand::Verify { database, place, identity, .. } => {
+            let name = DatabaseName::stored(database.as_deref().unwrap_or_default())
+                .context("write the name of a database first, or --all before a place")?;
+            unless_interrupted(verify::one(api, &name, place.as_deref(), &identity.read()?)).await
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! `quire history`: what can be restored, and the commits that an operator may look for.
+
+use anyhow::{Result, bail, ensure};
+use clap::Args;
+use hyper::Method;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use serde_json::{Value as Json, json};
+
+use crate::output::table::{Mode, Output};
+use quire_backup::Place;
+use quire_backup::encryption::Identities;
+use quire_backup::history::{self, Line, Notable, REPLAYED_BYTES_MAX, Report, Span, show_time};
+use quire_base::DatabaseName;
+use quire_client::Value;
+
+use crate::api::Api;
+use crate::backup::keys::IdentityArgs;
+use crate::backup::statuses::Archives;
+use crate::data::database::ClusterArgs;
+use crate::process::{note, unless_interrupted};
+
+#[derive(Clone, Debug, Args)]
+pub struct HistoryArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Output format; the tables for people have local times, and the others UTC
+    #[arg(long, value_enum, default_value_t)]
+    mode: Mode,
+    /// Find the SQL and the tables of all listed commits, however much must be replayed here
+    #[arg(long)]
+    full: bool,
+    #[command(flatten)]
+    identity: IdentityArgs,
+    /// Name of the database, or _quire for the users and settings
+    #[arg(value_parser = DatabaseName::stored)]
+    database: DatabaseName,
+    /// Directory or s3://bucket/prefix of the archive; with it, no cluster is needed
+    place: Option<String>,
+}
+
+pub(crate) async fn history(args: &HistoryArgs) -> Result<()> {
+    let report = unless_interrupted(read(args)).await?;
+    show(&report, args.mode)?;
+    for text in &report.notes {
+        note(format_args!("note: {text}"));
+    }
+    ensure!(report.faults.is_empty(), "{}", report.faults.join("; "));
+    Ok(())
+}
+
+async fn read(args: &HistoryArgs) -> Result<Report> {
+    let HistoryArgs { cluster, full, identity, database, place, .. } = args;
+    let keys = identity.read()?;
+    let bytes_max = if *full { u64::MAX } else { REPLAYED_BYTES_MAX };
+
+    if let Some(place) = place {
+        let lines = history::lines_of(&Place::parse(place).await?, Some(database.as_str())).await?;
+        ensure!(!lines.is_empty(), "{place} has no archive of {database}");
+        let mut report = history::report(&lines).await?;
+        add_details(&mut report, &lines, &keys, bytes_max).await;
+        return Ok(report);
+    }
+
+    let api = cluster.api();
+    let path = format!("/db/{database}/archive");
+    // An archive that is behind still has a history.
+    let flushed = api.call(Method::POST, &path, Json::Null).await;
+    // Each further request would wait for a leader just as long.
+    let flushed = match flushed {
+        Err(error) if error.to_string().starts_with("no member can") => {
+            bail!("{error:#}. With the place of the archive, this command needs no cluster")
+        }
+        flushed => flushed,
+    };
+    super::past::note_other_clusters(&api, database).await;
+    // The leader never gets a private key, and must not spend long on a replay.
+    let replays_here = *full || !keys.is_empty();
+    let option = if replays_here { "" } else { "?details" };
+    let mut report: Report = serde_json::from_value(api.get(&format!("{path}{option}")).await?)?;
+
+    if let Err(error) = flushed {
+        report.note(format!("the newest commits may be missing: {error}"));
+    }
+    if report.commits.iter().any(|it| it.line.is_empty()) {
+        let why = "the leader runs an earlier version of quire, so name the archive's place";
+        report.note(format!("SQL and tables are not shown: {why}"));
+    } else if replays_here {
+        match read_lines(&api, database).await {
+            Ok(lines) => add_details(&mut report, &lines, &keys, bytes_max).await,
+            Err(error) => report.note(format!("SQL and tables are not shown: {error:#}")),
+        }
+    }
+    Ok(report)
+}
+
+async fn add_details(report: &mut Report, lines: &[Line], keys: &Identities, bytes_max: u64) {
+    history::add_details(report, lines, keys, &std::env::temp_dir(), bytes_max).await;
+}
+
+/// Reads the lines of the database at the places where the cluster archives it.
+async fn read_lines(api: &Api, database: &DatabaseName) -> Result<Vec<Line>> {
+    let listed = Archives::get(api, Some(database.as_str())).await?;
+    let mut lines = Vec::new();
+    for place in listed.places_of(database.as_str()) {
+        let found = history::lines_of(&Place::parse(place).await?, Some(database.as_str())).await?;
+        ensure!(!found.is_empty(), "this machine does not see the archive at {place}");
+        lines.extend(found);
+    }
+    Ok(lines)
+}
+
+/// Writes a time with the offset of `zone`, in a form that `--as-of` reads.
+fn show_in(zone: &TimeZone, ms: u64) -> String {
+    match Timestamp::from_millisecond(ms.cast_signed()) {
+        Ok(time) if !zone.to_offset(time).is_zero() => {
+            format!("{:.3}", time.display_with_offset(zone.to_offset(time)))
+        }
+        _ => show_time(ms).to_string(),
+    }
+}
+
+fn show(report: &Report, mode: Mode) -> Result<()> {
+    let is_for_people = matches!(mode, Mode::Table | Mode::Column | Mode::Box);
+    if !is_for_people {
+        super::time::note_utc();
+    }
+    let zone = if is_for_people { TimeZone::system() } else { TimeZone::UTC };
+    let time = |ms: u64| Value::from(show_in(&zone, ms));
+    let number = |number: u64| Value::from(number.cast_signed());
+    let text = |text: Option<String>| match text {
+        None if !is_for_people => Value::Null,
+        text => text.unwrap_or_default().into(),
+    };
+
+    let span_row = |it: &Span| -> [Value; 6] {
+        let end = json!(it.end).as_str().unwrap_or_default().replace('_', " ");
+        [
+            number(it.first_version),
+            time(it.first_ms),
+            number(it.last_version),
+            time(it.last_ms),
+            end.into(),
+            it.line.clone().into(),
+        ]
+    };
+    // Versions begin again in each line, so a commit needs its line if there are several.
+    let has_lines = report.spans.windows(2).any(|two| two[0].line != two[1].line);
+    let width = if has_lines || !is_for_people { 7 } else { 6 };
+    let commit_row = |it: &Notable| {
+        let changes = if it.commit.changes_schema { "schema" } else { "rows" };
+        let mut row = vec![
+            time(it.commit.time_ms),
+            number(it.commit.version),
+            number(it.commit.pages.into()),
+            changes.into(),
+            text(it.tables.as_ref().map(|tables| tables.join(", "))),
+            text(it.sql.clone()),
+            it.line.clone().into(),
+        ];
+        row.truncate(width);
+        row
+    };
+
+    let mut output = Output::stdout(mode);
+    output.table(
+        &["from", "from_time", "to", "to_time", "end", "line"],
+        &report.spans.iter().map(span_row).collect::<Vec<_>>(),
+    )?;
+    output.table(
+        &["time", "version", "pages", "changes", "tables", "sql", "line"][..width],
+        &report.commits.iter().map(commit_row).collect::<Vec<_>>(),
+    )
+}

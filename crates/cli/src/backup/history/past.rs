@@ -1,0 +1,450 @@
+//! Makes a file of a past version, for `quire restore --as-of` and `quire sql --as-of`. The cluster
+//! only says where its archive is, and brings that up to date.
+//!
+//! *Invariant*: a version that the archive has can be read without a write to its place. Each line
+//! that a command passes over is named.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use clap::Args;
+use hyper::Method;
+use rusqlite::fallible_iterator::FallibleIterator as _;
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, OpenFlags};
+use serde::Deserialize;
+
+use crate::output::table::Output;
+use quire_backup::Place;
+use quire_backup::destination::find_same;
+use quire_backup::encryption::Identities;
+use quire_backup::history::{self, AsOf, Choice, Line, Rebuilt, Unclear, Wanted, show_time};
+use quire_base::DatabaseName;
+use quire_client::Value;
+
+use super::time::parse_as_of;
+use crate::api::Api;
+use crate::backup::keys::IdentityArgs;
+use crate::data::Functions;
+use crate::data::upload::UNCHANGED;
+use crate::process::{note, shell_word, unless_interrupted};
+
+/// A leader may merge files while they are read. This is the most listings of one restore.
+pub(crate) const LISTINGS_MAX: usize = 4;
+
+/// Longest wait for a cluster to complete an archive that may have the target already, and the
+/// pause between two looks at its state.
+const PATIENCE: Duration = Duration::from_secs(5);
+const LOOK: Duration = Duration::from_millis(200);
+
+/// Lines that a command describes when it passes them over. The rest are counted.
+const PASSED_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default, Args)]
+pub struct PastArgs {
+    /// Use the archive at a version, a time ("2026-12-27 14:05", "10 minutes ago"), or "latest"
+    #[arg(long, value_name = "TIME|VERSION", value_parser = parse_as_of)]
+    pub as_of: Option<AsOf>,
+    /// With --as-of: use this line of `quire history`; with --all, it may be repeated
+    #[arg(long, requires = "as_of")]
+    pub line: Vec<String>,
+    #[command(flatten)]
+    pub identity: IdentityArgs,
+}
+
+/// The places of an archive.
+pub(crate) struct Source {
+    places: Vec<Place>,
+    /// The running cluster, if it archives the database.
+    cluster: Option<String>,
+    /// True when that cluster has confirmed that its archive in these places is complete.
+    is_complete: bool,
+}
+
+/// The archives that a running cluster has of one name.
+struct State {
+    destinations: Vec<String>,
+    /// True when they have all commits.
+    is_current: bool,
+    error: Option<String>,
+}
+
+impl State {
+    /// Returns `None` if the cluster has no such archive, or does not tell this caller.
+    async fn get(api: &Api, database: &DatabaseName) -> Option<State> {
+        let answer = api.get(&format!("/archives?database={database}")).await.ok()?;
+        let all = answer["archives"].as_array()?.iter();
+        let own: Vec<_> = all.filter(|it| it["database"] == database.as_str()).collect();
+
+        let mut destinations: Vec<String> =
+            own.iter().filter_map(|it| Some(it["destination"].as_str()?.to_owned())).collect();
+        destinations.dedup();
+        let is_current = own.iter().all(|it| it["lag_seconds"] == 0.0);
+        let error = own.iter().find_map(|it| Some(it["error"].as_str()?.to_owned()));
+        (!own.is_empty()).then_some(State { destinations, is_current, error })
+    }
+
+    /// Waits until the archive fails, or for [`PATIENCE`]. Returns `None` at once if its state is
+    /// unknown.
+    async fn when_stuck(api: &Api, database: &DatabaseName) -> Option<State> {
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        loop {
+            let state = State::get(api, database).await?;
+            if state.error.is_some() || tokio::time::Instant::now() >= deadline {
+                return Some(state);
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+}
+
+impl Source {
+    /// Has the cluster complete the archive. With `place`, no cluster need answer.
+    pub(crate) async fn find(
+        api: &Api,
+        database: &DatabaseName,
+        place: Option<&str>,
+    ) -> Result<Source> {
+        #[derive(Deserialize)]
+        struct Flushed {
+            destinations: Vec<String>,
+            cluster: String,
+        }
+        let flushed = api
+            .call(Method::POST, &format!("/db/{database}/archive"), serde_json::Value::Null)
+            .await;
+        let flushed = flushed.and_then(|answer| Ok(serde_json::from_value::<Flushed>(answer)?));
+        let (texts, cluster, is_complete) = match (place, flushed) {
+            (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
+            (Some(place), Ok(Flushed { destinations, cluster })) => {
+                let is_same = find_same(place, destinations).await.last() == Some(&true);
+                (vec![place.to_owned()], Some(cluster), is_same)
+            }
+            (None, flushed) => {
+                let flushed = flushed.map_err(|error| match format!("{error:#}") {
+                    error if error.contains("name the place") => anyhow!(error),
+                    error => anyhow!("{error}. `quire restore` needs no answer if you name the place of the archive"),
+                })?;
+                (flushed.destinations, Some(flushed.cluster), true)
+            }
+        };
+        let mut places = Vec::new();
+        for text in texts {
+            places.push(Place::parse(&text).await?);
+        }
+        Ok(Source { places, cluster, is_complete })
+    }
+
+    /// Like [`Source::find`], but does not wait for an archive that cannot be written. Then it also
+    /// returns the state of that archive.
+    async fn find_soon(
+        api: &Api,
+        database: &DatabaseName,
+        place: Option<&str>,
+    ) -> Result<(Source, Option<State>)> {
+        let state = tokio::select! {
+            biased;
+            found = Source::find(api, database, place) => match found {
+                Ok(source) => return Ok((source, None)),
+                Err(error) => State::get(api, database).await.ok_or(error)?,
+            },
+            Some(state) = State::when_stuck(api, database) => state,
+        };
+
+        let mut places = Vec::new();
+        match place {
+            Some(place) => places.push(Place::parse(place).await?),
+            None => {
+                for destination in &state.destinations {
+                    places.push(Place::parse(destination).await?);
+                }
+            }
+        }
+        let cluster = api.get("/cluster").await?["cluster"].as_str().map(str::to_owned);
+        Ok((Source { places, cluster, is_complete: false }, Some(state)))
+    }
+
+    /// Has the cluster complete the archive of `database`. Returns false if that is stuck.
+    pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
+        Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
+    }
+
+    fn show_places(&self) -> String {
+        let places: Vec<String> = self.places.iter().map(Place::to_string).collect();
+        places.join(" or ")
+    }
+
+    async fn all_lines(&self, database: &DatabaseName) -> Result<Vec<Line>> {
+        let mut lines = Vec::new();
+        for place in &self.places {
+            lines.extend(history::lines_of(place, Some(database.as_str())).await?);
+        }
+        ensure!(!lines.is_empty(), "{} has no archive of {database}", self.show_places());
+        Ok(lines)
+    }
+
+    /// Returns the running cluster, if `lines` has any of its own.
+    fn own_in(&self, lines: &[Line]) -> Option<&str> {
+        self.cluster.as_deref().filter(|own| lines.iter().any(|line| line.cluster() == *own))
+    }
+
+    /// Only a running cluster can tell that the newest file is missing.
+    pub(crate) fn note_end(&self, lines: &[Line]) {
+        let confirmed = self.cluster.as_deref().filter(|_| self.is_complete);
+        if let Some(line) = lines.last().filter(|line| Some(line.cluster()) != confirmed) {
+            note_open_end(line);
+        }
+    }
+}
+
+pub(crate) fn note_open_end(line: &Line) {
+    note(format_args!(
+        "note: the archive of {} ends with version {} at {}. No running cluster keeps it up to \
+         date, so later commits may be missing",
+        line.database(),
+        line.last_version(),
+        show_time(line.end_ms())
+    ));
+}
+
+/// Names the lines that a command does not use. `lines` has the newest last.
+pub(crate) fn note_passed<'a>(lines: impl Iterator<Item = &'a Line>) {
+    let lines: Vec<&Line> = lines.collect();
+    let (older, newest) = lines.split_at(lines.len().saturating_sub(PASSED_MAX));
+    if !older.is_empty() {
+        let count = older.len();
+        note(format_args!(
+            "note: passed over {count} more lines: see `quire history` with the place"
+        ));
+    }
+    for line in newest {
+        note(format_args!("note: passed over --line {}: {}", line.name, line.describe()));
+    }
+}
+
+/// Returns no lines unless this machine can read the place soon. The command itself does not need
+/// the place, so it must not search for credentials or wait long for a mere note.
+async fn lines_if_readable(destination: &str, database: &DatabaseName) -> Vec<Line> {
+    if destination.starts_with("s3://") && std::env::var_os("AWS_ACCESS_KEY_ID").is_none() {
+        return Vec::new();
+    }
+    let read = async {
+        history::lines_of(&Place::parse(destination).await?, Some(database.as_str())).await
+    };
+    match tokio::time::timeout(PATIENCE, read).await {
+        Ok(Ok(lines)) => lines,
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
+}
+
+/// For `quire history` without a place, which shows only the lines of the running cluster: names
+/// those of other clusters, such as the one that it was recovered from.
+pub(crate) async fn note_other_clusters(api: &Api, database: &DatabaseName) {
+    let Ok(own) = api.get("/cluster/name").await else { return };
+    let Some(state) = State::get(api, database).await else { return };
+    for destination in &state.destinations {
+        let mut others = lines_if_readable(destination, database).await;
+        others.retain(|line| own["cluster"] != line.cluster());
+        note_passed(others.iter());
+
+        let ancestor = own["recovered_from"].as_array().and_then(|all| all.last()?.as_str());
+        let command = format!("`quire history {database} {}`", shell_word(destination));
+        if let Some(ancestor) = ancestor {
+            note(format_args!(
+                "note: this cluster was recovered from {ancestor}. {command} also shows the lines \
+                 from before, which may have writes that the recovery has lost"
+            ));
+        } else if !others.is_empty() {
+            note(format_args!("note: {command} shows the lines of all clusters"));
+        }
+    }
+}
+
+/// Shows each reading of an unclear target on a line of its own. Returns the error without them.
+pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
+    let Some(unclear) = error.downcast_ref::<Unclear>() else { return error };
+    for (flags, what) in &unclear.options {
+        note(format_args!("{flags}: {what}"));
+    }
+    anyhow!("{}{UNCHANGED}", unclear.summary())
+}
+
+/// Adds the earlier line of the database to the error of a `line` that has lost its start.
+pub(crate) fn offer_earlier(error: anyhow::Error, line: &Line, all: &[Line]) -> anyhow::Error {
+    let before = all.iter().take_while(|it| it.name != line.name);
+    let earlier = before.filter(|it| it.cluster() == line.cluster() && it.id() == line.id()).last();
+    match earlier {
+        Some(earlier) if error.to_string().ends_with("no version before it can be reached") => {
+            anyhow!(
+                "{error:#} in this line. For the one before, restore it alone with --line {} \
+                 --as-of {}",
+                earlier.name,
+                earlier.last_version()
+            )
+        }
+        _ => error,
+    }
+}
+
+/// Names what an operator may not expect of a rebuilt version of `database`.
+pub(crate) fn note_surprises(database: &str, line: &Line, rebuilt: &Rebuilt) {
+    let last_name = line.database();
+    if last_name != database {
+        note(format_args!("note: this {database} was renamed to {last_name}"));
+    }
+    for fault in &rebuilt.faults {
+        note(format_args!("warning: {fault}; other files took its place"));
+    }
+}
+
+/// A version of one database, as an operator has asked for it.
+pub(crate) struct Request<'a> {
+    pub database: &'a DatabaseName,
+    pub place: Option<&'a str>,
+    pub as_of: AsOf,
+    pub from_cluster: Option<&'a str>,
+    pub lines: &'a [String],
+    /// True when the running cluster's archive is meant, whatever else its place has.
+    pub is_own_meant: bool,
+    pub keys: &'a Identities,
+}
+
+impl Request<'_> {
+    async fn choose<'a>(&self, source: &Source, lines: &'a [Line]) -> Result<Choice<'a>> {
+        // A cluster without lines in a named place is there to get another cluster's data.
+        let own =
+            if self.place.is_some() { source.own_in(lines) } else { source.cluster.as_deref() };
+        let wanted = Wanted {
+            database: self.database.as_str(),
+            as_of: self.as_of,
+            from_cluster: self.from_cluster,
+            lines: self.lines,
+            own,
+            is_own_meant: self.is_own_meant,
+        };
+        history::select(lines, &wanted, self.keys).await
+    }
+
+    /// Finds the archive. It waits for the cluster to complete it only if the target needs that.
+    async fn find_source(&self, api: &Api) -> Result<Source> {
+        let (source, stuck) = Source::find_soon(api, self.database, self.place).await?;
+        let Some(state) = stuck else { return Ok(source) };
+
+        let lacks_target = if self.as_of == AsOf::Latest && !state.is_current {
+            Some(anyhow!("the archive lacks the last commits: name a version of `quire history`"))
+        } else {
+            let chosen = async {
+                let lines = source.all_lines(self.database).await?;
+                self.choose(&source, &lines).await.map(drop)
+            };
+            chosen.await.err().filter(|error| !error.is::<Unclear>())
+        };
+        let Some(lack) = lacks_target else {
+            let why = state.error.as_deref().unwrap_or("its place is slow");
+            note(format_args!("warning: the archive cannot be brought up to date: {why}"));
+            return Ok(source);
+        };
+
+        let completed = Source::find(api, self.database, self.place).await;
+        completed.map_err(|error| anyhow!("{lack:#}; {error:#}"))
+    }
+
+    /// Makes a temporary file in `directory`, and returns it with its line. `check` runs between
+    /// the choice and the long work, so that no advice leads to a restore of an unclear target.
+    pub(crate) async fn rebuild(
+        &self,
+        api: &Api,
+        directory: &Path,
+        check: impl AsyncFn() -> Result<()>,
+    ) -> Result<(Rebuilt, Line)> {
+        let source = self.find_source(api).await?;
+        let mut listings = 0;
+        loop {
+            listings += 1;
+            let lines = source.all_lines(self.database).await?;
+            let rebuilt = async {
+                let choice = self.choose(&source, &lines).await.map_err(list_readings)?;
+                check().await?;
+                let line = choice.line;
+                match history::rebuild(line, choice.version, self.keys, directory).await {
+                    Ok(rebuilt) => Ok((rebuilt, line)),
+                    Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => {
+                        Err(error)
+                    }
+                    Err(error) => Err(offer_earlier(error, line, &lines)),
+                }
+            };
+            let (rebuilt, line) = match rebuilt.await {
+                Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => continue,
+                rebuilt => rebuilt?,
+            };
+
+            if lines.len() > 1 {
+                note_passed(lines.iter().filter(|it| it.name != line.name));
+                note(format_args!("note: took --line {}: {}", line.name, line.describe()));
+            }
+            note_surprises(self.database.as_str(), line, &rebuilt);
+            if self.as_of == AsOf::Latest {
+                source.note_end(std::slice::from_ref(line));
+            }
+            return Ok((rebuilt, line.clone()));
+        }
+    }
+}
+
+pub(crate) fn describe(rebuilt: &Rebuilt) -> String {
+    let Rebuilt { version, digest, time_ms, .. } = rebuilt;
+    format!("version {version} of {}, digest {digest:032x}", show_time(*time_ms))
+}
+
+/// `quire sql --as-of`: runs queries on a temporary copy on this machine.
+pub async fn query(
+    api: &Api,
+    (database, past): (&str, &PastArgs),
+    sql: &str,
+    functions: Functions,
+    output: &mut Output<'_>,
+) -> Result<()> {
+    let (database, keys) = (DatabaseName::new(database)?, past.identity.read()?);
+    let request = Request {
+        database: &database,
+        place: None,
+        as_of: past.as_of.unwrap_or(AsOf::Latest),
+        from_cluster: None,
+        lines: &past.line,
+        is_own_meant: true,
+        keys: &keys,
+    };
+    let temporary = std::env::temp_dir();
+    let (rebuilt, _) =
+        unless_interrupted(request.rebuild(api, &temporary, async || Ok(()))).await?;
+    note(format_args!("{database} at {}", describe(&rebuilt)));
+    let connection =
+        Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    // The file loses its name, so it does not outlive a killed command.
+    drop(rebuilt);
+    functions(&connection)?;
+    let mut statements = rusqlite::Batch::new(&connection, sql);
+    while let Some(mut statement) = statements.next()? {
+        ensure!(statement.readonly(), "the past cannot be changed: see `quire restore --as-of`");
+        let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
+        let (mut rows, mut result) = (statement.raw_query(), output.begin(&columns));
+        while let Some(row) = rows.next()? {
+            let values = (0..columns.len()).map(|at| row.get_ref(at).map(value));
+            result.row(&values.collect::<Result<Vec<_>, _>>()?)?;
+        }
+        result.finish()?;
+    }
+    Ok(output.flush()?)
+}
+
+fn value(value: ValueRef<'_>) -> Value {
+    match value {
+        ValueRef::Null => Value::Null,
+        ValueRef::Integer(integer) => Value::Integer(integer),
+        ValueRef::Real(real) => Value::Float(real),
+        ValueRef::Text(text) => Value::Text(text.into()),
+        ValueRef::Blob(blob) => Value::Blob(blob.to_vec().into()),
+    }
+}

@@ -1,0 +1,319 @@
+//! Brings the users and settings of an archived cluster into the running one.
+//!
+//! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
+//! them, and no place is written that the operator has not named. Encryption comes before all that
+//! writes files, and is never turned off. Each change is named. Members and invitations stay
+//! behind.
+
+mod archived;
+mod users;
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use anyhow::Result;
+use humantime::format_duration;
+use hyper::Method;
+use serde_json::{Value as Json, json};
+
+use quire_backup::destination::find_same;
+use quire_base::{DatabaseId, DatabaseName};
+use quire_client::Client;
+
+use crate::access::users::saved::{self, SavedSchedule};
+use crate::api::Api;
+use crate::data::database::explain;
+use crate::process::{note, say, shell_word};
+pub(crate) use archived::Archived;
+use archived::Rule;
+use users::Accounts;
+
+/// The last public keys of the archived cluster.
+pub(crate) enum Keys {
+    Known(Vec<String>),
+    /// With the reason.
+    Unknown(String),
+}
+
+pub(crate) struct Request<'a> {
+    /// The archived cluster.
+    pub cluster: &'a str,
+    /// Its name.
+    pub name: Option<&'a str>,
+    pub keys: Keys,
+    /// The databases that are back, with the ids that they had.
+    pub restored: &'a [(DatabaseName, DatabaseId)],
+    /// The place that is restored from.
+    pub source: &'a str,
+    /// Further places that archives and schedules may write to. `None` leaves them all off.
+    pub write_to: Option<&'a [String]>,
+    pub replaces: bool,
+    pub with_users: bool,
+    pub with_keys: bool,
+    pub is_dry_run: bool,
+}
+
+/// True when `destination` is one of the places that an operator has typed.
+pub(crate) async fn is_among(destination: &str, places: &[String]) -> bool {
+    let absolute = |place: &String| match std::path::absolute(place) {
+        Ok(path) if !place.contains("://") => path.display().to_string(),
+        _ => place.clone(),
+    };
+    find_same(destination, places.iter().map(absolute).collect()).await.contains(&true)
+}
+
+/// Makes the changes. Returns those that have failed, with the reasons.
+pub(crate) async fn restore(
+    api: &Api,
+    client: &Client,
+    archived: &Archived,
+    request: &Request<'_>,
+) -> Result<Vec<(String, String)>> {
+    let accounts: Accounts = serde_json::from_value(api.get("/accounts").await?)?;
+    let own_keys: Vec<String> =
+        serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
+    // A cluster that goes back in time has all its settings from later decisions, even none.
+    let identity = match api.get("/cluster/name").await {
+        Ok(identity) => identity,
+        Err(_) => api.get("/cluster").await?,
+    };
+    let ancestors = identity["recovered_from"].as_array().into_iter().flatten();
+    let is_same_cluster = ancestors.chain([&identity["cluster"]]).any(|it| it == request.cluster);
+    let has_revoked = identity["has_revoked"] == true;
+    let has_own_users = has_revoked || accounts.has_own_users(&archived.accounts);
+    let is_new = !is_same_cluster && own_keys.is_empty() && !has_own_users;
+
+    let mut changes =
+        Changes { api, client, archived, request, has_taken_over: false, failures: Vec::new() };
+    let is_encryption_sound = changes.restore_keys(&own_keys, is_same_cluster).await;
+    if is_encryption_sound && let Some(write_to) = request.write_to {
+        let with_source = [write_to, &[request.source.to_owned()]].concat();
+        let present = api.get("/archives").await?;
+        changes
+            .restore_archives(&present, if is_same_cluster { write_to } else { &with_source })
+            .await;
+
+        // A schedule that was removed since would delete the backups of the state that is replaced.
+        // That also holds for a cluster that an earlier restore has set up.
+        let has_archives = present["archives"].as_array().is_some_and(|all| !all.is_empty());
+        let goes_back = is_same_cluster || (request.replaces && has_archives);
+        changes.restore_schedules(if goes_back { write_to } else { &with_source }).await?;
+    }
+    if identity["name"].is_null() && !is_same_cluster {
+        changes.restore_name().await;
+    }
+    // The users come last, because they may end the caller's access.
+    changes.restore_users(&accounts, is_new || request.with_users).await?;
+    Ok(changes.failures)
+}
+
+struct Changes<'a> {
+    api: &'a Api,
+    client: &'a Client,
+    archived: &'a Archived,
+    request: &'a Request<'a>,
+    /// True once this cluster writes to a place of the archived one.
+    has_taken_over: bool,
+    failures: Vec<(String, String)>,
+}
+
+impl Changes<'_> {
+    fn announce(&self, what: impl Display) {
+        let verb = if self.request.is_dry_run { "would set" } else { "set" };
+        say(format_args!("{verb} {what}"));
+    }
+
+    /// Runs `change`, except in a dry run, and names it. Returns false if it has failed.
+    async fn make(&mut self, what: String, change: impl Future<Output = Result<()>>) -> bool {
+        if !self.request.is_dry_run
+            && let Err(error) = change.await
+        {
+            self.failures.push((what, format!("{error:#}")));
+            return false;
+        }
+        self.announce(what);
+        true
+    }
+
+    async fn put(&mut self, what: String, path: &str, body: Json) -> bool {
+        let api = self.api;
+        self.make(what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
+    }
+
+    /// Returns false if new files might be less protected than those of the archived cluster.
+    async fn restore_keys(&mut self, own: &[String], is_same_cluster: bool) -> bool {
+        let request = self.request;
+        let keeps_own = (is_same_cluster || !own.is_empty()) && !request.with_keys;
+        let archived = match &request.keys {
+            Keys::Known(keys) => keys,
+            Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return true,
+            Keys::Unknown(why) => {
+                let why = format!(
+                    "they stay off, because the last keys of the archived cluster are unknown \
+                     ({why}): run `quire backup encrypt` first, and then turn them on"
+                );
+                self.failures.push(("the archives and schedules".to_owned(), why));
+                return false;
+            }
+        };
+        if archived.is_empty() || archived == own {
+            return true;
+        }
+
+        let keys = archived.join(", ");
+        if keeps_own {
+            note(format_args!(
+                "note: this cluster keeps its own encryption. --with-keys would set it for {keys}"
+            ));
+            return true;
+        }
+        let instead =
+            if own.is_empty() { String::new() } else { format!(" instead of {}", own.join(", ")) };
+        let what = format!("encryption for {keys}{instead}");
+        self.put(what, "/encryption", json!({ "recipients": archived })).await
+    }
+
+    /// A cluster that goes on in a place gets the name too. Otherwise, after a second loss, the name
+    /// would choose the first cluster and its old data.
+    async fn restore_name(&mut self) {
+        let Some(name) = self.request.name.filter(|_| self.has_taken_over) else { return };
+        let what = format!("the cluster's name {name}");
+        self.put(what, "/cluster/name", json!({ "name": name })).await;
+    }
+
+    /// `answer` is the running cluster's list of its archives.
+    async fn restore_archives(&mut self, answer: &Json, places: &[String]) {
+        let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
+        let archived = self.archived;
+        if let Some(rule) = &archived.rule {
+            let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
+            // The rule must not capture the databases that have a place of their own.
+            let mut rule = rule.clone();
+            for archive in archived.archives.iter().filter(|it| it.destination != rule.destination)
+            {
+                if !archive.database.starts_with('_') && !rule.except.contains(&archive.database) {
+                    rule.except.push(archive.database.clone());
+                }
+            }
+            self.restore_rule(&rule, places, has_rules || !present.is_empty()).await;
+        }
+
+        for (name, id) in self.request.restored {
+            let Some(archive) = self.archived.archive_of(name, *id) else { continue };
+            // An earlier `--keep` could be shorter, and would remove history.
+            if present.iter().any(|it| it["database"] == name.as_str()) {
+                continue;
+            }
+
+            let (destination, keep_seconds) = (&archive.destination, archive.keep_seconds);
+            let keep = format_duration(Duration::from_secs(keep_seconds)).to_string();
+            let what = format!("the archive of {name} to {destination}");
+            if is_among(destination, places).await {
+                self.has_taken_over = true;
+                let body = json!({ "destination": destination, "keep_seconds": keep_seconds });
+                self.put(format!("{what}, for {keep}"), &format!("/db/{name}/archive"), body).await;
+            } else {
+                let (place, keep) = (shell_word(destination), shell_word(&keep));
+                warn_unnamed(&what, &format!("archive on {name} {place} --keep {keep}"));
+            }
+        }
+    }
+
+    /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
+    async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) {
+        let keep = format_duration(Duration::from_secs(rule.keep_seconds)).to_string();
+        let what = format!("the archive of all databases to {}", rule.destination);
+        let except: String = rule.except.iter().map(|name| format!(" --except {name}")).collect();
+        let place = shell_word(&rule.destination);
+        let command = format!("archive on --all {place} --keep {}{except}", shell_word(&keep));
+
+        if has_archives {
+            note(format_args!(
+                "note: this cluster keeps its own archives. The archived one had `quire {command}`"
+            ));
+        } else if is_among(&rule.destination, places).await {
+            self.has_taken_over = true;
+            self.put(format!("{what}, for {keep}"), "/archives", json!(rule)).await;
+        } else {
+            warn_unnamed(&what, &command);
+        }
+    }
+
+    async fn restore_schedules(&mut self, places: &[String]) -> Result<()> {
+        let (client, archived) = (self.client, self.archived);
+        let present = client.schedules().await.map_err(explain)?;
+        for schedule in &archived.schedules {
+            let SavedSchedule { database, destination, every_ms, keep } = schedule;
+            let is_present = present.iter().any(|it| {
+                it.schedule.database.as_str() == Some(database)
+                    && it.schedule.destination.as_str() == Some(destination)
+            });
+            if is_present {
+                continue;
+            }
+
+            let every = format_duration(Duration::from_millis(*every_ms)).to_string();
+            let what = format!("the schedule of {database} to {destination}");
+            let is_back = self.request.restored.iter().any(|(name, _)| name.as_str() == database);
+            if database != "*" && !is_back {
+                note(format_args!(
+                    "warning: {what} stays off, because that database is not restored"
+                ));
+            } else if is_among(destination, places).await {
+                self.has_taken_over = true;
+                self.make(
+                    format!("{what}, every {every}, keeping {keep}"),
+                    schedule.add_to(client),
+                )
+                .await;
+            } else {
+                let which = if database == "*" { "--all" } else { database };
+                let (place, every) = (shell_word(destination), shell_word(&every));
+                let command =
+                    format!("backup schedule add {which} {place} --every {every} --keep {keep}");
+                warn_unnamed(&what, &command);
+            }
+        }
+        Ok(())
+    }
+
+    async fn restore_users(&mut self, present: &Accounts, is_wanted: bool) -> Result<()> {
+        let archived = self.archived;
+        let changes = present.changes(&archived.accounts);
+        let restored = self.request.restored.iter().map(|(name, _)| name);
+        let with_readers =
+            restored.filter(|name| archived.readers.iter().any(|it| it == name.as_str()));
+
+        if !is_wanted {
+            note("note: this cluster keeps its own users, roles and tokens");
+            for change in changes {
+                note(format_args!("note: --with-users would set {change}"));
+            }
+            for name in with_readers {
+                note(format_args!("note: --with-users would let readers keep replicas of {name}"));
+            }
+            return Ok(());
+        }
+
+        for name in with_readers {
+            let what = format!("replicas of {name} on, for readers");
+            self.put(what, &format!("/db/{name}/replicas"), Json::Null).await;
+        }
+        if !self.request.is_dry_run {
+            saved::put_accounts(self.api, serde_json::to_value(&archived.accounts)?).await?;
+        }
+        for change in changes {
+            self.announce(change);
+        }
+        Ok(())
+    }
+}
+
+/// A copy of a place has the settings of the original, which must not get this cluster's files. And
+/// a cluster that goes back in time may have ended the setting on purpose.
+fn warn_unnamed(what: &str, command: &str) {
+    note(format_args!(
+        "warning: {what} stays off, because --write-to does not name that place. \
+         If this cluster should write there, run `quire {command}`"
+    ));
+}

@@ -1,0 +1,109 @@
+//! Reads the users and settings of a cluster from a copy of its `_quire`.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::Result;
+use rusqlite::Connection;
+use serde::{Deserialize, Serialize};
+
+use quire_base::{DatabaseId, DatabaseName};
+
+use super::users::Accounts;
+use crate::access::users::saved::SavedSchedule;
+
+/// A cluster has only the tables that it has used.
+const TABLES: &str = "
+    CREATE TABLE IF NOT EXISTS settings(key, value);
+    CREATE TABLE IF NOT EXISTS users(name, password);
+    CREATE TABLE IF NOT EXISTS grants(user, database, role);
+    CREATE TABLE IF NOT EXISTS tokens(id, hash, user, database, role, expires);
+    CREATE TABLE IF NOT EXISTS backup_schedules(database, destination, every_ms, keep);
+    CREATE TABLE IF NOT EXISTS archives(id, destination, database, keep_ms);
+    CREATE TABLE IF NOT EXISTS archive_rules(pattern, destination, keep_ms);
+    CREATE TABLE IF NOT EXISTS replica_readers(database);
+    CREATE TABLE IF NOT EXISTS encryption(recipients)";
+
+const READ: &str = "SELECT json_object(
+    'readers', json((SELECT json_group_array(database) FROM replica_readers)),
+    'archives', json((SELECT json_group_array(json_object(
+            'id', id, 'database', database, 'destination', destination,
+            'keep_seconds', keep_ms / 1000))
+        FROM (SELECT * FROM archives ORDER BY id))),
+    'rule', json((SELECT json_object(
+            'destination', destination, 'keep_seconds', keep_ms / 1000,
+            'except', json((SELECT json_group_array(pattern) FROM archive_rules
+                WHERE destination IS NULL)))
+        FROM archive_rules WHERE pattern = '*' AND destination IS NOT NULL)),
+    'schedules', json((SELECT json_group_array(json_object(
+            'database', database, 'destination', destination, 'every_ms', every_ms, 'keep', keep))
+        FROM backup_schedules)),
+    'accounts', json_object(
+        'access', coalesce((SELECT value FROM settings WHERE key = 'access'), 'open'),
+        'users', json((SELECT json_group_array(json_object(
+                'name', name,
+                'password_hash', password,
+                'roles', json((SELECT json_group_object(database, role) FROM grants WHERE user = name)),
+                'tokens', json((SELECT json_group_array(json_object(
+                        'id', id, 'hash', lower(hex(hash)), 'database', database, 'role', role,
+                        'expires', expires))
+                    FROM tokens WHERE user = name))))
+            FROM users))))";
+
+const READ_KEYS: &str = "SELECT coalesce((SELECT recipients FROM encryption), '')";
+
+#[derive(Deserialize)]
+pub(crate) struct Archived {
+    /// The public keys.
+    #[serde(skip)]
+    pub recipients: Vec<String>,
+    /// The databases of which readers may keep replicas.
+    pub(super) readers: Vec<String>,
+    /// Ordered by id.
+    pub archives: Vec<Archive>,
+    pub(super) rule: Option<Rule>,
+    pub(super) schedules: Vec<SavedSchedule>,
+    pub(super) accounts: Accounts,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Archive {
+    pub id: DatabaseId,
+    pub database: String,
+    pub destination: String,
+    pub(super) keep_seconds: u64,
+}
+
+/// What `quire archive on --all` has set. It is the body of `PUT /archives`.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Rule {
+    pub destination: String,
+    pub keep_seconds: u64,
+    pub except: Vec<String>,
+}
+
+impl Archived {
+    /// It changes the copy.
+    pub(crate) fn read(copy: &Path) -> Result<Archived> {
+        let connection = Connection::open(copy)?;
+        connection.execute_batch(TABLES)?;
+        let read = |sql| connection.query_row(sql, [], |row| row.get::<_, String>(0));
+
+        let mut archived: Archived = serde_json::from_str(&read(READ)?)?;
+        archived.recipients = read(READ_KEYS)?.split_whitespace().map(str::to_owned).collect();
+        Ok(archived)
+    }
+
+    /// Returns the places of the archives and schedules.
+    pub(crate) fn destinations(&self) -> BTreeSet<&str> {
+        let archives = self.archives.iter().map(|it| it.destination.as_str());
+        archives.chain(self.schedules.iter().map(|it| it.destination.as_str())).collect()
+    }
+
+    /// Returns the archive of a restored database. One that has just replaced another may still
+    /// lack its own row.
+    pub(crate) fn archive_of(&self, name: &DatabaseName, id: DatabaseId) -> Option<&Archive> {
+        let own = self.archives.iter().find(|it| it.id == id);
+        own.or_else(|| self.archives.iter().rfind(|it| it.database == name.as_str()))
+    }
+}

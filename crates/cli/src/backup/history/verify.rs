@@ -1,0 +1,385 @@
+//! `quire archive verify`: reads and replays the files of one archive, or of a whole place.
+//!
+//! *Invariant*: it succeeds only if it has checked the content of each file. One fault does not
+//! hide the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, ensure};
+use hyper::Method;
+use rusqlite::{Connection, OpenFlags};
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use quire_backup::destination::find_same;
+use quire_backup::encryption::{Identities, KeyError};
+use quire_backup::history::{self, Line, SpanEnd, Survey, show_time};
+use quire_backup::{BackupReader, Place, archive};
+use quire_base::{DatabaseId, DatabaseName};
+
+use crate::api::{Api, text};
+use crate::backup::statuses::{Archives, SYSTEM, Status};
+use crate::process::{note, say};
+
+/// The leader merges and removes files while they are read. This is the most checks of one line.
+const ATTEMPTS_MAX: usize = 3;
+
+/// Databases without an archive that a warning names.
+const NAMED_MAX: usize = 10;
+
+/// What a running cluster has answered to the request to complete its archives.
+#[derive(Deserialize)]
+struct Flushed {
+    destinations: Vec<String>,
+    cluster: String,
+}
+
+async fn flush(api: &Api, path: &str) -> Result<Flushed> {
+    Ok(serde_json::from_value(api.call(Method::POST, path, Json::Null).await?)?)
+}
+
+/// A line's name begins with its cluster and the id of its database.
+fn id_of(line: &Line) -> Option<DatabaseId> {
+    line.name.split('-').nth(1)?.parse().ok()
+}
+
+struct Check<'a> {
+    keys: &'a Identities,
+    faults: usize,
+    lacks_key: bool,
+}
+
+impl Check<'_> {
+    fn fault(&mut self, text: impl std::fmt::Display) {
+        note(format_args!("error: {text}"));
+        self.faults += 1;
+    }
+
+    /// Checks a line of `place`, and removes its damaged files from `line`.
+    async fn line(&mut self, place: &Place, line: &mut Line) {
+        self.currency(line);
+        let directory = std::env::temp_dir();
+        let mut checked = history::verify(line, self.keys, &directory).await;
+        for _ in 1..ATTEMPTS_MAX {
+            if !checked.as_ref().is_err_and(history::is_outdated) {
+                break;
+            }
+            let Some(listed) = list_again(place, line).await else { break };
+            *line = listed;
+            checked = history::verify(line, self.keys, &directory).await;
+        }
+
+        match checked {
+            Ok((faults, is_read)) => {
+                let how = if is_read { "can restore" } else { "has the files of" };
+                for span in history::spans(line) {
+                    say(format_args!("{how} {span}"));
+                    if span.end == SpanEnd::Gap {
+                        note(format_args!(
+                            "warning: the archive of {} has a gap after version {}",
+                            span.database, span.last_version
+                        ));
+                    }
+                }
+                self.lacks_key |= !is_read;
+                for fault in faults {
+                    self.fault(fault);
+                }
+            }
+            Err(error) if error.is::<KeyError>() => self.end_of(line, &error).await,
+            Err(error) => self.fault(format_args!("{error:#}")),
+        }
+    }
+
+    /// Some files of `line` need another key. Tells whether its last version does.
+    async fn end_of(&mut self, line: &Line, error: &anyhow::Error) {
+        let (name, version) = (line.database(), line.last_version());
+        if history::rebuild(line, version, self.keys, &std::env::temp_dir()).await.is_err() {
+            return self.fault(format_args!("this key cannot restore {name}: {error:#}"));
+        }
+        say(format_args!("can restore {name} at its last version {version} (line {})", line.name));
+        self.fault(format_args!("earlier times of {name} need an earlier key: {error:#}"));
+    }
+
+    /// Checks that the cluster can be restored as a whole: that its users and settings are there,
+    /// and each database that they say is archived with them. `lines` are those of the cluster.
+    async fn cluster(&mut self, cluster: &str, lines: &[&Line], place: &str) {
+        let Some(system) = lines.iter().rfind(|line| line.database() == SYSTEM) else {
+            return self.fault(format_args!("the users and settings of {cluster} are missing"));
+        };
+        // The check of that line has named the cause of an error.
+        let Ok(archives) = archives_in(system, self.keys).await else { return };
+
+        // In a copy of the place, the destination has another name.
+        let present: BTreeSet<DatabaseId> = lines.iter().filter_map(|line| id_of(line)).collect();
+        let is_seen = |id: &DatabaseId| present.contains(id) && Some(*id) != id_of(system);
+        for (destination, databases) in &archives {
+            let is_here = archives.len() == 1
+                || databases.keys().any(is_seen)
+                || find_same(place, vec![destination.clone()]).await == [true];
+            let missing = databases.iter().filter(|(id, _)| is_here && !present.contains(id));
+            for (_, name) in missing {
+                self.fault(format_args!("{cluster} archives {name} here, but it has no files"));
+            }
+        }
+    }
+
+    /// Checks that a restore of all databases would not refuse the place. `running` is the cluster
+    /// that keeps it up to date, if that knows of no recent fork.
+    fn usability(&mut self, survey: &Survey, running: Option<&str>) {
+        let mut forked = BTreeSet::new();
+        for (cluster, copies) in &survey.copies {
+            for copy in copies {
+                note(format_args!("--line {}: {}", copy.copy_name(), survey.describe_copy(copy)));
+            }
+            forked.insert(cluster.as_str());
+        }
+        // Under leaders of 0.15, only the lines of a database show a fork.
+        for line in survey.lines.iter().filter(|it| it.is_fork()) {
+            if !survey.copies.contains_key(line.cluster()) {
+                note(format_args!("--line {}: {}", line.name, line.describe()));
+                forked.insert(line.cluster());
+            }
+        }
+
+        for cluster in forked {
+            let text = format!("the cluster {cluster} has a fork, so a restore needs --line");
+            if running == Some(cluster) {
+                note(format_args!("warning: {text}"));
+            } else {
+                self.fault(text);
+            }
+        }
+
+        // A cluster of 0.15 has no facts, and may still write here.
+        let has_left = |cluster: &str| {
+            let has_fork = survey.copies.contains_key(cluster);
+            !has_fork && survey.facts.get(cluster).is_some_and(|it| it.archived.is_empty())
+        };
+        if survey.lines.iter().all(|line| has_left(line.cluster())) {
+            self.fault("all archives here were turned off, so this place lacks what came later");
+        }
+    }
+
+    /// Checks that the archive has not ended before its database.
+    fn currency(&mut self, line: &Line) {
+        let Some(why) = line.why_stale() else { return };
+        let text = format!("{} may be outdated, because {why}", line.database());
+        if line.is_off() {
+            note(format_args!("warning: {text}"));
+        } else {
+            self.fault(text);
+        }
+    }
+
+    /// Reads the plain backups that share the place.
+    async fn backups(&mut self, place: &Place) -> Result<()> {
+        for database in archive::databases(place).await? {
+            for backup in archive::backups(place, &database).await? {
+                let read = async {
+                    BackupReader::open_with(&backup.file, self.keys).await?.verify().await
+                };
+                let Err(error) = read.await else { continue };
+                if error.is::<KeyError>() {
+                    note(format_args!("warning: {} is not checked: {error:#}", backup.file));
+                } else if backup.file.size().await?.is_some() {
+                    // Otherwise its schedule has removed it meanwhile.
+                    self.fault(format_args!("{error:#}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(self, what: &str) -> Result<()> {
+        ensure!(self.faults == 0, "{what} has faults: {}", self.faults);
+        ensure!(!self.lacks_key, "the archive is encrypted: give --identity to check its content");
+        Ok(())
+    }
+}
+
+async fn list_again(place: &Place, line: &Line) -> Option<Line> {
+    let directory = history::directory_of(place, line.cluster(), id_of(line)?);
+    let lines = history::Directory::list(directory).await.ok()?.lines();
+    lines.into_iter().find(|it| it.name == line.name)
+}
+
+/// Returns the archives that the last version of `_quire` has, by destination and id.
+async fn archives_in(
+    system: &Line,
+    keys: &Identities,
+) -> Result<BTreeMap<String, BTreeMap<DatabaseId, String>>> {
+    let directory = std::env::temp_dir();
+    let rebuilt = history::rebuild(system, system.last_version(), keys, &directory).await?;
+    let connection =
+        Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let mut statement = connection.prepare("SELECT destination, id, database FROM archives")?;
+
+    let mut archives = BTreeMap::<String, BTreeMap<DatabaseId, String>>::new();
+    let mut rows = statement.query([])?;
+    while let Some(row) = rows.next()? {
+        let id = row.get::<_, i64>(1)?.cast_unsigned();
+        archives.entry(row.get(0)?).or_default().insert(id, row.get(2)?);
+    }
+    Ok(archives)
+}
+
+/// Only a running cluster can tell that the newest file is missing.
+fn note_unconfirmed(line: &Line) {
+    let (name, version, time) = (line.database(), line.last_version(), show_time(line.latest_ms()));
+    note(format_args!(
+        "note: the archive of {name} ends with version {version} at {time}. No running cluster \
+         keeps it up to date, so later commits may be missing"
+    ));
+}
+
+/// Checks the archive of one database. With `place`, no cluster need answer.
+pub(super) async fn one(
+    api: &Api,
+    database: &DatabaseName,
+    place: Option<&str>,
+    keys: &Identities,
+) -> Result<()> {
+    let name = database.as_str();
+    let mut check = Check { keys, faults: 0, lacks_key: false };
+    let flushed = flush(api, &format!("/db/{database}/archive")).await;
+    let (places, cluster, is_complete) = match (place, flushed) {
+        (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
+        (Some(place), Ok(Flushed { destinations, cluster })) => {
+            let is_same = find_same(place, destinations).await.last() == Some(&true);
+            (vec![place.to_owned()], Some(cluster), is_same)
+        }
+        (None, Ok(Flushed { destinations, cluster })) => (destinations, Some(cluster), true),
+        (None, Err(error)) => {
+            // A place that takes no writes can still be read.
+            let Ok(listed) = Archives::get(api, Some(name)).await else { return Err(error) };
+            let places: Vec<String> = listed.places_of(name).map(str::to_owned).collect();
+            if places.is_empty() {
+                return Err(error);
+            }
+            check.fault(format_args!("{error:#}"));
+            (places, listed.cluster, false)
+        }
+    };
+
+    let mut found = Vec::new();
+    for text in &places {
+        let place = Place::parse(text).await?;
+        let lines = history::lines_of(&place, Some(name)).await?;
+        found.extend(lines.into_iter().map(|line| (place.clone(), line)));
+    }
+    let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
+    if found.iter().any(|(_, line)| is_own(line)) {
+        super::past::note_passed(found.iter().map(|(_, line)| line).filter(|line| !is_own(line)));
+        found.retain(|(_, line)| is_own(line));
+    }
+    ensure!(!found.is_empty(), "{} has no archive of {database}", places.join(" or "));
+
+    for (place, line) in &mut found {
+        check.line(place, line).await;
+    }
+    if let Some((_, line)) = found.last().filter(|(_, line)| !(is_complete && is_own(line))) {
+        note_unconfirmed(line);
+    }
+    check.finish(&format!("the archive of {database}"))
+}
+
+/// Checks all archives of `place`, or of each place of the cluster.
+pub(super) async fn all(api: &Api, place: Option<&str>, keys: &Identities) -> Result<()> {
+    let running = match Archives::get(api, None).await {
+        Ok(listed) => Some(listed),
+        Err(_) if place.is_some() => None,
+        Err(error) => return Err(error.context("name the place, to check it without a cluster")),
+    };
+    let places: Vec<&str> = match place {
+        Some(place) => vec![place],
+        None => running.iter().flat_map(|listed| listed.places_of(SYSTEM)).collect(),
+    };
+    ensure!(!places.is_empty(), "the cluster has no archive: name a place to check");
+
+    let mut check = Check { keys, faults: 0, lacks_key: false };
+    for place in &places {
+        check_place(api, running.as_ref(), place, &mut check).await?;
+    }
+    check.finish(&places.join(" or "))
+}
+
+async fn check_place(
+    api: &Api,
+    running: Option<&Archives>,
+    text: &str,
+    check: &mut Check<'_>,
+) -> Result<()> {
+    // The archives that the running cluster writes to this place.
+    let mut live: Vec<&Status> = Vec::new();
+    let mut is_complete = false;
+    if let Some(listed) = running {
+        let places: Vec<String> = listed.places_of(SYSTEM).map(str::to_owned).collect();
+        let same = find_same(text, places.clone()).await;
+        if let Some((destination, _)) = places.iter().zip(same).find(|(_, is_same)| *is_same) {
+            live.extend(&listed.archives);
+            live.retain(|it| it.destination == *destination && !it.is_dropped);
+            is_complete = complete(api, &live, check).await;
+            warn_of_others(api, &live, text).await;
+        }
+    }
+
+    let place = Place::parse(text).await?;
+    let survey = history::Survey::read(&place, None).await?;
+    for error in survey.unread_facts.values().chain(survey.unread_directories.values()) {
+        check.fault(format_args!("{error:#}"));
+    }
+    ensure!(!survey.lines.is_empty(), "{text} has no archive");
+    let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
+    let has_concern = live.iter().any(|it| it.database == SYSTEM && it.concern.is_some());
+    check.usability(&survey, confirmed.filter(|_| !has_concern));
+    check.backups(&place).await?;
+
+    let mut lines = survey.lines;
+    for line in &mut lines {
+        check.line(&place, line).await;
+    }
+
+    let mut clusters = BTreeMap::<&str, Vec<&Line>>::new();
+    for line in &lines {
+        clusters.entry(line.cluster()).or_default().push(line);
+    }
+    for (cluster, lines) in clusters {
+        check.cluster(&format!("the cluster {cluster}"), &lines, text).await;
+        if Some(cluster) != confirmed
+            && let Some(line) = lines.iter().max_by_key(|line| line.latest_ms())
+        {
+            note_unconfirmed(line);
+        }
+    }
+    Ok(())
+}
+
+/// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.
+async fn complete(api: &Api, live: &[&Status], check: &mut Check<'_>) -> bool {
+    let flushed = flush(api, "/archives").await;
+    // The cluster may have found a loss just now. An archive at another place is no fault here.
+    let Ok(listed) = Archives::get(api, None).await else { return false };
+    let destination = live.first().map(|it| &it.destination);
+    for status in listed.archives.iter().filter(|it| Some(&it.destination) == destination) {
+        if let Some(error) = &status.error {
+            check.fault(format_args!("the archive of {} fails: {error}", status.database));
+        } else if let Some(warning) = status.warning() {
+            note(format_args!("warning: {warning}"));
+        }
+    }
+    flushed.is_ok()
+}
+
+/// Names the cluster's databases that a restore from this place would not bring back.
+async fn warn_of_others(api: &Api, live: &[&Status], place: &str) {
+    let Ok(listed) = api.get("/db").await else { return };
+    let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
+    let names = listed["databases"].as_array().into_iter().flatten().map(text);
+    let others: Vec<&str> = names.filter(|name| !archived.contains(name)).collect();
+    if !others.is_empty() {
+        let named = others[..others.len().min(NAMED_MAX)].join(", ");
+        let more = if others.len() > NAMED_MAX { ", ..." } else { "" };
+        note(format_args!("warning: these databases are not archived to {place}: {named}{more}"));
+    }
+}

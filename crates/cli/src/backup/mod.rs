@@ -1,0 +1,7 @@
+//! Commands for backups, continuous archives and restores.
+
+pub(crate) mod backups;
+pub mod history;
+pub mod keys;
+pub(crate) mod restore;
+mod statuses;

@@ -1,0 +1,397 @@
+//! `quire restore`: imports backups.
+//!
+//! A database must always come back as it was. So the leader refuses only pages that do not match
+//! the backup's digest. A fault that an import would refuse gives a warning.
+//!
+//! *Invariant*: a damaged backup changes nothing. An older backup is never used in its place.
+
+mod choice;
+mod cluster;
+mod past;
+
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use bytes::Bytes;
+use clap::Args;
+
+use quire_backup::history::{Survey, show_time};
+use quire_backup::{BackupReader, Header, Place, archive};
+use quire_base::DatabaseName;
+use quire_client::{Client, ImportTarget};
+
+use super::backups::{LAYOUT, Selection, names_file};
+use crate::backup::history::past::PastArgs;
+use crate::data::database::{ClusterArgs, granted_on, look_up};
+use crate::data::upload::{UNCHANGED, upload};
+use crate::events::erasures::{Erasures, RepeatArgs};
+use crate::process::{CommandError, note, say, unless_interrupted};
+use choice::{Asked, Candidates, Chosen};
+
+#[derive(Clone, Debug, Args)]
+#[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
+                            quire restore [OPTIONS] <DATABASE> [PLACE] --as-of <TIME|VERSION>")]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Replace a database that exists; its present content is lost
+    #[arg(long)]
+    replace: bool,
+    /// Check the restore, and print what it would replace and with what; change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Take the backups or the archive of the cluster with this id or name
+    #[arg(long, value_name = "NAME")]
+    from_cluster: Option<String>,
+    /// Skip PRAGMA integrity_check, which only warns
+    #[arg(long)]
+    no_check: bool,
+    #[command(flatten)]
+    repeat: RepeatArgs,
+    #[command(flatten)]
+    past: PastArgs,
+    /// Restore under this name
+    #[arg(long, value_name = "NAME", value_parser = DatabaseName::new, conflicts_with = "all")]
+    into: Option<DatabaseName>,
+    /// With --as-of: write a plain SQLite file instead; with a PLACE, no cluster is needed
+    #[arg(long, requires = "as_of", conflicts_with_all = ["all", "into", "replace"])]
+    file: Option<PathBuf>,
+    /// With --all and --as-of: leave archives and schedules off, as for a trial
+    #[arg(long, requires_all = ["all", "as_of"])]
+    no_archives: bool,
+    /// With --all and --as-of: also turn on the archives and schedules that write to this place
+    #[arg(long, value_name = "PLACE", requires_all = ["all", "as_of"], conflicts_with = "no_archives")]
+    write_to: Vec<String>,
+    /// With --all and --as-of: bring back users, roles and tokens, though the cluster has its own
+    #[arg(long, requires_all = ["all", "as_of"])]
+    with_users: bool,
+    /// With --all and --as-of: encrypt for the archived cluster's keys instead of the present ones
+    #[arg(long, requires_all = ["all", "as_of"])]
+    with_keys: bool,
+    /// With --all and --as-of: also restore from archives that were off or lack their last files
+    #[arg(long, requires_all = ["all", "as_of"])]
+    allow_stale: bool,
+    #[command(flatten)]
+    which: Selection,
+}
+
+/// What a restore of several databases could not bring back. One fault must not keep the rest away.
+#[derive(Default)]
+struct Failures(Vec<(String, String)>);
+
+impl Failures {
+    fn add(&mut self, what: impl ToString, why: impl ToString) {
+        let why = why.to_string();
+        self.0.push((what.to_string(), why.trim_end_matches(UNCHANGED).to_owned()));
+    }
+
+    /// Notes the error of one step. Fails if a signal has ended that step.
+    fn note(&mut self, what: impl ToString, error: anyhow::Error) -> Result<()> {
+        if is_interruption(&error) {
+            let error = format!("{error:#}");
+            bail!("{}: {}", what.to_string(), error.trim_end_matches(UNCHANGED));
+        }
+        self.add(what, format!("{error:#}"));
+        Ok(())
+    }
+
+    /// Fails if there is any. `restored` is the number of databases that are back.
+    fn finish(self, args: &RestoreArgs, restored: usize) -> Result<()> {
+        let Some((first, cause)) = self.0.first() else { return Ok(()) };
+        let verb = if args.dry_run { "would be" } else { "are" };
+        let count = format!("{restored} databases {verb} restored");
+        if self.0.len() == 1 {
+            bail!("{first}: {cause}; {count}");
+        }
+
+        for (what, why) in &self.0 {
+            note(format_args!("error: {what}: {why}"));
+        }
+        let names: Vec<&str> = self.0.iter().map(|(what, _)| what.as_str()).collect();
+        bail!("{count}, but not {} (see above). {first}: {cause}", names.join(", "))
+    }
+}
+
+pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
+    if args.dry_run && args.file.is_none() {
+        unless_interrupted(check_may_import(args)).await?;
+    }
+    if let Some((as_of, (name, place))) = args.past.as_of.zip(args.which.one()) {
+        return Ok(past::restore_one(args, name, place, as_of).await?);
+    }
+    let (database, source) = args.which.split()?;
+    if database.is_none() && args.repeat.erasures.is_some() {
+        let why = "a list of erasures is for one database: name it, or use `quire erasures repeat` \
+                   after the restore";
+        return Err(CommandError::Usage(why.to_owned()));
+    }
+    match args.past.as_of {
+        Some(as_of) => cluster::restore(args, source, as_of).await?,
+        None => restore_all(args, database, source).await?,
+    }
+    Ok(())
+}
+
+/// For a dry run: fails if the cluster would refuse an import. Like an import, this request needs a
+/// quorum, and the role admin on all databases.
+async fn check_may_import(args: &RestoreArgs) -> Result<()> {
+    let answer = args.cluster.api().get("/archives?database=_quire").await;
+    answer.map(drop).context("the cluster would refuse this restore")
+}
+
+/// Returns the id of the running cluster, if `--from-cluster` needs it and the cluster tells it.
+async fn own_cluster(args: &RestoreArgs) -> Result<Option<String>> {
+    if args.from_cluster.is_none() {
+        return Ok(None);
+    }
+    let answer = args.cluster.api().get("/cluster").await.unwrap_or_default();
+    Ok(answer["cluster"].as_str().map(str::to_owned))
+}
+
+async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
+    let client = args.cluster.client()?;
+    let Chosen { files, mut failures, .. } = match database {
+        Some(name) => unless_interrupted(choose_one(args, name, source)).await?,
+        None => unless_interrupted(choose_all(args, &client, source)).await?,
+    };
+
+    let mut restored = Vec::new();
+    let mut unrepeated = Vec::new();
+    for (name, file) in &files {
+        let erasures = match restore(args, &client, name, file).await {
+            Ok(erasures) => erasures,
+            Err(error) if database.is_some() => return Err(error),
+            Err(error) => {
+                failures.note(name, error)?;
+                continue;
+            }
+        };
+        restored.push(name.as_str());
+
+        let Some(erasures) = erasures else { continue };
+        match erasures.repeat().await {
+            Err(error) if database.is_none() && !is_interruption(&error) => {
+                eprintln!("error: {error:#}");
+                unrepeated.push(name.as_str());
+            }
+            repeated => repeated?,
+        }
+    }
+
+    let users = unless_interrupted(look_up(&client, None, "/users")).await.unwrap_or_default();
+    let mut names = restored.iter();
+    if users["access"] == "users"
+        && let Some(name) = names.find(|name| granted_on(&users, name).is_empty())
+    {
+        eprintln!(
+            "note: a backup has no roles, and only roles on all databases reach {name}: see \
+             `quire user import`"
+        );
+    }
+    failures.finish(args, restored.len())?;
+    ensure!(
+        unrepeated.is_empty(),
+        "all databases are restored, but the erasures were not repeated in {}: see above",
+        unrepeated.join(", ")
+    );
+    Ok(())
+}
+
+/// True if a signal has ended a step of the restore.
+fn is_interruption(error: &anyhow::Error) -> bool {
+    let text = format!("{error:#}");
+    let text = text.trim_end_matches(UNCHANGED);
+    let signals = ["interrupted", "terminated"];
+    signals.iter().any(|signal| text == *signal || text.contains(&format!("({signal})")))
+}
+
+/// Fails if one of the databases exists, and may not be replaced.
+async fn check_free(
+    args: &RestoreArgs,
+    client: &Client,
+    names: impl IntoIterator<Item = &DatabaseName>,
+) -> Result<()> {
+    let existing = client.databases().await?;
+    let is_taken = |name: &&DatabaseName| existing.iter().any(|it| it == name.as_str());
+    let Some(name) = names.into_iter().find(is_taken).filter(|_| !args.replace) else {
+        return Ok(());
+    };
+    let or = if args.which.one().is_some() { ", or --into with a free name" } else { "" };
+    bail!("the database {name} exists: use --replace to replace it{or}{UNCHANGED}")
+}
+
+/// For a dry run: says what would become of the database `name`. `source` describes its content.
+async fn preview(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    source: &str,
+) -> Result<()> {
+    Erasures::save(&args.cluster, name.as_str(), &args.repeat, args.replace).await?.discard();
+    if client.databases().await?.iter().all(|it| it != name.as_str()) {
+        say(format_args!("{name}: would be made from {source}"));
+        return Ok(());
+    }
+
+    // A restore also replaces a database that is too damaged to tell its version.
+    let present = match client.digest(name.as_str(), false).await {
+        Ok(digest) => format!("its version {} ({} pages)", digest.version, digest.pages),
+        Err(error) => format!("its content ({error})"),
+    };
+    say(format_args!("{name}: would replace {present} with {source}"));
+    Ok(())
+}
+
+/// Returns the erasures that the restored database must still get. A dry run has none.
+async fn restore(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    file: &Place,
+) -> Result<Option<Erasures>> {
+    let (name, keys) = (args.into.as_ref().unwrap_or(name), args.past.identity.read()?);
+    let mut reader = unless_interrupted(BackupReader::open_with(file, &keys)).await?;
+    let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
+
+    if args.dry_run {
+        check_free(args, client, [name]).await?;
+        unless_interrupted(reader.verify()).await?;
+        let source = format!("version {version} of {taken}, {pages} pages, from {file}");
+        return preview(args, client, name, &source).await.map(|()| None);
+    }
+
+    let erasures =
+        import(args, client, name, (page_size, pages, digest), async || reader.next().await)
+            .await?;
+    say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
+    Ok(Some(erasures))
+}
+
+async fn import(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    (page_size, pages, digest): (u32, u32, u128),
+    next: impl AsyncFnMut() -> Result<Option<Bytes>>,
+) -> Result<Erasures> {
+    let (replace, check) = (args.replace, !args.no_check);
+    let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
+    let erasures = Erasures::save(&args.cluster, name.as_str(), &args.repeat, replace).await?;
+    upload(client, target, Some(digest), next).await.map_err(|error| erasures.abandon(error))?;
+    Ok(erasures)
+}
+
+/// Fails if the operator has named a file, and a cluster that has not made it.
+async fn check_cluster(args: &RestoreArgs, file: &Place) -> Result<()> {
+    let Some(asked) = &args.from_cluster else { return Ok(()) };
+    let reader = BackupReader::open_with(file, &args.past.identity.read()?).await?;
+    let Header { cluster, cluster_name, .. } = reader.header();
+    let of = cluster.as_ref().unwrap_or(asked);
+    let is_asked = of == asked || cluster_name.as_ref() == Some(asked);
+    ensure!(is_asked, "{file} is a backup of the cluster {of}, not of {asked}");
+    Ok(())
+}
+
+/// Returns the file `source`, or the database's newest backup in the directory `source`.
+async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chosen> {
+    let (name, place) = (DatabaseName::new(name)?, Place::parse(source).await?);
+    let named_file = async || {
+        check_cluster(args, &place).await?;
+        Ok(Chosen { files: vec![(name.clone(), place.clone())], ..Chosen::default() })
+    };
+    // The key of a bucket may be valid only below the prefix. So the listing comes first there.
+    let is_local = matches!(place, Place::Local(_));
+    if names_file(source) || is_local && place.size().await?.is_some() {
+        return named_file().await;
+    }
+
+    let found = match Candidates::find(&place, name.clone()).await {
+        Ok(Some(found)) => found,
+        _ if place.size().await.is_ok_and(|size| size.is_some()) => return named_file().await,
+        Ok(None) => bail!(
+            "there is no backup of {name} in {place}: {LAYOUT}, or a backup's file to restore it \
+             under another name; a continuous archive needs --as-of"
+        ),
+        Err(error) => return Err(error),
+    };
+    let own = own_cluster(args).await?;
+    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
+    let mut chosen = choice::choose(&place, vec![found], asked)?;
+    match chosen.failures.0.pop() {
+        Some((_, why)) => Err(anyhow!(why)),
+        None => Ok(chosen),
+    }
+}
+
+/// Returns the newest backup of each database. Fails if the operator must decide something first.
+async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result<Chosen> {
+    let source = Place::parse(source).await?;
+    let mut found = Vec::new();
+    let mut unlisted = Failures::default();
+    for name in archive::databases(&source).await? {
+        match Candidates::find(&source, name.clone()).await {
+            Ok(candidates) => found.extend(candidates),
+            Err(error) => unlisted.add(name, format!("{error:#}")),
+        }
+    }
+    if found.is_empty() {
+        unlisted.finish(args, 0)?;
+        bail!("there are no backups in {source}: {LAYOUT}; a continuous archive needs --as-of");
+    }
+
+    let own = own_cluster(args).await?;
+    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
+    let mut chosen = choice::choose(&source, found, asked)?;
+    chosen.failures.0.append(&mut unlisted.0);
+    check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
+
+    // The backups do not depend on the archives, so a fault there must not keep them away.
+    if let Ok(survey) = Survey::read(&source, None).await {
+        warn_of_archives(&source, &survey);
+        add_without_backup(&mut chosen, &survey, &client.databases().await?);
+    }
+    Ok(chosen)
+}
+
+/// The archives in a place list all databases of their cluster. Notes each one that will not be
+/// back. `existing` has the names in the running cluster.
+fn add_without_backup(chosen: &mut Chosen, survey: &Survey, existing: &[String]) {
+    let Some(facts) = survey.facts.get(&chosen.cluster) else { return };
+    for known in facts.databases.iter().filter(|it| it.until_ms.is_none()) {
+        let name = &known.name;
+        let is_settled = name.starts_with('_')
+            || existing.contains(name)
+            || chosen.files.iter().any(|(it, _)| it.as_str() == name)
+            || chosen.failures.0.iter().any(|(it, _)| it == name);
+        if is_settled {
+            continue;
+        }
+
+        if facts.archived.contains_key(&known.id) {
+            chosen.failures.add(name, "it has no backup, but an archive: use `--as-of latest`");
+        } else {
+            chosen.failures.add(name, "this place has no file of it");
+        }
+    }
+}
+
+/// Names the continuous archives beside the backups. They usually have later commits.
+fn warn_of_archives(place: &Place, survey: &Survey) {
+    let Some(end_ms) = survey.lines.iter().map(|line| line.end_ms()).max() else { return };
+
+    let living = survey.lines.iter().filter(|line| !line.is_dropped());
+    let mut names: Vec<&str> = living.map(|line| line.database()).collect();
+    names.retain(|name| !name.starts_with('_'));
+    names.sort_unstable();
+    names.dedup();
+    if names.is_empty() {
+        return;
+    }
+
+    note(format_args!(
+        "warning: this takes the backups, but {place} also has continuous archives of {}, up to \
+         {}: add `--as-of latest` to restore those",
+        names.join(", "),
+        show_time(end_ms)
+    ));
+}

@@ -1,0 +1,420 @@
+//! `quire restore --all --as-of`: brings back the databases of one cluster from its continuous
+//! archives, and then its users and settings.
+//!
+//! *Invariant*: nothing changes while the cluster or a fork is unclear. After that, no fault keeps
+//! a sound database away, and the command fails if anything that existed is not back.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+
+use quire_backup::Place;
+use quire_backup::encryption::Identities;
+use quire_backup::history::{self, AsOf, Choice, Facts, Line, Missing, Plan, Rebuilt};
+use quire_backup::history::{Scope, Survey, Unclear};
+use quire_base::{DatabaseId, DatabaseName};
+use quire_client::Client;
+
+use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview};
+use crate::api::Api;
+use crate::backup::history::past::{LISTINGS_MAX, Source};
+use crate::backup::history::past::{
+    list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
+};
+use crate::backup::history::settings::{self, Archived, Keys};
+use crate::data::upload::UNCHANGED;
+use crate::process::{note, shell_word, unless_interrupted};
+
+const SETTINGS: &str = "the users and settings";
+
+/// Lines of absent databases that get a note each.
+const ABSENT_MAX: usize = 20;
+
+struct Restore<'a> {
+    args: &'a RestoreArgs,
+    api: Api,
+    client: Client,
+    /// The place, also as the operator wrote it.
+    place: Place,
+    place_text: &'a str,
+    keys: Identities,
+    /// The running cluster, if it has confirmed that its archives in the place are complete.
+    confirmed: Option<String>,
+    /// After a fork: the survey of all copies, and the copy that the operator has chosen.
+    fork: Option<(Survey, Arc<Facts>)>,
+}
+
+pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Result<()> {
+    ensure!(
+        !matches!(as_of, AsOf::Version(_)),
+        "each database has its own versions: name a time, or latest"
+    );
+    let mut restore = Restore {
+        args,
+        api: args.cluster.api(),
+        client: args.cluster.client()?,
+        place: Place::parse(place).await?,
+        place_text: place,
+        keys: args.past.identity.read()?,
+        confirmed: None,
+        fork: None,
+    };
+    let own = unless_interrupted(super::own_cluster(args)).await?;
+    let scope = Scope {
+        as_of,
+        from_cluster: args.from_cluster.as_deref(),
+        own: own.as_deref(),
+        lines: &args.past.line,
+        allows_stale: args.allow_stale,
+    };
+    let survey = unless_interrupted(restore.survey(&scope)).await?;
+    restore.run(&survey, &scope).await
+}
+
+impl Restore<'_> {
+    async fn run(&self, survey: &Survey, scope: &Scope<'_>) -> Result<()> {
+        let plan = async {
+            history::plan(survey, scope, &self.keys).await.map_err(|error| self.explain(error))
+        };
+        let mut plan = unless_interrupted(plan).await?;
+        let system = plan.targets.remove(DatabaseName::system().as_str());
+        let mut targets = BTreeMap::new();
+        for (name, choice) in &plan.targets {
+            targets.insert(DatabaseName::new(name)?, choice);
+        }
+        check_free(self.args, &self.client, targets.keys()).await?;
+        let archived = match &system {
+            Some(choice) => self.read_settings(choice.line, choice.version).await,
+            None => Err(anyhow!(why_no_settings(&plan))),
+        };
+        match &archived {
+            Ok(archived) => self.check_write_to(archived).await?,
+            Err(error) if is_interruption(error) => bail!("{error:#}"),
+            Err(_) => {}
+        }
+        note_unused(survey, &plan);
+
+        let mut failures = Failures::default();
+        let mut restored = Vec::new();
+        for (name, choice) in &targets {
+            let id = choice.line.id();
+            // Without the facts, as for an archive of 0.15, only the settings know what was off.
+            let was_off = choice.is_open_end()
+                && !survey.has_current_facts(&plan.cluster)
+                && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
+            if was_off && !scope.allows_stale {
+                failures.add(name, "its archive was off (--allow-stale restores its last version)");
+                continue;
+            }
+            match self.restore_database(name, choice, &mut failures).await {
+                Ok(()) => restored.push((name.clone(), id)),
+                Err(error) => {
+                    failures.note(name, offer_earlier(error, choice.line, &survey.lines))?;
+                }
+            }
+        }
+
+        // The users may end the caller's access, so all questions come before them.
+        let existing = self.client.databases().await.unwrap_or_default();
+        self.add_missing(survey, &plan, archived.as_ref().ok(), &existing, &mut failures);
+
+        match (archived, &system) {
+            (Ok(archived), Some(choice)) => {
+                self.note_end(choice);
+                let settings = self.restore_settings(survey, choice, &archived, &restored);
+                match unless_interrupted(settings).await {
+                    Ok(failed) => failures.0.extend(failed),
+                    Err(error) => failures.note(SETTINGS, error)?,
+                }
+            }
+            (Ok(_), None) => {}
+            (Err(error), _) => failures.note(SETTINGS, error)?,
+        }
+        failures.finish(self.args, restored.len())
+    }
+
+    /// If the running cluster archives here, it first completes its archives. They may lack the
+    /// last second, and an idle one does not show that a copy of the cluster has forked it.
+    async fn complete_archives(&mut self) {
+        let answer = self.api.get("/archives").await.unwrap_or_default();
+        let archives = answer["archives"].as_array().into_iter().flatten();
+        let mut is_complete = true;
+        for archive in archives.filter(|it| it["is_dropped"] == false) {
+            let destination = archive["destination"].as_str().unwrap_or_default();
+            if !settings::is_among(destination, &[self.place_text.to_owned()]).await {
+                continue;
+            }
+            let name = archive["database"].as_str().and_then(|it| DatabaseName::stored(it).ok());
+            let Some(name) = name.filter(|_| archive["error"].is_null()) else {
+                is_complete = false;
+                continue;
+            };
+            // A leader of 0.15 refuses the name of the users and settings.
+            if !Source::complete(&self.api, &name).await && !name.is_hidden() {
+                is_complete = false;
+                break;
+            }
+            self.confirmed = answer["cluster"].as_str().map(str::to_owned);
+        }
+        self.confirmed.take_if(|_| !is_complete);
+    }
+
+    /// Reads the place. After a fork, it keeps only the files of the chosen copy.
+    async fn survey(&mut self, scope: &Scope<'_>) -> Result<Survey> {
+        self.complete_archives().await;
+        let whole = Survey::read(&self.place, None).await?;
+        let Some(copy) = whole.copy_for(scope).map_err(|error| self.explain(error))? else {
+            return Ok(whole);
+        };
+
+        for other in whole.copies.get(&copy.cluster).into_iter().flatten() {
+            let verb = if Arc::ptr_eq(other, &copy) { "took" } else { "passed over" };
+            let what = whole.describe_copy(other);
+            note(format_args!("note: {verb} --line {}: {what}", other.copy_name()));
+        }
+        let survey = whole.read_copy(&self.place, &copy).await?;
+        // The running cluster may be the other copy.
+        self.confirmed = None;
+        self.fork = Some((whole, copy));
+        Ok(survey)
+    }
+
+    fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        let error = if error.is::<Unclear>() { list_readings(error) } else { error };
+        anyhow!("{}: {error:#}", self.place)
+    }
+
+    /// Fails for a place of `--write-to` that no setting has, as after a typing error.
+    async fn check_write_to(&self, archived: &Archived) -> Result<()> {
+        for place in &self.args.write_to {
+            let mut is_known = false;
+            for destination in archived.destinations() {
+                is_known |= settings::is_among(destination, std::slice::from_ref(place)).await;
+            }
+            ensure!(
+                is_known,
+                "--write-to {place}: the archived cluster wrote only to {}{UNCHANGED}",
+                Vec::from_iter(archived.destinations()).join(", ")
+            );
+        }
+        Ok(())
+    }
+
+    /// Says where an archive ends, if later commits may be missing.
+    fn note_end(&self, choice: &Choice<'_>) {
+        let line = choice.line;
+        if !choice.is_open_end() {
+            return;
+        }
+        if let Some(why) = line.why_stale() {
+            note(format_args!("warning: {} may be outdated, because {why}", line.database()));
+        } else if self.confirmed.as_deref() != Some(line.cluster()) {
+            note_open_end(line);
+        }
+    }
+
+    /// Lists the line again if its leader has merged files since the survey.
+    async fn rebuild(&self, line: &Line, version: u64) -> Result<Rebuilt> {
+        let temporary = std::env::temp_dir();
+        let mut line = line.clone();
+        let mut listings = 1;
+        loop {
+            let rebuilt = history::rebuild(&line, version, &self.keys, &temporary);
+            let error = match unless_interrupted(rebuilt).await {
+                Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => error,
+                rebuilt => return rebuilt,
+            };
+
+            listings += 1;
+            let survey = match &self.fork {
+                Some((whole, copy)) => whole.read_copy(&self.place, copy).await?,
+                None => Survey::read(&self.place, Some(line.database())).await?,
+            };
+            line = survey.lines.into_iter().find(|it| it.name == line.name).ok_or(error)?;
+        }
+    }
+
+    async fn restore_database(
+        &self,
+        name: &DatabaseName,
+        choice: &Choice<'_>,
+        failures: &mut Failures,
+    ) -> Result<()> {
+        let rebuilt = self.rebuild(choice.line, choice.version).await?;
+        note_surprises(name.as_str(), choice.line, &rebuilt);
+        self.note_end(choice);
+        if self.args.dry_run {
+            return preview(self.args, &self.client, name, &past::source(&rebuilt, choice.line))
+                .await;
+        }
+
+        let erasures = past::import(self.args, &self.client, name, &rebuilt).await?;
+        match erasures.repeat().await {
+            Ok(()) => Ok(()),
+            Err(error) => failures.note(format!("the erasures of {name}"), error),
+        }
+    }
+
+    async fn read_settings(&self, line: &Line, version: u64) -> Result<Archived> {
+        Archived::read(self.rebuild(line, version).await?.file.path())
+    }
+
+    /// Adds the databases that existed, and have no version in this place. `existing` has the names
+    /// in the running cluster.
+    fn add_missing(
+        &self,
+        survey: &Survey,
+        plan: &Plan<'_>,
+        archived: Option<&Archived>,
+        existing: &[String],
+        failures: &mut Failures,
+    ) {
+        let archives = archived.map_or(&[][..], |it| &it.archives);
+        let mut missing: Vec<(DatabaseId, &str, &str)> = Vec::new();
+        let mut off = Vec::new();
+        for Missing { id, database, why, is_off } in &plan.missing {
+            missing.push((*id, database, why));
+            off.extend(is_off.then_some(*id));
+        }
+        // The file that cannot be read may be the newest, or that of another copy of the cluster.
+        let unread = survey.unread_facts.get(&plan.cluster);
+        if let Some(error) = unread {
+            failures.add("the list of databases", format!("{error:#}"));
+        }
+
+        // Without the list of databases, the settings still know those that had an archive.
+        if !survey.has_current_facts(&plan.cluster) {
+            let planned = plan.ids();
+            let is_back = |name: &str| plan.targets.contains_key(name);
+            let unknown = archives.iter().filter(|it| !planned.contains(&it.id));
+            for archive in unknown.filter(|it| !is_back(&it.database)) {
+                missing.push((archive.id, &archive.database, "this place has no file of it"));
+            }
+            if unread.is_none() {
+                note(
+                    "warning: the place has no list of this cluster's databases from its last \
+                     leader, so those without an archive cannot be named",
+                );
+            }
+        }
+
+        for (id, name, why) in missing {
+            if name == DatabaseName::system().as_str() {
+                continue;
+            }
+            let has_lines =
+                survey.lines.iter().any(|it| it.cluster() == plan.cluster && it.id() == id);
+            let archive = archives.iter().find(|it| it.id == id);
+            let is_several =
+                archives.windows(2).any(|two| two[0].destination != two[1].destination);
+            let has_moved = off.contains(&id) && archive.is_some() && is_several;
+            match archive {
+                _ if (has_lines && !has_moved) || archived.is_none() => failures.add(name, why),
+                None => failures.add(name, format!("{why}, because it had no archive")),
+                Some(archive) => {
+                    let place = shell_word(&archive.destination);
+                    let why = format!(
+                        "{why}. It was archived to {place}: see `quire history {name} {place}`"
+                    );
+                    // A cluster with several places needs a restore from each.
+                    if is_several && !self.args.replace && existing.iter().any(|it| it == name) {
+                        note(format_args!("warning: {name} stays as it is: {why}"));
+                    } else {
+                        failures.add(name, why);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns the keys that the archived cluster had last. An earlier key may have been given up.
+    async fn newest_keys(&self, survey: &Survey, system: &Choice<'_>, then: &Archived) -> Keys {
+        let cluster = system.line.cluster();
+        let is_later = |line: &&Line| {
+            let is_family = line.cluster() == cluster || line.descends_from(cluster);
+            is_family && line.database() == system.database && !system.line.is_fork()
+        };
+        let line = survey.lines.iter().rfind(is_later).unwrap_or(system.line);
+
+        let mut recipients = Vec::new();
+        if line.name != system.line.name || line.last_version() != system.version {
+            match self.read_settings(line, line.last_version()).await.context(SETTINGS) {
+                Ok(newest) => recipients = newest.recipients,
+                Err(error) => return Keys::Unknown(format!("{error:#}")),
+            }
+        }
+        if recipients.is_empty() {
+            recipients.clone_from(&then.recipients);
+        }
+
+        // The file with the first key may be lost.
+        let mut others = survey.lines.iter().filter(|it| it.cluster() == line.cluster());
+        if recipients.is_empty()
+            && others.any(|it| it.is_encrypted() && it.end_ms() > line.end_ms())
+        {
+            return Keys::Unknown("files after its last settings are encrypted".to_owned());
+        }
+        Keys::Known(recipients)
+    }
+
+    /// Returns what has failed, and why.
+    async fn restore_settings(
+        &self,
+        survey: &Survey,
+        system: &Choice<'_>,
+        archived: &Archived,
+        restored: &[(DatabaseName, DatabaseId)],
+    ) -> Result<Vec<(String, String)>> {
+        let args = self.args;
+        let request = settings::Request {
+            cluster: system.line.cluster(),
+            name: survey.facts.get(system.line.cluster()).and_then(|it| it.name.as_deref()),
+            keys: self.newest_keys(survey, system, archived).await,
+            restored,
+            source: self.place_text,
+            write_to: (!args.no_archives).then_some(&args.write_to[..]),
+            replaces: args.replace,
+            with_users: args.with_users,
+            with_keys: args.with_keys,
+            is_dry_run: args.dry_run,
+        };
+        settings::restore(&self.api, &self.client, archived, &request).await
+    }
+}
+
+fn why_no_settings(plan: &Plan<'_>) -> String {
+    let missing = plan.missing.iter().find(|it| it.database == DatabaseName::system().as_str());
+    missing.map_or("this place has none of that time".to_owned(), |it| it.why.clone())
+}
+
+/// Names the clusters and the lines that the restore does not use.
+fn note_unused(survey: &Survey, plan: &Plan<'_>) {
+    note(format_args!("note: taking the archives of {}", plan.title));
+    let mut clusters: Vec<&str> = survey.lines.iter().map(Line::cluster).collect();
+    clusters.dedup();
+    for cluster in clusters.into_iter().filter(|it| *it != plan.cluster) {
+        let what = survey.describe_cluster(cluster);
+        note(format_args!("note: passed over --from-cluster {cluster}: {what}"));
+    }
+
+    let (older, newest) = plan.absent.split_at(plan.absent.len().saturating_sub(ABSENT_MAX));
+    if !older.is_empty() {
+        note(format_args!("note: left out {} more databases that did not exist then", older.len()));
+    }
+    for (line, why) in newest {
+        note(format_args!(
+            "note: --line {} is left out, because that database {why}: {}",
+            line.name,
+            line.describe()
+        ));
+    }
+
+    for choice in plan.targets.values() {
+        let is_other = |line: &&Line| {
+            (line.cluster(), line.id()) == (choice.line.cluster(), choice.line.id())
+                && line.name != choice.line.name
+        };
+        note_passed(survey.lines.iter().filter(is_other));
+    }
+}

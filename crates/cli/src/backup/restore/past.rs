@@ -1,0 +1,105 @@
+//! `quire restore --as-of`: restores one database from a continuous archive.
+//!
+//! *Invariant*: a version reaches the cluster only after it was rebuilt whole, and has matched its digest.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+
+use quire_backup::history::{AsOf, Line, Rebuilt};
+use quire_base::DatabaseName;
+use quire_client::Client;
+use quire_client::side_files::check_none_beside;
+use quire_disk::directory_of;
+
+use super::{RestoreArgs, check_free, preview};
+use crate::backup::history::past::{Request, describe};
+use crate::backup::keys::persist;
+use crate::events::erasures::Erasures;
+use crate::process::{say, unless_interrupted};
+
+/// Bytes that are sent at a time. Each page size divides it.
+const PIECE_BYTES: u64 = 4 << 20;
+
+pub(super) async fn restore_one(
+    args: &RestoreArgs,
+    name: &str,
+    place: Option<&str>,
+    as_of: AsOf,
+) -> Result<()> {
+    let name = DatabaseName::new(name)?;
+    let keys = args.past.identity.read()?;
+    if let Some(path) = &args.file {
+        check_none_beside(path)?;
+        ensure!(path.symlink_metadata().is_err(), "{} exists: name another file", path.display());
+    }
+
+    let request = Request {
+        database: &name,
+        place,
+        as_of,
+        from_cluster: args.from_cluster.as_deref(),
+        lines: &args.past.line,
+        // A new cluster's own last version is seldom what an operator wants back.
+        is_own_meant: place.is_none() && as_of != AsOf::Latest,
+        keys: &keys,
+    };
+    let target = args.into.as_ref().unwrap_or(&name);
+    let check = async || match args.file {
+        Some(_) => Ok(()),
+        None => check_free(args, &args.cluster.client()?, [target]).await,
+    };
+    let api = args.cluster.api();
+    let temporary = std::env::temp_dir();
+    let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
+    let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
+
+    match &args.file {
+        Some(path) if args.dry_run => {
+            say(format_args!(
+                "{}: would be written with {}",
+                path.display(),
+                source(&rebuilt, &line)
+            ));
+            Ok(())
+        }
+        Some(path) => save(rebuilt, path),
+        None if args.dry_run => {
+            preview(args, &args.cluster.client()?, target, &source(&rebuilt, &line)).await
+        }
+        None => import(args, &args.cluster.client()?, target, &rebuilt).await?.repeat().await,
+    }
+}
+
+/// Describes a version for a dry run.
+pub(super) fn source(rebuilt: &Rebuilt, line: &Line) -> String {
+    let (pages, name) = (rebuilt.pages, &line.name);
+    format!("{}, {pages} pages, from line {name} ({})", describe(rebuilt), line.describe())
+}
+
+fn save(rebuilt: Rebuilt, path: &Path) -> Result<()> {
+    let what = describe(&rebuilt);
+    check_none_beside(path)?;
+    persist(rebuilt.file, path).with_context(|| format!("cannot write {}", path.display()))?;
+    say(format_args!("{}: restored {what}", path.display()));
+    Ok(())
+}
+
+pub(super) async fn import(
+    args: &RestoreArgs,
+    client: &Client,
+    name: &DatabaseName,
+    rebuilt: &Rebuilt,
+) -> Result<Erasures> {
+    let file = rebuilt.file.reopen()?;
+    let next = async || {
+        let mut pages = Vec::with_capacity(PIECE_BYTES as usize);
+        Ok(((&file).take(PIECE_BYTES).read_to_end(&mut pages)? > 0).then(|| pages.into()))
+    };
+    let erasures =
+        super::import(args, client, name, (rebuilt.page_size, rebuilt.pages, rebuilt.digest), next)
+            .await?;
+    say(format_args!("{name}: restored {}", describe(rebuilt)));
+    Ok(erasures)
+}

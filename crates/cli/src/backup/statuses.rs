@@ -1,0 +1,173 @@
+//! What the leader says about its archives, and `quire archive status`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use crate::output::table::{Mode, Output};
+use quire_backup::history::show_time;
+use quire_client::Value;
+
+use crate::api::Api;
+use crate::process::note;
+
+/// The name under which the users and settings are archived.
+pub(super) const SYSTEM: &str = "_quire";
+
+/// The pattern of `quire archive on --all`.
+const ALL: &str = "*";
+
+/// Warnings that `quire archive status` prints. Its table has all archives.
+const WARNINGS_MAX: usize = 10;
+
+/// The answer to `GET /archives`. A leader of 0.15 sends none of the keys that have a default.
+#[derive(Deserialize)]
+pub(super) struct Archives {
+    pub archives: Vec<Status>,
+    #[serde(default)]
+    pub rules: Vec<Rule>,
+    pub cluster: Option<String>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Status {
+    pub database: String,
+    pub destination: String,
+    pub keep_seconds: u64,
+    pub version: Option<u64>,
+    pub lag_seconds: f64,
+    pub is_dropped: bool,
+    pub gaps: Vec<u64>,
+    pub error: Option<String>,
+    pub concern: Option<String>,
+    pub has_current_keys: Option<bool>,
+}
+
+/// Without a destination, a rule is an exception.
+#[derive(Deserialize)]
+pub(super) struct Rule {
+    pub pattern: String,
+    pub destination: Option<String>,
+    pub keep_seconds: Option<u64>,
+}
+
+impl Archives {
+    /// With `only`, it may lack the archives of other databases, but has those of [`SYSTEM`].
+    pub(super) async fn get(api: &Api, only: Option<&str>) -> Result<Archives> {
+        let filter = only.map(|name| format!("?database={name}")).unwrap_or_default();
+        Ok(serde_json::from_value(api.get(&format!("/archives{filter}")).await?)?)
+    }
+
+    pub(super) fn rule_for_all(&self) -> Option<&Rule> {
+        self.rules.iter().find(|it| it.pattern == ALL && it.destination.is_some())
+    }
+
+    /// True when a new database with this name gets an archive.
+    pub(super) fn rule_covers(&self, name: &str) -> bool {
+        self.rule_for_all().is_some() && self.exceptions().all(|it| it != name)
+    }
+
+    pub(super) fn exceptions(&self) -> impl Iterator<Item = &str> {
+        self.rules.iter().filter(|it| it.destination.is_none()).map(|it| it.pattern.as_str())
+    }
+
+    /// Returns the destinations of the databases that have or last had this name.
+    pub(super) fn places_of(&self, name: &str) -> impl Iterator<Item = &str> {
+        let own = self.archives.iter().filter(|it| it.database == name);
+        own.map(|it| it.destination.as_str()).collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// Returns the time to wait before asking again. A long list is much work for the leader.
+    pub(super) fn pause(&self) -> Duration {
+        Duration::from_millis(100 + self.archives.len() as u64)
+    }
+}
+
+impl Status {
+    /// Returns what an operator should know, other than an error.
+    pub(super) fn warning(&self) -> Option<String> {
+        let gap = |ms: &u64| {
+            format!("the archive of {} has a gap before {}", self.database, show_time(*ms))
+        };
+        self.concern.clone().or_else(|| self.gaps.last().map(gap))
+    }
+}
+
+/// Writes a time as `--keep` takes it.
+pub(super) fn show_keep(seconds: u64) -> String {
+    if seconds.is_multiple_of(86_400) {
+        return format!("{}d", seconds / 86_400);
+    }
+    humantime::format_duration(Duration::from_secs(seconds)).to_string()
+}
+
+/// Fails if an archive fails, and with `is_strict` also if one has a warning.
+pub(super) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
+    let listed = Archives::get(api, None).await?;
+    let row = |it: &Status| -> [Value; 7] {
+        let lag =
+            if it.is_dropped { "dropped".to_owned() } else { format!("{:.1}s", it.lag_seconds) };
+        [
+            it.database.clone().into(),
+            it.destination.clone().into(),
+            show_keep(it.keep_seconds).into(),
+            it.version.map_or(Value::Null, |version| version.cast_signed().into()),
+            lag.into(),
+            (it.gaps.len() as i64).into(),
+            it.error.clone().unwrap_or_default().into(),
+        ]
+    };
+    let columns = ["database", "destination", "keep", "version", "lag", "gaps", "error"];
+    Output::stdout(mode).table(&columns, &listed.archives.iter().map(row).collect::<Vec<_>>())?;
+
+    if let Some(Rule { destination: Some(place), .. }) = listed.rule_for_all() {
+        let names = Vec::from_iter(listed.exceptions()).join(", ");
+        let except = if names.is_empty() { names } else { format!(", except {names}") };
+        note(format_args!("note: each new database is archived to {place}{except}"));
+    }
+    if let Some(failing) = listed.archives.iter().find(|it| it.error.is_some()) {
+        let error = failing.error.as_deref().unwrap_or_default();
+        bail!("the archive of {} fails: {error}", failing.database);
+    }
+
+    let warnings: Vec<String> = listed.archives.iter().filter_map(Status::warning).collect();
+    for warning in warnings.iter().take(WARNINGS_MAX) {
+        note(format_args!("warning: {warning}"));
+    }
+    if is_strict && !warnings.is_empty() {
+        bail!("archives with a warning: {}", warnings.len());
+    }
+    Ok(())
+}
+
+/// After a change of keys: waits until each archive has a backup for them, at most for the time
+/// limit of a request. The keys are set in any case, so the rest is a warning.
+pub(super) async fn wait_for_new_keys(api: &Api) {
+    let deadline = Instant::now() + api.timeout;
+    let advice = "`quire archive verify --all --identity KEY` shows what a key can restore";
+    loop {
+        let listed = match Archives::get(api, None).await {
+            Ok(listed) => listed,
+            Err(error) => {
+                return note(format_args!("warning: cannot see the archives ({error}): {advice}"));
+            }
+        };
+        let mut waiting = Vec::from_iter(&listed.archives);
+        waiting.retain(|it| !it.is_dropped && it.has_current_keys != Some(true));
+        let Some(first) = waiting.first() else { return };
+
+        // A leader of 0.15 makes no backup for a new key.
+        let is_stuck = |it: &&Status| it.error.is_some() || it.has_current_keys.is_none();
+        if waiting.iter().all(is_stuck) || Instant::now() >= deadline {
+            return note(format_args!(
+                "warning: {} archives have no backup for the new keys yet, first that of {}: {advice}",
+                waiting.len(),
+                first.database
+            ));
+        }
+        tokio::time::sleep(listed.pause()).await;
+    }
+}

@@ -1,0 +1,339 @@
+//! `quire digest`: checks that all members have the same content of a database.
+//!
+//! Only digests of the same version can be compared. So the command waits until every member has
+//! reached the version that the leader had at the start. Further writes can put the members at
+//! different versions again. Then the command asks repeatedly, until it has answers to compare.
+//!
+//! *Invariant*: success means that each member had the leader's digest at some version. That
+//! version may differ from member to member.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use clap::Args;
+use futures::future::join_all;
+use serde::Serialize;
+
+use crate::output::table::with_header;
+use quire_client::wire::response::DIGEST_HEALTHY;
+use quire_client::{Client, Digest, NodeInfo, Options};
+
+use crate::args::{ServerArgs, parse_wait};
+use crate::ask::check_answers;
+use crate::process::{say, say_json};
+
+/// Time limit for reading every page of a database.
+const DEEP_MAX: Duration = Duration::from_secs(3600);
+
+/// Pause before members at different versions are asked again.
+const PAUSE: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Debug, Args)]
+pub struct DigestArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Name of the database
+    database: String,
+    /// Read and hash all pages instead of comparing the stored hashes
+    #[arg(long)]
+    deep: bool,
+    /// Print a JSON object for each member, one on a line
+    #[arg(long)]
+    json: bool,
+    /// Time limit for answers and for reaching the leader's version
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "30s")]
+    timeout: Duration,
+}
+
+pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
+    let options = Options { call_timeout: args.timeout, ..Options::default() };
+    let client = args.server.client(options)?;
+    let leader = client.leader().await.context("no leader")?.id;
+
+    // One dead member must not hide whether the others agree.
+    let listed = client.cluster().await?;
+    let check = async |member: &NodeInfo| {
+        let address = member.address.to_string();
+        let answered = check_answers(&address).await;
+        (member.id, address, answered)
+    };
+    let mut members = Vec::new();
+    let mut faults = Vec::new();
+    for (id, address, answered) in join_all(listed.iter().map(check)).await {
+        match answered {
+            Ok(()) => members.push((id, address)),
+            // Each copy is compared with the leader's.
+            Err(error) if id == leader => return Err(error.context("the leader has failed")),
+            Err(error) => faults.push(format!("member {id} was not compared: {error}")),
+        }
+    }
+
+    let (answers, verdict) = compare(args, &client, &members, leader).await?;
+    match args.json {
+        true => say_json(answers.iter().map(MemberDigest::line))?,
+        false => say(table(&answers)),
+    }
+
+    let faults: Vec<String> = verdict.err().into_iter().chain(faults).collect();
+    ensure!(faults.is_empty(), "{}", faults.join("; "));
+    Ok(())
+}
+
+#[derive(Clone, Debug)]
+struct MemberDigest {
+    id: u64,
+    address: String,
+    leads: bool,
+    digest: Digest,
+}
+
+#[derive(Serialize)]
+struct DigestLine<'a> {
+    member: u64,
+    address: &'a str,
+    leader: bool,
+    version: u64,
+    digest: String,
+    pages: u64,
+    log_index: u64,
+    damaged: bool,
+}
+
+impl MemberDigest {
+    fn line(&self) -> DigestLine<'_> {
+        DigestLine {
+            member: self.id,
+            address: &self.address,
+            leader: self.leads,
+            version: self.digest.version,
+            digest: hex(&self.digest),
+            pages: self.digest.pages,
+            log_index: self.digest.log_index,
+            damaged: self.damaged(),
+        }
+    }
+
+    fn damaged(&self) -> bool {
+        self.digest.state != DIGEST_HEALTHY
+    }
+
+    fn name(&self) -> String {
+        format!("member {} ({})", self.id, self.address)
+    }
+}
+
+fn hex(digest: &Digest) -> String {
+    format!("{:032x}", digest.value())
+}
+
+fn table(answers: &[MemberDigest]) -> String {
+    let mut table = with_header(["member", "address", "version", "digest", "pages", ""]);
+    for answer in answers {
+        let mut notes = Vec::new();
+        if answer.leads {
+            notes.push("leader");
+        }
+        if answer.damaged() {
+            notes.push("DAMAGED");
+        }
+        table.add_row([
+            answer.id.to_string(),
+            answer.address.clone(),
+            answer.digest.version.to_string(),
+            hex(&answer.digest),
+            answer.digest.pages.to_string(),
+            notes.join(", "),
+        ]);
+    }
+    table.to_string()
+}
+
+/// An error says why the contents differ, or could not be compared.
+type Comparison = Result<(), String>;
+
+async fn compare(
+    args: &DigestArgs,
+    client: &Client,
+    members: &[(u64, String)],
+    leader: u64,
+) -> Result<(Vec<MemberDigest>, Comparison)> {
+    let mut deadline = Instant::now() + args.timeout;
+
+    // Polls until every member has reached the leader's version. Even with --deep, these requests
+    // ask only for the stored digests, which is cheap.
+    let mut answers = ask(client, members, leader, &args.database, false).await?;
+    let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
+    while answers.iter().any(|a| a.digest.version < target) {
+        if Instant::now() > deadline {
+            return Ok((answers.clone(), behind(&answers, target, args.timeout.as_secs())));
+        }
+        tokio::time::sleep(PAUSE).await;
+        answers = ask(client, members, leader, &args.database, false).await?;
+    }
+    let mut history = History::default();
+    if args.deep {
+        // With --deep each member reads all its pages and reports damage, which works at any
+        // version. These answers are slow, so under writes their versions rarely match. In that
+        // case the loop below compares the members by their stored digests.
+        let options = Options { call_timeout: DEEP_MAX, ..Options::default() };
+        let deep = args.server.client(options)?;
+        answers = ask(&deep, members, leader, &args.database, true).await?;
+        if let Some(verdict) = history.judge(&answers) {
+            return Ok((answers, verdict));
+        }
+        deadline = Instant::now() + args.timeout;
+    }
+    loop {
+        answers = ask(client, members, leader, &args.database, false).await?;
+        match history.judge(&answers) {
+            Some(verdict) => return Ok((answers, verdict)),
+            None if Instant::now() > deadline => {
+                if let Some(verdict) = ahead(&answers, target) {
+                    return Ok((answers, verdict));
+                }
+                let why = format!(
+                    "the copies could not be compared: because of ongoing writes, the members were \
+                     never at one version within {} s; try again when there are fewer writes",
+                    args.timeout.as_secs()
+                );
+                return Ok((answers, Err(why)));
+            }
+            None => tokio::time::sleep(PAUSE).await,
+        }
+    }
+}
+
+/// Names a member that is ahead of a leader which is still at version `target`.
+fn ahead(answers: &[MemberDigest], target: u64) -> Option<Comparison> {
+    answers.iter().find(|answer| answer.leads && answer.digest.version == target)?;
+    let ahead = answers.iter().find(|answer| answer.digest.version > target)?;
+    Some(Err(format!(
+        "{} is at version {}, but the leader stays at {target}: that member may have writes that \
+         the cluster has lost. Do not empty its data directory: see `quire salvage`",
+        ahead.name(),
+        ahead.digest.version
+    )))
+}
+
+fn behind(answers: &[MemberDigest], target: u64, seconds: u64) -> Comparison {
+    let late: Vec<String> = answers
+        .iter()
+        .filter(|answer| answer.digest.version < target)
+        .map(|answer| format!("{} is at version {}", answer.name(), answer.digest.version))
+        .collect();
+    Err(format!(
+        "some members did not reach the leader's version {target} within {seconds} s: {}",
+        late.join(", ")
+    ))
+}
+
+async fn ask(
+    client: &Client,
+    members: &[(u64, String)],
+    leader: u64,
+    database: &str,
+    deep: bool,
+) -> Result<Vec<MemberDigest>> {
+    let one = async |(id, address): &(u64, String)| {
+        let digest = client.at(address)?.digest(database, deep).await;
+        let digest =
+            digest.with_context(|| format!("member {id} ({address}) did not send its digest"))?;
+        anyhow::Ok(MemberDigest { id: *id, address: address.clone(), leads: *id == leader, digest })
+    };
+    futures::future::try_join_all(members.iter().map(one)).await
+}
+
+/// All answers so far. Under writes two members rarely have the same version at the same moment,
+/// so a new answer is also compared with the earlier answers.
+#[derive(Default)]
+struct History(Vec<MemberDigest>);
+
+impl History {
+    /// Adds one answer of each member. Returns `Err` if a copy is damaged, or if two copies differ
+    /// at the same version. Returns `Ok` if each member has matched the leader at some version.
+    /// Returns `None` if more answers are needed.
+    fn judge(&mut self, answers: &[MemberDigest]) -> Option<Comparison> {
+        if let Some(damaged) = answers.iter().find(|answer| answer.damaged()) {
+            return Some(Err(format!("{} is damaged", damaged.name())));
+        }
+        self.0.extend(answers.iter().cloned());
+        let what = |digest: &Digest| (digest.database, digest.digest, digest.pages);
+        let mut all_compared = true;
+        for answer in answers {
+            let mut compared = answer.leads;
+            for mine in self.0.iter().filter(|mine| mine.id == answer.id) {
+                let same_version = |other: &&MemberDigest| {
+                    other.id != mine.id && other.digest.version == mine.digest.version
+                };
+                for other in self.0.iter().filter(same_version) {
+                    compared |= other.leads;
+                    if what(&other.digest) != what(&mine.digest) {
+                        return Some(Err(format!(
+                            "{} and {} disagree at version {}",
+                            mine.name(),
+                            other.name(),
+                            mine.digest.version
+                        )));
+                    }
+                }
+            }
+            all_compared &= compared;
+        }
+        all_compared.then_some(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Digest, History, MemberDigest, behind};
+
+    fn answer(id: u64, version: u64, digest: u64) -> MemberDigest {
+        MemberDigest {
+            id,
+            address: format!("127.0.0.1:{id}"),
+            leads: id == 1,
+            digest: Digest { member: id, version, digest: [digest, 0], ..Digest::default() },
+        }
+    }
+
+    #[test]
+    fn equal_at_one_version() {
+        let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 7)];
+        assert_eq!(History::default().judge(&answers), Some(Ok(())));
+        assert_eq!(History::default().judge(&answers[..1]), Some(Ok(())));
+    }
+
+    #[test]
+    fn compared_over_several_rounds() {
+        let mut history = History::default();
+        assert_eq!(history.judge(&[answer(1, 5, 7), answer(2, 6, 8)]), None);
+        assert_eq!(history.judge(&[answer(1, 6, 8), answer(2, 9, 9)]), Some(Ok(())));
+    }
+
+    #[test]
+    fn disagreement_and_damage() {
+        let answers = [answer(1, 5, 7), answer(2, 5, 7), answer(3, 5, 8)];
+        assert_eq!(
+            History::default().judge(&answers),
+            Some(Err(
+                "member 1 (127.0.0.1:1) and member 3 (127.0.0.1:3) disagree at version 5".into()
+            ))
+        );
+        let mut damaged = answer(2, 5, 7);
+        damaged.digest.state = 1;
+        assert_eq!(
+            History::default().judge(&[answer(1, 5, 7), damaged]),
+            Some(Err("member 2 (127.0.0.1:2) is damaged".into()))
+        );
+    }
+
+    #[test]
+    fn late_members_are_named() {
+        assert_eq!(
+            behind(&[answer(1, 5, 7), answer(2, 3, 7)], 5, 30),
+            Err("some members did not reach the leader's version 5 within 30 s: member 2 \
+                 (127.0.0.1:2) is at version 3"
+                .into())
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! `quire health`: checks that nodes can serve clients. With `--live` it checks only that they
+//! answer. The command is meant for the health probes of containers.
+//!
+//! A node that serves may still have warnings, such as a failing backup. The command prints them.
+//! It fails for them only with `--strict`, because all members may have the same warning at once.
+//!
+//! *Invariant*: the command succeeds only if *every* given node passes the check. Without `--live`,
+//! all nodes must also name the same leader.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{bail, ensure};
+use clap::Args;
+use futures::future::{join, join_all};
+use serde_json::Value;
+
+use crate::output::escape::one_line;
+
+use crate::api::Api;
+use crate::args::{ServerArgs, parse_wait};
+use crate::ask;
+use crate::process::say;
+
+#[derive(Clone, Debug, Args)]
+pub struct HealthArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Check only that the process answers, even without a leader (for liveness probes)
+    #[arg(long)]
+    live: bool,
+    /// Fail for warnings too, such as a failing backup (for monitoring, not for probes)
+    #[arg(long, conflicts_with = "live")]
+    strict: bool,
+    /// Time limit for each node's answer
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "3s")]
+    timeout: Duration,
+}
+
+pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
+    let (addresses, within) = (args.server.addresses(), args.timeout);
+    let answers = addresses.iter().map(|address| {
+        let warnings =
+            async move { if args.live { Ok(Vec::new()) } else { warnings(address, args).await } };
+        join(check_one(address, args.live, within), warnings)
+    });
+    let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
+    for (address, (answer, warnings)) in addresses.iter().zip(join_all(answers).await) {
+        match answer {
+            Ok(finding) => {
+                say(format_args!("{address}: {finding}"));
+                findings.insert(finding);
+                match &warnings {
+                    _ if !args.strict => {}
+                    Ok(warnings) if warnings.is_empty() => {}
+                    Ok(_) => troubles.push(format!("{address}: it serves, but has warnings")),
+                    Err(why) => {
+                        troubles.push(format!("{address}: cannot read its warnings: {why}"))
+                    }
+                }
+            }
+            Err(trouble) => troubles.push(format!("{trouble:#}")),
+        }
+        for warning in warnings.unwrap_or_default() {
+            say(format_args!("{address}: warning: {warning}"));
+        }
+    }
+    ensure!(troubles.is_empty(), "{}", troubles.join("\n"));
+    ensure!(
+        findings.len() <= 1,
+        "these nodes name different leaders: if that lasts, they belong to different clusters"
+    );
+    Ok(())
+}
+
+/// Checks one node, and returns the text to print if the node is healthy. Nodes that know the same
+/// leader get the same text, so `run` finds different leaders by comparing the texts.
+async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Result<String> {
+    if live {
+        ask::leader(address, within).await?;
+        return Ok("it answers".to_owned());
+    }
+    let status = ask::status(address, within).await?;
+    for trouble in [&status.why, &status.wrong] {
+        ensure!(trouble.as_bytes().is_empty(), "{address}: {trouble}");
+    }
+    let leader = status.members.iter().find(|member| member.id == status.leader);
+    let Some(leader) = leader else { bail!("{address}: it knows no leader") };
+    Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))
+}
+
+/// Returns the warnings of one node. Fails for a node of a version without HTTP.
+async fn warnings(address: &str, args: &HealthArgs) -> anyhow::Result<Vec<String>> {
+    let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
+    let cluster = api.get("/cluster").await?;
+    let warnings = cluster["warnings"].as_array().into_iter().flatten();
+    let mut warnings: Vec<String> = warnings.filter_map(Value::as_str).map(one_line).collect();
+
+    // Only the leader knows who does not answer. A probe must not depend on a second node.
+    let follows = !cluster["leader"].is_null() && cluster["leader"] != cluster["node"];
+    if args.strict && follows {
+        let of_leader = api.get("/cluster?leader").await?;
+        warnings.extend(of_leader["unreachable"].as_str().map(one_line));
+    }
+    Ok(warnings)
+}

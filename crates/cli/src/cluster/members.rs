@@ -1,0 +1,583 @@
+//! `quire cluster`: lists the members and changes the membership.
+//!
+//! Changes of the membership go to the leader. A request for a member's failure domain or weight
+//! goes to that member.
+//!
+//! *Invariant*: a change of the membership succeeds only after the leader has committed it.
+//! `recover` is the exception: it works without a leader.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow, bail, ensure};
+use bytesize::ByteSize;
+use clap::{Args, Subcommand, ValueEnum};
+use hyper::Method;
+use serde::Serialize;
+
+use crate::output::table::with_header;
+use quire_client::wire::code;
+use quire_client::wire::response::UNKNOWN;
+use quire_client::{self, Client, DriverError, Options, Role};
+
+use crate::api::Api;
+use crate::args::{ServerArgs, parse_wait};
+use crate::ask::{ANSWER_MAX, check_answers};
+use crate::data::schema;
+use crate::process::{note, say, say_json};
+
+/// Time that `list` waits for a member to send its failure domain, weight and status.
+const DESCRIBE_MAX: Duration = Duration::from_secs(2);
+
+/// Pause between two attempts of a membership change, or two polls of the member list.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Start of the status of a member that hears no leader or, as the leader, no quorum.
+const NO_LEADER: &str = "no leader";
+
+/// The leader's answer if a handover was begun, and did not succeed.
+const TRANSFER_FAILED: &str = "leadership transfer failed";
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// List the members with their roles, failure domains and weights
+    List {
+        #[command(flatten)]
+        asked: RequestArgs,
+        /// Exit with 1 if a member does not answer or is not healthy
+        #[arg(long)]
+        strict: bool,
+    },
+    /// Show the leader
+    Leader(RequestArgs),
+    /// Show or set the cluster's name, by which a restore tells it from other clusters
+    Name {
+        #[command(flatten)]
+        asked: RequestArgs,
+        /// New name, such as production
+        name: Option<String>,
+    },
+    /// Add a member as a spare: a node started with --wait (a node with --join adds itself)
+    Add {
+        #[command(flatten)]
+        asked: RequestArgs,
+        /// Id of the new member
+        id: u64,
+        /// Address of the new member
+        address: String,
+    },
+    /// Remove a member; the leader hands leadership over first
+    Remove(MemberArgs),
+    /// Make another member a voter, then remove this member
+    Replace {
+        #[command(flatten)]
+        named: MemberArgs,
+        /// Id or address of the new voter [default: the best member without a vote]
+        new: Option<String>,
+    },
+    /// Give a member a role; a new voter catches up first
+    Assign {
+        #[command(flatten)]
+        named: MemberArgs,
+        /// New role
+        role: RoleName,
+    },
+    /// Hand leadership to a voter
+    Transfer {
+        #[command(flatten)]
+        asked: RequestArgs,
+        /// Id or address of the new leader [default: any voter]
+        member: Option<String>,
+    },
+    /// Show the failure domain and weight of a member
+    Describe(MemberArgs),
+    /// Set the weight of a member until it stops; lower weights are preferred for voters
+    Weight {
+        #[command(flatten)]
+        named: MemberArgs,
+        /// New weight
+        weight: u64,
+    },
+    /// Print an invitation, with which one new node gets the cluster's secret within a day
+    Invite(RequestArgs),
+    /// Set the DNS name that a member's certificate must have, if you use a CA of your own
+    RenameCertificate {
+        #[command(flatten)]
+        named: MemberArgs,
+        /// First DNS name of the member's new certificate
+        name: String,
+    },
+    /// Clear the report of lost writes, after you have saved them with `quire salvage`
+    ClearLoss(RequestArgs),
+    /// Make a new cluster from a remaining data directory when the quorum is lost for good
+    Recover(RecoverArgs),
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct RecoverArgs {
+    /// Remaining data directories, of stopped nodes
+    #[arg(value_name = "DIR", required = true)]
+    pub dirs: Vec<PathBuf>,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
+    /// Print a JSON object for each directory, and one for what was done, one on a line
+    #[arg(long)]
+    pub json: bool,
+    /// Time limit for connecting to a member; after it the member counts as lost
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "2s")]
+    pub timeout: Duration,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct RequestArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Print JSON, one object on a line
+    #[arg(long)]
+    json: bool,
+    /// Time limit
+    #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "60s")]
+    timeout: Duration,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct MemberArgs {
+    #[command(flatten)]
+    asked: RequestArgs,
+    /// Id or address of the member
+    member: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum RoleName {
+    /// Replicates and votes
+    Voter,
+    /// Replicates, and is the first to become a voter
+    #[value(alias = "standby")]
+    StandBy,
+    /// Replicates
+    Spare,
+}
+
+impl From<RoleName> for Role {
+    fn from(name: RoleName) -> Role {
+        match name {
+            RoleName::Voter => Role::Voter,
+            RoleName::StandBy => Role::Standby,
+            RoleName::Spare => Role::Spare,
+        }
+    }
+}
+
+pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
+    match command {
+        // The caller runs a recovery itself, outside of a runtime.
+        ClusterCommand::Recover(_) => Ok(()),
+        ClusterCommand::List { asked, strict } => {
+            let lines = asked.list().await?;
+            asked.show(&lines, table)?;
+            report_faults(&lines, *strict)
+        }
+        ClusterCommand::Name { asked, name } => {
+            let answer = super::name::run(&asked.api(), name.as_deref()).await?;
+            let text = super::name::describe(&answer);
+            asked.show(&[answer], |_| text)
+        }
+        ClusterCommand::Invite(asked) => {
+            let answer =
+                asked.api().call(Method::POST, "/invitations", serde_json::Value::Null).await?;
+            say(crate::api::text(&answer["invitation"]));
+            Ok(())
+        }
+        ClusterCommand::ClearLoss(asked) => {
+            let answer =
+                asked.api().call(Method::DELETE, "/cluster/loss", serde_json::Value::Null).await?;
+            let was_none = answer["cleared"].as_array().is_none_or(Vec::is_empty);
+            let text = if was_none { "no loss was reported" } else { "the report is cleared" };
+            asked.show(&[answer], |_| text.to_owned())
+        }
+        ClusterCommand::RenameCertificate { named, name } => {
+            let path = format!("/members/{}/certificate", named.find().await?.id);
+            let body = serde_json::json!({ "name": name });
+            named.asked.api().call(Method::PUT, &path, body).await.map(drop)
+        }
+        ClusterCommand::Leader(asked) => {
+            let client = asked.client()?;
+            let leader = client.leader().await?;
+            // A leader that has lost its quorum keeps its title. A dqlite server has no status.
+            let trouble = client.status().await.map(|it| it.why.to_string()).unwrap_or_default();
+            ensure!(
+                !trouble.starts_with(NO_LEADER),
+                "node {} led last, but has {trouble}",
+                leader.id
+            );
+            let text = format!("{} (node {})", leader.address, leader.id);
+            asked.show(&[LeaderLine { id: leader.id, address: leader.address }], |_| text)
+        }
+        ClusterCommand::Add { asked, id, address } => {
+            asked.change(async |client| client.add(*id, address).await).await
+        }
+        ClusterCommand::Remove(named) => {
+            let id = named.find().await?.id;
+            named.asked.change(async |client| client.remove(id).await).await
+        }
+        ClusterCommand::Replace { named, new } => {
+            let old = named.find().await?.id;
+            let client = named.asked.client()?;
+            ensure!(
+                client.leader().await?.id != old,
+                "member {old} is the leader: hand leadership over first (quire cluster transfer)"
+            );
+            let new = match new {
+                Some(new) => {
+                    let new = find(&client, new).await?;
+                    ensure!(
+                        role_of(&new) != Some(Role::Voter),
+                        "member {} is a voter already: name a member without a vote",
+                        new.id
+                    );
+                    Some(new.id)
+                }
+                None => {
+                    named.asked.wait_for_spare(&client, old).await?;
+                    None
+                }
+            };
+            named.asked.change(async |client| client.replace(old, new).await).await
+        }
+        ClusterCommand::Assign { named, role } => assign(named, (*role).into()).await,
+        ClusterCommand::Transfer { asked, member } => {
+            let client = asked.client()?;
+            match member {
+                Some(member) => transfer(&client, member).await,
+                None => transfer_to_any(&client).await,
+            }
+        }
+        ClusterCommand::Describe(named) => {
+            let member = named.find().await?;
+            check_answers(&member.address.to_string()).await?;
+            let client = named.asked.client()?;
+            let described = client.at(&member.address.to_string())?.describe().await?;
+            let mut line = MemberLine::new(&member);
+            line.describe(described);
+            named.asked.show(&[line], table)
+        }
+        ClusterCommand::Weight { named, weight } => {
+            let member = named.find().await?;
+            check_answers(&member.address.to_string()).await?;
+            let client = named.asked.client()?;
+            Ok(client.at(&member.address.to_string())?.set_weight(*weight).await?)
+        }
+    }
+}
+
+fn role_of(member: &quire_client::NodeInfo) -> Option<Role> {
+    member.role.and_then(Role::from_code)
+}
+
+// The leader refuses with the words of dqlite, such as "server ID is not valid". So the next three
+// functions check first, and name the cause.
+
+async fn assign(named: &MemberArgs, role: Role) -> Result<()> {
+    let member = named.find().await?;
+    ensure!(role_of(&member) != Some(role), "member {} is a {role} already", member.id);
+    named.asked.change(async |client| client.assign(member.id, role).await).await?;
+
+    // The change is made, so a failed look at its future is no failure.
+    let api = Api { timeout: ANSWER_MAX, ..named.asked.api() };
+    if let Ok(cluster) = api.get("/cluster?leader").await
+        && let Some(why) = super::roles::why_not_lasting(&cluster, role)
+    {
+        note(format_args!("warning: {why}"));
+    }
+    Ok(())
+}
+
+async fn transfer(client: &Client, name: &str) -> Result<()> {
+    let member = find(client, name).await?;
+    let id = member.id;
+    ensure!(client.leader().await?.id != id, "member {id} is already the leader");
+    ensure!(
+        role_of(&member) == Some(Role::Voter),
+        "member {id} has no vote, so it cannot lead: see `quire cluster assign`"
+    );
+
+    match client.transfer(Some(id)).await {
+        Err(error) if error.to_string().contains(TRANSFER_FAILED) => {
+            let cause = check_answers(&member.address.to_string()).await.err();
+            let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+            bail!("{error}{cause}. `quire cluster leader` shows who leads now")
+        }
+        done => Ok(done?),
+    }
+}
+
+async fn transfer_to_any(client: &Client) -> Result<()> {
+    let members = client.cluster().await?;
+    let voters = members.iter().filter(|member| role_of(member) == Some(Role::Voter)).count();
+    ensure!(voters > 1, "the leader is the only voter: see `quire cluster assign`");
+    Ok(client.transfer(None).await?)
+}
+
+/// Warns of the members that do not answer. With `strict`, fails for them and for unhealthy ones.
+fn report_faults(lines: &[MemberLine], strict: bool) -> Result<()> {
+    let mut faults = Vec::new();
+    for MemberLine { id, address, answers, trouble, .. } in lines {
+        if !answers {
+            faults.push(format!("member {id} ({address}) does not answer"));
+        } else if strict && trouble.is_some() {
+            faults.push(format!("member {id} ({address}) is not healthy"));
+        }
+    }
+    ensure!(!strict || faults.is_empty(), "{}", faults.join("; "));
+
+    for fault in faults {
+        note(format_args!("warning: {fault}"));
+    }
+    Ok(())
+}
+
+impl RequestArgs {
+    fn api(&self) -> Api {
+        Api { addresses: self.server.addresses(), timeout: self.timeout }
+    }
+
+    fn client(&self) -> Result<Client> {
+        let options = Options { call_timeout: self.timeout, ..Options::default() };
+        Ok(self.server.client(options)?)
+    }
+
+    /// Requests a membership change with `ask`. Retries until the timeout if the answer is "busy".
+    async fn change(&self, ask: impl AsyncFn(&Client) -> Result<(), DriverError>) -> Result<()> {
+        let (client, deadline) = (self.client()?, Instant::now() + self.timeout);
+        loop {
+            match ask(&client).await {
+                Err(DriverError::Sqlite { code: code::BUSY, .. }) if Instant::now() < deadline => {
+                    tokio::time::sleep(PAUSE).await;
+                }
+                done => return Ok(done?),
+            }
+        }
+    }
+
+    /// Waits until the cluster has another member without a vote, which can replace `old`. If there
+    /// is no such member yet, tells the user how to start another node.
+    async fn wait_for_spare(&self, client: &Client, old: u64) -> Result<()> {
+        let (deadline, mut said) = (Instant::now() + self.timeout, false);
+        loop {
+            let members = client.cluster().await?;
+            let voter = Role::Voter.code();
+            if members.iter().any(|member| member.id != old && member.role != Some(voter)) {
+                return Ok(());
+            }
+            let known: Vec<String> =
+                members.iter().map(|member| member.address.to_string()).collect();
+            let how = format!("quire serve --dir DIR --address ADDRESS --join {}", known.join(","));
+            if Instant::now() >= deadline {
+                bail!("all other members are voters already: start one more: {how}");
+            }
+            if !std::mem::replace(&mut said, true) {
+                eprintln!("all other members are voters already; waiting for one more: {how}");
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Lists all members. The failure domain and weight of a member are included only if that
+    /// member answers within `DESCRIBE_MAX`.
+    async fn list(&self) -> Result<Vec<MemberLine>> {
+        let client = self.client()?;
+        let leader = client.leader().await?.id;
+        let members = client.cluster().await?;
+        let one = async |member: &quire_client::NodeInfo| {
+            let mut line = MemberLine::new(member);
+            line.leader = member.id == leader;
+            // An error is ignored. `table` shows "does not answer" for such a member.
+            let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
+            line
+        };
+        let (mut lines, gate, status) = futures::future::join3(
+            futures::future::join_all(members.iter().map(one)),
+            schema::ask(&client),
+            client.status(),
+        )
+        .await;
+        // A failed status request is ignored, because a dqlite server does not support it.
+        for known in status.map(|status| status.members).unwrap_or_default() {
+            if let Some(line) = lines.iter_mut().find(|line| line.id == known.id) {
+                line.behind = Some(known.missing_entries).filter(|behind| *behind != UNKNOWN);
+                line.room_bytes = Some(known.room_bytes).filter(|room| *room < UNKNOWN - 1);
+            }
+        }
+        if let Some(gate) = gate? {
+            for line in &mut lines {
+                let node = gate.nodes.iter().find(|node| node.id == line.id);
+                line.status = node.map(|node| node.status.to_string());
+            }
+        }
+        Ok(lines)
+    }
+
+    fn show<T: Serialize>(&self, lines: &[T], text: impl FnOnce(&[T]) -> String) -> Result<()> {
+        if self.json {
+            say_json(lines)?;
+        } else {
+            say(text(lines));
+        }
+        Ok(())
+    }
+}
+
+impl MemberArgs {
+    async fn find(&self) -> Result<quire_client::NodeInfo> {
+        find(&self.asked.client()?, &self.member).await
+    }
+}
+
+async fn find(client: &Client, name: &str) -> Result<quire_client::NodeInfo> {
+    let id: Option<u64> = name.parse().ok();
+    let members = client.cluster().await?;
+    let named = |member: &quire_client::NodeInfo| {
+        id == Some(member.id) || member.address.to_string() == name
+    };
+    let known: Vec<String> =
+        members.iter().map(|member| format!("{} ({})", member.id, member.address)).collect();
+    let known = known.join(", ");
+    let mut named = members.into_iter().filter(named);
+    let found = named.next();
+    if let (Some(one), Some(other)) = (&found, named.next()) {
+        bail!("members {} and {} are both listed at {name}: name one by its id", one.id, other.id);
+    }
+    found.ok_or_else(|| anyhow!("no member has the id or address {name}: the members are {known}"))
+}
+
+#[derive(Debug, Serialize)]
+struct LeaderLine {
+    id: u64,
+    address: String,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct MemberLine {
+    id: u64,
+    address: String,
+    role: String,
+    leader: bool,
+    answers: bool,
+    failure_domain: Option<u64>,
+    weight: Option<u64>,
+    /// Number of log entries that the member lacks.
+    behind: Option<u64>,
+    room_bytes: Option<u64>,
+    /// Status of the member at the schema gate, if the cluster has a gate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<String>,
+    /// Reason why the member is not healthy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    trouble: Option<String>,
+}
+
+impl MemberLine {
+    fn new(member: &quire_client::NodeInfo) -> MemberLine {
+        let role = role_of(member);
+        MemberLine {
+            id: member.id,
+            address: member.address.to_string(),
+            role: role.map_or_else(|| "unknown".to_owned(), |role| role.to_string()),
+            ..MemberLine::default()
+        }
+    }
+
+    async fn ask_member(&mut self, client: &Client) -> Result<(), DriverError> {
+        let member = client.at(&self.address)?;
+        self.describe(member.describe().await?);
+        let status = member.status().await?;
+        self.trouble = Some(status.wrong.to_string()).filter(|why| !why.is_empty());
+        // A leader that has lost its quorum keeps its title.
+        self.leader &= !status.why.to_string().starts_with(NO_LEADER);
+        Ok(())
+    }
+
+    fn describe(&mut self, described: quire_client::Description) {
+        self.answers = true;
+        self.failure_domain = Some(described.failure_domain);
+        self.weight = Some(described.weight);
+    }
+}
+
+fn table(lines: &[MemberLine]) -> String {
+    let gate = lines.iter().any(|line| line.status.is_some());
+    let mut header =
+        vec!["member", "address", "role", "failure domain", "weight", "behind", "room", ""];
+    if gate {
+        header.insert(7, "status");
+    }
+    let mut table = with_header(header);
+    let number = |number: Option<u64>| number.map_or_else(String::new, |n| n.to_string());
+    for line in lines {
+        let note = match (line.leader, line.answers) {
+            (true, true) => "leader",
+            (true, false) => "leader, does not answer",
+            (false, true) => "",
+            (false, false) => "does not answer",
+        };
+        let mut row = vec![
+            line.id.to_string(),
+            line.address.clone(),
+            line.role.clone(),
+            number(line.failure_domain),
+            number(line.weight),
+            number(line.behind),
+            line.room_bytes.map_or_else(String::new, |room| ByteSize(room).to_string()),
+            note.to_owned(),
+        ];
+        if gate {
+            row.insert(7, line.status.clone().unwrap_or_default());
+        }
+        table.add_row(row);
+    }
+    let mut text = table.to_string();
+    for line in lines {
+        text.extend(line.trouble.as_ref().map(|why| format!("\nMember {}: {why}.", line.id)));
+    }
+    match lines.iter().filter(|line| line.role == Role::Voter.to_string()).count() {
+        0 => text,
+        _ if lines.iter().all(|line| !line.leader) => {
+            format!("{text}\nNo member leads, so no write is acknowledged.")
+        }
+        voters => format!("{text}\n{}", on_disks(voters / 2 + 1)),
+    }
+}
+
+/// Describes the number of disks that have a write when it is acknowledged.
+fn on_disks(count: usize) -> String {
+    match count {
+        1 => "An acknowledged write is on 1 disk.".to_owned(),
+        more => format!("An acknowledged write is on {more} disks."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{MemberLine, table};
+
+    #[test]
+    fn a_member_that_does_not_answer_is_listed() {
+        let line = MemberLine {
+            id: 3,
+            address: "a:1".to_owned(),
+            role: "stand-by".to_owned(),
+            leader: false,
+            answers: false,
+            failure_domain: None,
+            weight: None,
+            behind: None,
+            room_bytes: None,
+            status: None,
+            trouble: None,
+        };
+        let text = table(&[line]);
+        assert!(text.contains("stand-by") && text.contains("does not answer"), "{text}");
+    }
+}

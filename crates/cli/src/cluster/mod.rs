@@ -1,0 +1,9 @@
+//! Commands that inspect a cluster, and change its members.
+
+pub(super) mod digest;
+pub(super) mod health;
+pub mod members;
+mod name;
+mod roles;
+pub(super) mod sessions;
+pub(super) mod top;

@@ -1,0 +1,381 @@
+//! `quire top`: members, rates, lags and slow statements, live in the terminal.
+//!
+//! It shows what each member's `/cluster`, `/metrics` and `/slow` say. A rate is the difference
+//! between two looks.
+//!
+//! *Invariant*: it only reads. A member that does not answer delays a look by one timeout at most.
+
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal as _, Read, Write as _};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use anyhow::Result;
+use bytesize::ByteSize;
+use clap::Args;
+use futures::future::join_all;
+use hyper::Method;
+use rustix::termios::{self, LocalModes, OptionalActions, Termios};
+use serde_json::Value as Json;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::output::table::{Mode, Output};
+use quire_client::{Client, Options, Value};
+use quire_events::db::Cluster;
+use quire_events::projections::admin;
+
+use crate::api::{Api, text};
+use crate::args::{ServerArgs, parse_timeout};
+use crate::process::say;
+
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// Limits of the databases that are asked for projections, and of the rows of the two lists.
+const DATABASES_MAX: usize = 20;
+const ROWS_MAX: usize = 10;
+
+/// A narrower terminal shows the members in two tables, which have these columns of the one table.
+const ONE_TABLE_WIDTH_MIN: u16 = 120;
+const STATE_COLUMNS: &[usize] = &[0, 1, 2, 3, 10];
+const LOAD_COLUMNS: &[usize] = &[0, 4, 5, 6, 7, 8, 9];
+
+/// Moves the cursor home, and clears the screen.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+#[derive(Clone, Debug, Args)]
+pub struct TopArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Time between two looks
+    #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "1s")]
+    every: Duration,
+    /// Print one picture and end; this is the default without a terminal
+    #[arg(long)]
+    once: bool,
+}
+
+/// What one member has said.
+struct Look {
+    at: Instant,
+    cluster: Json,
+    /// Values by series, as in `quire_is_leader`.
+    metrics: BTreeMap<String, f64>,
+    slow: Json,
+}
+
+pub(crate) async fn run(args: &TopArgs) -> Result<()> {
+    if args.once || !io::stdout().is_terminal() {
+        return show(args, false).await;
+    }
+    // Signals are caught, so that the terminal gets its settings back.
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let keyboard = Keyboard::take();
+    tokio::select! {
+        shown = show(args, true) => shown,
+        true = wait_for_q(io::stdin()), if keyboard.is_some() => Ok(()),
+        _ = interrupt.recv() => Ok(()),
+        _ = terminate.recv() => Ok(()),
+    }
+}
+
+/// Guard that makes the terminal pass on each key at once, without showing it.
+struct Keyboard(Termios);
+
+impl Keyboard {
+    /// Returns `None` unless this process runs in the foreground of a terminal.
+    fn take() -> Option<Keyboard> {
+        termios::tcgetpgrp(io::stdin())
+            .ok()
+            .filter(|group| *group == rustix::process::getpgrp())?;
+        let before = termios::tcgetattr(io::stdin()).ok()?;
+        let mut keys = before.clone();
+        keys.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+        termios::tcsetattr(io::stdin(), OptionalActions::Now, &keys).ok()?;
+        Some(Keyboard(before))
+    }
+}
+
+impl Drop for Keyboard {
+    fn drop(&mut self) {
+        // This fails only if the terminal is gone.
+        let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}
+
+/// Returns true when the user types `q`, and false at the end of the input.
+async fn wait_for_q(input: impl Read + Send + 'static) -> bool {
+    let mut keys = io::BufReader::new(input).bytes().map_while(Result::ok);
+    tokio::task::spawn_blocking(move || keys.any(|key| key == b'q')).await.unwrap_or(false)
+}
+
+async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
+    let mut api = Api { addresses: args.server.addresses(), timeout: ANSWER_MAX };
+    let client = args.server.client(Options {
+        call_timeout: ANSWER_MAX,
+        create: false,
+        ..Options::default()
+    })?;
+    let mut members = members_of(&api.get("/cluster").await?);
+    let mut before = look_at_all(&members).await;
+    loop {
+        tokio::time::sleep(args.every).await;
+        // The first addresses may be gone by now.
+        api.addresses = members.iter().map(|member| text(&member["address"]).to_owned()).collect();
+        let (now, projections) = tokio::join!(look_at_all(&members), projections(&api, &client));
+        let mut picture = Vec::new();
+        let mut output = Output::new(&mut picture, Mode::Table);
+        output.width = width();
+        draw_members(&mut output, &members, &before, &now)?;
+        draw_replays(&mut output, &before, &now)?;
+        let columns = ["database", "projection", "lag", "failed"];
+        (!projections.is_empty()).then(|| output.table(&columns, &projections)).transpose()?;
+        draw_slow(&mut output, &now)?;
+        drop(output);
+        if is_live {
+            io::stdout().write_all(CLEAR.as_bytes())?;
+        }
+        say(String::from_utf8_lossy(&picture).trim_end());
+        if !is_live {
+            return Ok(());
+        }
+        members = newest(&now).map_or(members, |look| members_of(&look.cluster));
+        before = now;
+    }
+}
+
+/// Returns the columns of the terminal. `watch` names them in `COLUMNS`, and a serial line has 80.
+fn width() -> Option<u16> {
+    let told = termios::tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col);
+    let named = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
+    [told, named, told.and(Some(80))].into_iter().flatten().find(|width| *width > 0)
+}
+
+fn members_of(cluster: &Json) -> Vec<Json> {
+    cluster["members"].as_array().cloned().unwrap_or_default()
+}
+
+/// Returns the look of the leader, or else of the member with the highest term.
+fn newest(looks: &BTreeMap<u64, Look>) -> Option<&Look> {
+    looks
+        .values()
+        .max_by_key(|it| (it.cluster["term"].as_u64(), it.cluster["leader"] == it.cluster["node"]))
+}
+
+async fn look_at_all(members: &[Json]) -> BTreeMap<u64, Look> {
+    let look = async |member: &Json| {
+        let api = Api { addresses: vec![text(&member["address"]).to_owned()], timeout: ANSWER_MAX };
+        let metrics = api.send(Method::GET, "/metrics", String::new());
+        let (cluster, metrics, slow) = tokio::join!(api.get("/cluster"), metrics, api.get("/slow"));
+        let sample = |line: &str| {
+            line.rsplit_once(' ').and_then(|(name, it)| Some((name.to_owned(), it.parse().ok()?)))
+        };
+        let metrics = String::from_utf8_lossy(&metrics.ok()?).lines().filter_map(sample).collect();
+        // Only an admin sees the slow statements.
+        let look = Look {
+            at: Instant::now(),
+            cluster: cluster.ok()?,
+            metrics,
+            slow: slow.unwrap_or_default(),
+        };
+        Some((member["id"].as_u64()?, look))
+    };
+    join_all(members.iter().map(look)).await.into_iter().flatten().collect()
+}
+
+impl Look {
+    /// Adds the series of a metric that have `label`.
+    fn sum(&self, name: &str, label: &str) -> f64 {
+        let is_wanted =
+            |series: &str| series.split('{').next() == Some(name) && series.contains(label);
+        self.metrics.iter().filter(|(series, _)| is_wanted(series)).map(|(_, value)| value).sum()
+    }
+
+    fn grown(&self, before: Option<&Look>, name: &str, label: &str) -> f64 {
+        before.map_or(0.0, |it| (self.sum(name, label) - it.sum(name, label)).max(0.0))
+    }
+
+    fn rate(&self, before: Option<&Look>, name: &str, label: &str) -> f64 {
+        let seconds = before.map_or(1.0, |before| (self.at - before.at).as_secs_f64());
+        self.grown(before, name, label) / seconds
+    }
+
+    /// Returns the cells from "reads/s" to "memory".
+    fn figures(&self, before: Option<&Look>) -> [String; 6] {
+        let grown = |name, label| self.grown(before, name, label);
+        let rate = |kind| {
+            format!("{:.0}", self.rate(before, "quire_statement_duration_seconds_count", kind))
+        };
+        let commits = grown("quire_commit_duration_seconds_count", "");
+        let commit_ms = 1000.0 * grown("quire_commit_duration_seconds_sum", "") / commits;
+        [
+            rate("\"read\""),
+            rate("\"write\""),
+            if commits > 0.0 { format!("{commit_ms:.1}") } else { String::new() },
+            self.sum("quire_sessions", "").to_string(),
+            self.sum("quire_transactions_open", "").to_string(),
+            ByteSize(self.sum("quire_memory_bytes", "used") as u64).to_string(),
+        ]
+    }
+}
+
+fn draw_members(
+    output: &mut Output<'_>,
+    members: &[Json],
+    before: &BTreeMap<u64, Look>,
+    now: &BTreeMap<u64, Look>,
+) -> Result<()> {
+    let seen = newest(now).map_or(&Json::Null, |look| &look.cluster);
+    let leader = seen["leader"].as_u64();
+    output.line(&match leader {
+        Some(id) => format!("leader: node {id}, term {}", seen["term"]),
+        None => "there is no leader".to_owned(),
+    })?;
+    let lags = members_of(seen);
+    let row = |member: &Json| -> Vec<Value> {
+        let id = member["id"].as_u64().unwrap_or_default();
+        let role = if leader == Some(id) { "leader" } else { text(&member["role"]) };
+        let lag = lags.iter().find(|it| it["id"] == id).and_then(|it| it["lag_entries"].as_u64());
+        let look = now.get(&id);
+        let state =
+            look.map_or("does not answer", |look| look.cluster["trouble"].as_str().unwrap_or("ok"));
+        let names = [
+            id.to_string(),
+            text(&member["address"]).into(),
+            role.into(),
+            lag.map(|it| it.to_string()).unwrap_or_default(),
+        ];
+        let figures = look.map(|look| look.figures(before.get(&id))).unwrap_or_default();
+        names.into_iter().chain(figures).chain([state.to_owned()]).map(Value::from).collect()
+    };
+    let columns = "node,address,role,lag,reads/s,writes/s,commit ms,sessions,in tx,memory,state";
+    let columns: Vec<_> = columns.split(',').collect();
+    let rows: Vec<_> = members.iter().map(row).collect();
+    if output.width.is_none_or(|width| width >= ONE_TABLE_WIDTH_MIN) {
+        return output.table(&columns, &rows);
+    }
+    for part in [STATE_COLUMNS, LOAD_COLUMNS] {
+        let rows: Vec<_> = rows.iter().map(|row| pick(row, part)).collect();
+        output.table(&pick(&columns, part), &rows)?;
+    }
+    Ok(())
+}
+
+/// Adds a line if transactions were replayed or refused.
+fn draw_replays(
+    output: &mut Output<'_>,
+    before: &BTreeMap<u64, Look>,
+    now: &BTreeMap<u64, Look>,
+) -> Result<()> {
+    let rate = |name| now.iter().map(|(id, look)| look.rate(before.get(id), name, "")).sum();
+    match [rate("quire_replays_total"), rate("quire_conflicts_total")] {
+        [0.0_f64, 0.0] => Ok(()),
+        [replays, conflicts] => output
+            .line(&format!("transactions: {replays:.0} replays/s, {conflicts:.0} conflicts/s"))
+            .map_err(Into::into),
+    }
+}
+
+fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
+    columns.iter().filter_map(|at| row.get(*at).cloned()).collect()
+}
+
+fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Look>) -> Result<()> {
+    let mut all: Vec<&Json> =
+        now.values().filter_map(|it| it.slow["statements"].as_array()).flatten().collect();
+    all.sort_by_key(|it| std::cmp::Reverse(it["at"].as_u64()));
+    let unix = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let row = |it: &&Json| -> [Value; 4] {
+        let age = Duration::from_secs(unix.saturating_sub(it["at"].as_u64().unwrap_or(unix)));
+        let age = humantime::format_duration(age).to_string();
+        [
+            age.into(),
+            text(&it["database"]).into(),
+            it["seconds"].to_string().into(),
+            text(&it["statement"]).into(),
+        ]
+    };
+    let rows: Vec<_> = all.iter().take(ROWS_MAX).map(row).collect();
+    let columns = ["ago", "database", "seconds", "slow statement"];
+    if rows.is_empty() { Ok(()) } else { output.table(&columns, &rows) }
+}
+
+/// Returns the projections that lag most. A database without projections answers with an error.
+async fn projections(api: &Api, client: &Client) -> Vec<[Value; 4]> {
+    let listed = tokio::time::timeout(ANSWER_MAX, api.get("/db")).await;
+    let listed = listed.ok().and_then(Result::ok).unwrap_or_default();
+    let of = async |name: &Json| {
+        let all = admin::list(&Cluster::new(client.database(text(name)))).await.unwrap_or_default();
+        all.into_iter().map(|status| (text(name).to_owned(), status)).collect::<Vec<_>>()
+    };
+    let names = listed["databases"].as_array().into_iter().flatten().take(DATABASES_MAX);
+    let mut all: Vec<_> = join_all(names.map(of)).await.into_iter().flatten().collect();
+    all.sort_by_key(|(_, status)| std::cmp::Reverse(status.active.lag));
+    let row = |(database, it): (String, admin::Status)| {
+        [database.into(), it.name.into(), it.active.lag.into(), it.active.failed.into()]
+    };
+    all.into_iter().take(ROWS_MAX).map(row).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn picture(width: Option<u16>) -> String {
+        let member = |id| json!({ "id": id, "address": "192.168.100.101:9001", "role": "voter" });
+        let long = "a very long text ".repeat(9);
+        let look = Look {
+            at: Instant::now(),
+            cluster: json!({ "leader": 1, "term": 2, "trouble": long }),
+            metrics: [("quire_memory_bytes{used}".to_owned(), 123.0 * 1024.0)].into(),
+            slow: json!({ "statements": [{ "database": "shop", "statement": long }] }),
+        };
+        let now = BTreeMap::from([(1, look)]);
+        let mut picture = Vec::new();
+        let mut output = Output::new(&mut picture, Mode::Table);
+        output.width = width;
+        draw_members(&mut output, &[member(1), member(2)], &BTreeMap::new(), &now).unwrap();
+        draw_slow(&mut output, &now).unwrap();
+        drop(output);
+        String::from_utf8(picture).unwrap()
+    }
+
+    #[test]
+    fn the_picture_fits_80_columns() {
+        let picture = picture(Some(80));
+        assert!(picture.lines().all(|line| line.chars().count() <= 80), "{picture}");
+        for whole in ["192.168.100.101:9001", "does not answer", "commit ms", "123.0 KiB"] {
+            assert!(picture.contains(whole), "{whole}:\n{picture}");
+        }
+    }
+
+    #[test]
+    fn replays_and_conflicts_are_rates() {
+        let start = Instant::now();
+        let look = |seconds, replays: f64, conflicts: f64| {
+            let metrics = [("quire_replays_total", replays), ("quire_conflicts_total", conflicts)];
+            let metrics = metrics.map(|(name, value)| (name.to_owned(), value)).into();
+            let at = start + Duration::from_secs(seconds);
+            BTreeMap::from([(1, Look { at, cluster: Json::Null, metrics, slow: Json::Null })])
+        };
+        let mut picture = Vec::new();
+        let mut output = Output::new(&mut picture, Mode::Table);
+        draw_replays(&mut output, &look(0, 5.0, 1.0), &look(2, 5.0, 1.0)).unwrap();
+        draw_replays(&mut output, &look(0, 5.0, 1.0), &look(2, 205.0, 7.0)).unwrap();
+        drop(output);
+        assert_eq!(picture, b"transactions: 100 replays/s, 3 conflicts/s\n");
+    }
+
+    #[test]
+    fn a_script_gets_one_table_of_members() {
+        let is_whole = |line: &str| line.contains("address") && line.contains("memory");
+        assert!(picture(None).lines().any(is_whole));
+    }
+
+    #[tokio::test]
+    async fn only_q_ends_the_picture() {
+        assert!(wait_for_q("x q".as_bytes()).await);
+        assert!(!wait_for_q("x\n".as_bytes()).await);
+    }
+}

@@ -1,0 +1,225 @@
+//! `quire database`: lists, creates, renames and drops databases. The shell has the same commands.
+//!
+//! *Invariant*: a change succeeds only after the leader has committed it.
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use clap::{Args, Subcommand};
+use serde_json::Value as Json;
+
+use crate::output::table::{Mode, Output};
+use quire_client::wire::code;
+use quire_client::{Client, DriverError, Options, Value};
+
+use crate::api::{Api, text};
+use crate::args::{ServerArgs, parse_wait};
+use crate::backup::statuses::Archives;
+use crate::process::{note, shell_word};
+
+/// Time limit and number of the attempts of [`look_up`].
+const LOOK_UP_MAX: Duration = Duration::from_secs(10);
+const LOOK_UPS_MAX: usize = 2;
+
+/// Arguments that select the cluster. They may stand before or after a subcommand.
+#[derive(Clone, Debug, Args)]
+#[command(mut_arg("server", |server| server.global(true)))]
+pub struct ClusterArgs {
+    #[command(flatten)]
+    server: ServerArgs,
+    /// Time limit of each request
+    #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
+    #[arg(value_parser = parse_wait)]
+    pub timeout: Duration,
+}
+
+impl ClusterArgs {
+    pub fn client(&self) -> Result<Client> {
+        self.client_with(Options::default())
+    }
+
+    pub fn api(&self) -> Api {
+        Api { addresses: self.server.addresses(), timeout: self.timeout }
+    }
+
+    pub fn client_with(&self, options: Options) -> Result<Client> {
+        Ok(self.server.client(Options { call_timeout: self.timeout, ..options })?)
+    }
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct DatabaseArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Output format of the list
+    #[arg(long, global = true, value_enum, default_value_t)]
+    mode: Mode,
+    #[command(subcommand)]
+    command: DatabaseCommand,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum DatabaseCommand {
+    /// List the databases with their versions and numbers of pages
+    List,
+    /// Create an empty database
+    Create {
+        /// Name of the new database
+        name: String,
+    },
+    /// Give a database another name; its roles, tokens and backup schedules follow
+    Rename {
+        /// Name of the database
+        name: String,
+        /// New name; it must be unused
+        to: String,
+    },
+    /// Remove a database with its files, roles and tokens; this cannot be undone
+    Drop {
+        /// Name of the database
+        name: String,
+    },
+}
+
+pub(crate) async fn run(args: &DatabaseArgs) -> Result<()> {
+    let mut output = Output::stdout(args.mode);
+    execute(&args.cluster.client()?, &args.command, &mut output).await
+}
+
+pub async fn execute(
+    client: &Client,
+    command: &DatabaseCommand,
+    output: &mut Output<'_>,
+) -> Result<()> {
+    let mut notes = Vec::new();
+    let (done, said) = match command {
+        DatabaseCommand::List => return list(client, output).await,
+        DatabaseCommand::Create { name } => {
+            (client.create_database(name).await, format!("{name}: created"))
+        }
+        DatabaseCommand::Rename { name, to } => {
+            if has_schedule(client, name).await? {
+                notes.push(format!(
+                    "its backup schedule is for {to} now: a new database {name} needs its own"
+                ));
+            }
+            (client.rename_database(name, to).await, format!("{name}: renamed to {to}"))
+        }
+        DatabaseCommand::Drop { name } => {
+            if has_schedule(client, name).await? {
+                let advice = "see `quire backup schedule remove`";
+                notes.push(format!("its backup schedule stays, and fails without it: {advice}"));
+            }
+            let granted =
+                granted_on(&look_up(client, None, "/users").await.unwrap_or_default(), name);
+            if !granted.is_empty() {
+                let advice = "a restore does not bring them back: see `quire user import`";
+                notes.push(format!("removed with it: {}; {advice}", granted.join(", ")));
+            }
+            (client.drop_database(name).await, format!("{name}: dropped"))
+        }
+    };
+    done.map_err(explain)?;
+    // The change is made, so a closed output is no failure.
+    let _ = output.line(&said);
+    if let DatabaseCommand::Rename { name, to } = command {
+        notes.extend(archive_after_rename(client, name, to).await);
+    }
+    notes.iter().for_each(|it| note(format_args!("warning: {it}")));
+    Ok(())
+}
+
+/// An archive follows its database, and not the name. That surprises an operator who swaps a
+/// restored copy in by two renames.
+async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<String> {
+    let listed = look_up(client, None, &format!("/archives?database={new}")).await.ok()?;
+    let archives: Archives = serde_json::from_value(listed).ok()?;
+    let own = archives.archives.iter().rfind(|it| it.database == new && !it.is_dropped);
+
+    let Some(own) = own else {
+        // In a cluster without archives, that is no news.
+        let place = shell_word(&archives.archives.first()?.destination);
+        return Some(format!("{new} has no archive: see `quire archive on {new} {place}`"));
+    };
+    if archives.rule_covers(old) {
+        return None;
+    }
+    Some(format!(
+        "its archive is for {new} now: a database that takes the name {old} needs its own, or \
+         `quire archive on --all {}`",
+        shell_word(&own.destination)
+    ))
+}
+
+async fn has_schedule(client: &Client, name: &str) -> Result<bool> {
+    match client.schedules().await {
+        Ok(all) => Ok(all.iter().any(|it| it.schedule.database.as_str() == Some(name))),
+        // The change itself gets a better message for this refusal.
+        Err(DriverError::Sqlite { .. }) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Gets `path` of the HTTP API from the member `at`, or else from the leader.
+pub async fn look_up(client: &Client, at: Option<&str>, path: &str) -> Result<Json> {
+    let mut attempts = 0;
+    loop {
+        let address = match at {
+            Some(address) => address.to_owned(),
+            None => client.leader().await?.address,
+        };
+        let answer = Api { addresses: vec![address], timeout: LOOK_UP_MAX }.get(path).await;
+        attempts += 1;
+        if answer.is_ok() || attempts == LOOK_UPS_MAX {
+            return answer;
+        }
+    }
+}
+
+/// Describes the roles and tokens for exactly this database, from the answer to `GET /users`.
+pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
+    let mut granted = Vec::new();
+    for user in listed["users"].as_array().into_iter().flatten() {
+        let name = text(&user["name"]);
+        granted
+            .extend(user["roles"][database].as_str().map(|it| format!("the role {it} of {name}")));
+        let tokens = user["tokens"].as_array().into_iter().flatten();
+        let tokens = tokens.filter(|token| token["database"] == database);
+        granted.extend(tokens.map(|it| format!("the token {} of {name}", text(&it["id"]))));
+    }
+    granted
+}
+
+async fn list(client: &Client, output: &mut Output<'_>) -> Result<()> {
+    let mut names = client.databases().await?;
+    names.sort();
+    let mut rows = Vec::new();
+    for name in names {
+        let digest = match client.digest(&name, false).await {
+            // The database was dropped since the first request.
+            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => continue,
+            digest => digest?,
+        };
+        let [version, pages] = [digest.version, digest.pages].map(u64::cast_signed);
+        rows.push([name.into(), Value::Integer(version), Value::Integer(pages)]);
+    }
+    output.table(&["database", "version", "pages"], &rows)
+}
+
+pub fn is_missing_database(error: &DriverError) -> bool {
+    let DriverError::Sqlite { code: code::CANTOPEN, message } = error else { return false };
+    message.starts_with(code::MISSING_DATABASE)
+}
+
+/// Turns the error of a request about whole databases into a sentence for the operator.
+pub fn explain(error: DriverError) -> anyhow::Error {
+    match error {
+        DriverError::Sqlite { code: code::PARSE, .. } => {
+            anyhow!("the node runs an earlier version of quire: upgrade all members first")
+        }
+        DriverError::OutcomeUnknown { cause } => {
+            anyhow!("it is unknown if the change was made ({cause}): look before you repeat it")
+        }
+        error => error.into(),
+    }
+}

@@ -1,0 +1,447 @@
+//! What the user is told about a file: one line for each kind of remark and each column.
+//!
+//! *Invariant*: each warning names an option that settles it. `--accept` settles any of them, and
+//! keeps the result.
+
+use std::collections::BTreeMap;
+
+use clap::ValueEnum;
+
+use crate::process::shell_word;
+
+use super::column::Column;
+
+/// A kind of note or warning. `--accept` takes the names of the warnings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Remark {
+    #[value(skip)]
+    EmptyRow,
+    #[value(skip)]
+    NullRow,
+    #[value(skip)]
+    EmptyFields,
+    #[value(skip)]
+    Literal,
+    #[value(skip)]
+    Date,
+    #[value(skip)]
+    TruthWords,
+    #[value(skip)]
+    NestedValue,
+    #[value(skip)]
+    SkippedLine,
+    #[value(skip)]
+    LastZero,
+    #[value(skip)]
+    Journal,
+    /// A value that no form of dates fits. See `Remarks::settle_dates`.
+    #[value(skip)]
+    NoDate,
+
+    Encoding,
+    NoHeader,
+    Header,
+    Title,
+    Ruler,
+    RepeatedHeader,
+    Totals,
+    Footnotes,
+    MergedRows,
+    UnevenRows,
+    LongRows,
+    SkippedData,
+
+    NotNumber,
+    NotBoolean,
+    NotBlob,
+    Bytes,
+    MadeText,
+    Mixed,
+    LostDigits,
+    Code,
+    Shortened,
+    Fraction,
+    Thousands,
+    BorrowedMark,
+    DecimalComma,
+    OtherMark,
+    SameNumber,
+    BooleanText,
+    NullWord,
+    QuotedNull,
+    Padded,
+    Guarded,
+    Quotes,
+    Escapes,
+    EmptyText,
+
+    OtherDate,
+    DayCount,
+    Century,
+    Zone,
+    TwoForms,
+    UnusedForm,
+
+    Nested,
+    Lists,
+    OtherKeys,
+
+    Rollback,
+    Damaged,
+    Overwritten,
+    MysqlComment,
+    Temporary,
+    HexNumber,
+
+    SkippedRows,
+    ReplacedRows,
+    Unfinished,
+    MissingRows,
+    Wal,
+    LostTables,
+    Erasures,
+}
+
+impl Remark {
+    /// True when the value was read by a form of dates.
+    pub(super) fn is_of_date(self) -> bool {
+        matches!(self, Remark::Date | Remark::Century | Remark::Zone | Remark::TwoForms)
+    }
+
+    /// Returns what happened, and the way to another result. In the latter, `{column}` and `{text}`
+    /// stand for the column's name and the first such value, and `{count}` for their number.
+    fn words(self) -> (&'static str, &'static str) {
+        const NUMBERS: &str = "--decimal reads numbers such as 1,234.5, --booleans reads words \
+                               such as yes/no, and --null names a text for a missing value";
+        const AS_TEXT: &str = "a TEXT column keeps them, and --type {column}=TEXT gives a new \
+                               table one";
+        const MARK: &str = "name the mark with --decimal comma or --decimal point";
+        match self {
+            Remark::EmptyRow => ("empty rows were skipped", "--all-rows keeps them"),
+            Remark::NullRow => ("empty lines were stored as NULL", ""),
+            Remark::EmptyFields => ("empty fields after the last column were dropped", ""),
+            Remark::Literal => ("values were read as NULL or as bytes", "quotes keep them text"),
+            Remark::Date => ("dates were rewritten as YYYY-MM-DD", ""),
+            Remark::TruthWords => {
+                ("true and false stayed text", "--type {column}=BOOLEAN stores 1 and 0")
+            }
+            Remark::NestedValue => ("lists of objects were stored as JSON text", ""),
+            Remark::SkippedLine => ("lines were left out", ""),
+            Remark::LastZero => ("fractions lost the zeros at their end", AS_TEXT),
+            Remark::Journal => (
+                "a pipe or a compressed copy lacks the file's -journal, and may then have half of \
+                 a transaction",
+                "import a file that is in use by its path",
+            ),
+            Remark::NoDate => ("values are no dates", ""),
+
+            Remark::Encoding => (
+                "the file has UTF-8 characters, which --encoding turns into others",
+                "leave out --encoding, and correct the lines that are then refused",
+            ),
+            Remark::NoHeader => {
+                ("the first row was stored, but may be a header", "use --header or --no-header")
+            }
+            Remark::Header => {
+                ("the first row names the columns, but may be data", "use --header or --no-header")
+            }
+            Remark::Title => (
+                "lines above the header were skipped as a title",
+                "--no-header stores them as data, --skip 0 takes the first for the header, and \
+                 --skip LINES says how many to skip",
+            ),
+            Remark::Footnotes => (
+                "last lines that look like notes were stored",
+                "--skip-last {count} leaves them out",
+            ),
+            Remark::Bytes => {
+                ("values such as x'00' were read as bytes", "quotes in the file keep them text")
+            }
+            Remark::Ruler => ("a row of dashes was stored", "--skip-first 1 leaves it out"),
+            Remark::RepeatedHeader => ("repeated headers were skipped", "--all-rows keeps them"),
+            Remark::Totals => {
+                ("a last row that looks like totals was stored", "--skip-last 1 leaves it out")
+            }
+            Remark::MergedRows => {
+                ("quotes enclose lines that look like rows", "--no-quotes reads them as rows")
+            }
+            Remark::UnevenRows => (
+                "only some rows end with a spare separator, so a separator in a value may have \
+                 shifted their fields",
+                "put such a value in quotes, or use --pad",
+            ),
+            Remark::LongRows => (
+                "rows have more values than the header has names, so values may be in the wrong \
+                 column",
+                "--columns names all columns",
+            ),
+            Remark::SkippedData => (
+                "lines that look like data were left out",
+                "--skip-first does not count empty rows, nor does --skip-last those at the very \
+                 end, so lower the number",
+            ),
+
+            Remark::NotNumber => ("values stayed text in a number column", NUMBERS),
+            Remark::NotBoolean => (
+                "values stayed text in a BOOLEAN column",
+                "--booleans names the words for 1 and 0, as in --booleans yes/no",
+            ),
+            Remark::NotBlob => (
+                "values in a BLOB column are not hexadecimal bytes",
+                "--type {column}=TEXT stores all its values as text",
+            ),
+            Remark::MadeText => (
+                "the type is TEXT, because values are no plain numbers",
+                "--decimal reads numbers such as 1,234.5, --null names a text for a missing \
+                 value, and --type {column}=TEXT or =NUMERIC sets the type",
+            ),
+            Remark::Mixed => {
+                ("texts stand among numbers", "--type {column}=TEXT or =NUMERIC sets one type")
+            }
+            Remark::LostDigits => ("numbers lost leading zeros or last digits", AS_TEXT),
+            Remark::Code => ("values that may be codes became numbers", AS_TEXT),
+            Remark::Shortened => (
+                "numbers with an exponent may be long ones that a spreadsheet has rounded",
+                "save the file again with all their digits",
+            ),
+            Remark::DecimalComma => (
+                "a comma was read as the decimal mark, but may separate the items of a list",
+                "--decimal comma confirms it, and --type {column}=TEXT keeps the texts",
+            ),
+            Remark::Fraction => ("fractions were stored in an INTEGER column", ""),
+            Remark::Thousands => {
+                ("a point was read as the decimal mark, but may group thousands", MARK)
+            }
+            Remark::BorrowedMark => {
+                ("numbers were read with the decimal comma of another column", MARK)
+            }
+            Remark::OtherMark => {
+                ("numbers were read with a decimal point, despite the decimal comma", AS_TEXT)
+            }
+            Remark::SameNumber => {
+                ("values such as 1.10 become 1.1, but may be versions, months or lists", AS_TEXT)
+            }
+            Remark::BooleanText => ("true and false became the texts 1 and 0", ""),
+            Remark::NullWord => (
+                "a word for a missing value stayed text",
+                "--null {text} reads it as NULL in all columns, and --null-in {column}={text} in \
+                 this one",
+            ),
+            Remark::QuotedNull => (
+                "values in quotes became NULL, but other columns have that word without quotes",
+                "name each column with --null-in, instead of --null",
+            ),
+            Remark::Padded => ("values kept the blanks around them", "--trim removes those"),
+            Remark::Guarded => ("values kept a ' before a sign", "--guarded removes it"),
+            Remark::Quotes => (
+                "values kept their quotes",
+                "--quote \"'\" removes single ones, and --no-quotes keeps double ones",
+            ),
+            Remark::Escapes => (
+                "texts kept backslashes that may be escapes of PostgreSQL or MySQL",
+                "--escapes decodes them",
+            ),
+            Remark::EmptyText => (
+                "empty fields became NULL, although the file has \\N for that",
+                "--escapes keeps them as empty texts",
+            ),
+
+            Remark::OtherDate => (
+                "dates stayed in a form that SQLite cannot read",
+                "--date-format names their form, as in --date-format {column}=%d/%m/%Y",
+            ),
+            Remark::DayCount => (
+                "values look like a spreadsheet's numbers for dates",
+                "--date-format {column}=spreadsheet converts them",
+            ),
+            Remark::Century => (
+                "years of two digits were read as 1970 to 2069",
+                "--first-year names the earliest year, as in --first-year 1930",
+            ),
+            Remark::Zone => ("times lost the name of their zone", ""),
+            Remark::TwoForms => (
+                "dates fit two forms, and were read by the first",
+                "give the column one form, with --date-format {column}=FORM",
+            ),
+            Remark::UnusedForm => (
+                "--date-format fits no value of the file",
+                "correct the form, and name its column to see the values that do not fit",
+            ),
+
+            Remark::Nested => (
+                "nested objects were stored as JSON text, not as rows",
+                "--rows-in {column} reads the rows in this key, and --transpose reads each key as \
+                 a column",
+            ),
+            Remark::Lists => (
+                "the only row has a list in each column",
+                "--transpose makes a row of each position",
+            ),
+            Remark::OtherKeys => ("the keys beside that of --rows-in were not stored", ""),
+
+            Remark::Rollback => ("ROLLBACK took back statements of the dump", ""),
+            Remark::Damaged => (
+                "the dump says that its database was damaged, so rows are missing",
+                "sqlite3's `.recover` may find more of them",
+            ),
+            Remark::Overwritten => (
+                "DROP TABLE IF EXISTS removed rows that the dump had stored",
+                "to keep them, give one of the two tables another name",
+            ),
+            Remark::MysqlComment => (
+                "SQL in comments for MySQL, such as that of views, was not run",
+                "create these objects with `quire sql`",
+            ),
+            Remark::Temporary => (
+                "temporary or attached tables were not stored",
+                "to keep them, let the dump create them as ordinary tables",
+            ),
+            Remark::HexNumber => (
+                "values such as 0x41 became numbers, but MySQL means bytes by them",
+                "--escapes reads them as MySQL does",
+            ),
+
+            Remark::SkippedRows => ("ON CONFLICT IGNORE or a trigger took rows", ""),
+            Remark::ReplacedRows => ("ON CONFLICT REPLACE removed rows with the same key", ""),
+            Remark::Unfinished => (
+                "another import into this table has not finished, and its rows may be in this \
+                 file too",
+                "go on with that import, or use --restart to forget it",
+            ),
+            Remark::MissingRows => (
+                "the table has fewer rows than the unfinished import has stored",
+                "to store all rows again, delete the others and use --restart",
+            ),
+            Remark::Wal => (
+                "the file is in WAL mode, and the commits in its -wal file are missing from a pipe \
+                 or a compressed copy",
+                "import the original by its path",
+            ),
+            Remark::LostTables => (
+                "--replace removes tables or rows that the file lacks",
+                "to keep them, import the file under another name",
+            ),
+            Remark::Erasures => ("erased keys may work again", ""),
+        }
+    }
+}
+
+/// One line for the user.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    remark: Remark,
+    what: String,
+    advice: String,
+}
+
+impl Finding {
+    /// Makes a finding about a whole file.
+    pub fn new(remark: Remark, detail: &str) -> Finding {
+        let (what, advice) = remark.words();
+        Finding { remark, what: format!("{what} ({detail})"), advice: advice.to_owned() }
+    }
+
+    pub fn is_warning(&self, accepted: &[Remark]) -> bool {
+        self.remark.to_possible_value().is_some() && !accepted.contains(&self.remark)
+    }
+
+    pub fn line(&self, accepted: &[Remark]) -> String {
+        let Finding { remark, what, advice } = self;
+        let advice = if advice.is_empty() { String::new() } else { format!("; {advice}") };
+        match remark.to_possible_value() {
+            None => format!("note: {what}{advice}"),
+            Some(_) if accepted.contains(remark) => format!("note: {what}"),
+            Some(name) => {
+                format!("warning: {what}{advice}; if it is right, use --accept {}", name.get_name())
+            }
+        }
+    }
+}
+
+/// The values or rows of one kind in one column.
+#[derive(Debug)]
+struct Occurrences {
+    count: u64,
+    first_line: u64,
+    first_text: String,
+}
+
+#[derive(Debug, Default)]
+pub struct Remarks(BTreeMap<(Remark, Option<usize>), Occurrences>);
+
+impl Remarks {
+    pub(crate) fn add(&mut self, remark: Remark, column: Option<usize>, line: u64, text: &str) {
+        let first = || Occurrences {
+            count: 0,
+            first_line: line,
+            first_text: text[..text.floor_char_boundary(2 * EXCERPT_BYTES)].to_owned(),
+        };
+        self.0.entry((remark, column)).or_insert_with(first).count += 1;
+    }
+
+    /// Gives the remarks of one kind about whole rows another kind.
+    pub(super) fn change(&mut self, from: Remark, to: Option<Remark>) {
+        if let Some(occurrences) = self.0.remove(&(from, None))
+            && let Some(to) = to
+        {
+            self.0.insert((to, None), occurrences);
+        }
+    }
+
+    /// Judges the values that no form of dates fits, after the last row. They are wrong dates if
+    /// their column has right ones. If no column has, the form is wrong.
+    pub(crate) fn settle_dates(&mut self) {
+        let columns_with = |is_meant: fn(Remark) -> bool| -> Vec<Option<usize>> {
+            let keys = self.0.keys().filter(|(remark, _)| is_meant(*remark));
+            keys.map(|(_, column)| *column).collect()
+        };
+        let with_dates = columns_with(Remark::is_of_date);
+        let with_warning = columns_with(|remark| remark == Remark::OtherDate);
+        let is_unused = with_dates.is_empty() && with_warning.is_empty();
+
+        for column in columns_with(|remark| remark == Remark::NoDate) {
+            let Some(misfits) = self.0.remove(&(Remark::NoDate, column)) else { continue };
+            if is_unused {
+                self.0.entry((Remark::UnusedForm, None)).or_insert(misfits);
+            } else if with_dates.contains(&column) {
+                let count = misfits.count;
+                let others = self.0.entry((Remark::OtherDate, column));
+                others.and_modify(|others| others.count += count).or_insert(misfits);
+            }
+        }
+    }
+
+    pub fn findings(&self, columns: &[Column]) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (&(remark, column), Occurrences { count, first_line, first_text }) in &self.0 {
+            let mut detail = format!("{count}, first in line {first_line}");
+            if !first_text.is_empty() {
+                detail = format!("{detail}: {}", excerpt(first_text));
+            }
+
+            let mut finding = Finding::new(remark, &detail);
+            finding.advice = finding.advice.replace("{count}", &count.to_string());
+            if let Some(at) = column {
+                let name = &columns[at].name;
+                finding.what = format!("column {name}: {}", finding.what);
+                finding.advice = finding
+                    .advice
+                    .replace("{text}", &shell_word(first_text.trim()))
+                    .replace("{column}", &shell_word(name));
+            } else if finding.advice.contains("{column}") {
+                // The types of a dump stand in its own SQL.
+                "a TEXT column keeps values that are in quotes".clone_into(&mut finding.advice);
+            }
+            findings.push(finding);
+        }
+        findings
+    }
+}
+
+const EXCERPT_BYTES: usize = 60;
+
+/// Returns the beginning of a user's text in quotes, with its control characters escaped.
+pub(super) fn excerpt(text: &str) -> String {
+    let start = &text[..text.floor_char_boundary(EXCERPT_BYTES)];
+    format!("{start:?}{}", if start.len() < text.len() { ".." } else { "" })
+}

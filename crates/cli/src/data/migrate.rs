@@ -1,0 +1,185 @@
+//! `quire migrate`: applies a folder of numbered SQL files to a database.
+//!
+//! *Invariant*: `status` and `--dry-run` commit nothing, and create no database.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use serde_json::json;
+
+use crate::output::table::with_header;
+use quire_client::Client;
+use quire_schema::migrate::{self, Entry, Folder, Migration, Number, Selection, Step};
+use quire_schema::{Database, Local, Replicated};
+
+use super::Functions;
+use super::database::ClusterArgs;
+use crate::process::{CommandError, note, say, say_json};
+
+const STATUS: &str = "status";
+
+#[derive(Clone, Debug, Args)]
+#[command(override_usage = "quire migrate [OPTIONS] [status] <DATABASE> <DIR>")]
+pub struct MigrateArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Name of the database; it is created if it is missing
+    database: String,
+    /// Folder of files such as 1_first.sql
+    dir: String,
+    /// Only list the files with their states; this word may stand first or last
+    #[arg(value_name = STATUS, conflicts_with_all = ["dry_run", "baseline"])]
+    third: Option<String>,
+    /// Run the pending files and roll back; other writers wait meanwhile
+    #[arg(long)]
+    dry_run: bool,
+    /// Last file that an existing database already contains: files up to it are recorded, not run
+    #[arg(long, value_name = "NUMBER")]
+    #[arg(value_parser = parse_baseline)]
+    baseline: Option<String>,
+    /// Run the pending files after the baseline and no others, whatever a history says
+    #[arg(long, conflicts_with = "third")]
+    ignore_history: bool,
+    /// Leave out this file or directory; one * stands for any text; may be repeated
+    #[arg(long, value_name = "NAME")]
+    skip: Vec<String>,
+    /// Also run the SQL files in directories below the folder, as Flyway does
+    #[arg(long)]
+    recursive: bool,
+    /// Order the files by their plain numbers, also dates of different widths
+    #[arg(long)]
+    numeric_order: bool,
+    /// Begin each file with foreign keys off, as in SQLite, and only warn of broken references
+    #[arg(long)]
+    no_foreign_keys: bool,
+    /// Replace ${NAME} in the files by VALUE; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_placeholder)]
+    placeholder: Vec<(String, String)>,
+    /// Print the status as JSON, one object on a line
+    #[arg(long, requires = "third", conflicts_with_all = ["dry_run", "baseline"])]
+    json: bool,
+}
+
+fn parse_baseline(text: &str) -> Result<String, &'static str> {
+    Number::of(text).map(|_| text.to_owned()).ok_or("write the number of a file")
+}
+
+fn parse_placeholder(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+impl MigrateArgs {
+    /// Returns the database and the folder, wherever `status` stands.
+    pub(crate) fn target(&self) -> Result<(&str, &str), CommandError> {
+        match (&*self.database, &*self.dir, self.third.as_deref()) {
+            (STATUS, name, Some(dir))
+            | (name, dir, None | Some(STATUS))
+            | (name, STATUS, Some(dir)) => Ok((name, dir)),
+            _ => Err(CommandError::Usage("write: quire migrate [status] DATABASE DIR".to_owned())),
+        }
+    }
+}
+
+pub(crate) async fn run(
+    args: &MigrateArgs,
+    (name, dir): (&str, &str),
+    functions: Functions,
+) -> Result<()> {
+    quire_base::DatabaseName::new(name)?;
+    let selection = Selection {
+        skip: args.skip.clone(),
+        is_recursive: args.recursive,
+        is_numeric: args.numeric_order,
+        placeholders: args.placeholder.iter().cloned().collect(),
+    };
+    let folder = &Folder::read(Path::new(dir), &selection)?;
+    let find = |version| folder.find(version).context("no file has the number of --baseline");
+    let baseline = args.baseline.as_deref().map(find).transpose()?;
+
+    let client = args.cluster.client()?;
+    let exists = client.databases().await?.iter().any(|known| known == name);
+    if args.third.is_some() {
+        let status = migrate::status(folder, exists.then(|| client.database(name))).await?;
+        print_status(&status.entries, args.json)?;
+        warn(status.warning.as_slice());
+        status.entries.iter().try_for_each(|entry| entry.check(folder))?;
+    } else {
+        ensure!(exists || name != STATUS, "write: quire migrate status DATABASE DIR");
+        let database: Box<dyn Database> = if args.dry_run && !exists {
+            Box::new(Local::in_memory_with(functions)?)
+        } else {
+            Box::new(Replicated::new(client.clone(), name))
+        };
+        let migration = Migration {
+            folder,
+            baseline,
+            ignores_history: args.ignore_history,
+            has_foreign_keys: !args.no_foreign_keys,
+            is_dry: args.dry_run,
+            timeout: args.cluster.timeout,
+        };
+        let report = match migration.run(&*database).await {
+            Ok(report) => report,
+            // It is not dropped again, because another command may be migrating it by now.
+            Err(error) if !exists && !args.dry_run && is_listed(&client, name).await => {
+                bail!("{error}; the database {name} was created, and stays")
+            }
+            Err(error) => return Err(error.into()),
+        };
+
+        for step in &report.steps {
+            print_step(step, args.dry_run);
+        }
+        warn(&report.warnings);
+        say(match (args.dry_run && !report.steps.is_empty(), exists) {
+            (true, _) => format!("{name}: dry run, nothing was changed"),
+            (false, true) => format!("{name}: up to date"),
+            (false, false) => format!("{name}: created, up to date"),
+        });
+    }
+    if !exists && (args.dry_run || args.third.is_some()) {
+        eprintln!("the database {name} does not exist yet");
+    }
+    warn(&folder.warnings);
+    if !folder.skipped.is_empty() {
+        eprintln!("not run: {}", folder.skipped.join(", ").escape_debug());
+    }
+    Ok(())
+}
+
+async fn is_listed(client: &Client, name: &str) -> bool {
+    client.databases().await.is_ok_and(|all| all.iter().any(|known| known == name))
+}
+
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        note(format_args!("warning: {warning}"));
+    }
+}
+
+fn print_step(step: &Step, is_dry: bool) {
+    let would = if is_dry { "would be " } else { "" };
+    let done = match (step.is_baseline, step.has_down_section) {
+        (true, _) => "recorded, not run",
+        (false, true) => "applied, without its down section",
+        (false, false) => "applied",
+    };
+    say(format_args!("{}: {would}{done}", step.file.escape_debug()));
+}
+
+fn print_status(entries: &[Entry], json: bool) -> Result<()> {
+    if json {
+        return say_json(entries.iter().map(
+            |it| json!({"file": it.file, "state": it.state.name(), "applied_at": it.applied_at}),
+        ));
+    }
+    let mut table = with_header(["file", "state", "time"]);
+    for Entry { file, state, applied_at } in entries {
+        let file = file.escape_debug().to_string();
+        table.add_row([&file, state.name(), applied_at.as_deref().unwrap_or_default()]);
+    }
+    say(table);
+    Ok(())
+}

@@ -1,0 +1,271 @@
+//! `quire schema`: updates of an application's schema, and the state of each node's schema gate.
+//!
+//! *Invariant*: `schema check` uses only a temporary database in memory. So does `schema dump`
+//! without `--database`. `schema new` never overwrites a file.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use crate::output::table::with_header;
+use quire_client::{Client, Options, SchemaNode, SchemaStatus};
+use quire_schema::{
+    self, Database as _, Local, Module, NodeStatus, Replicated, Schema, Update, standard_module,
+    stray_files,
+};
+use quire_schema::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
+
+use crate::args::ServerArgs;
+use crate::process::{say, say_json};
+
+/// Time limit of a member's answer about its gate.
+const ASK_MAX: Duration = Duration::from_secs(2);
+
+/// Time limit of each request in `ask_migrating`. The limit is short, because that function asks
+/// the nodes that are not listed as online, and they may be down.
+const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum SchemaCommand {
+    /// Show each node's schema level, and whether its gate is open
+    Status {
+        #[command(flatten)]
+        server: ServerArgs,
+        /// Print JSON, one object on a line
+        #[arg(long)]
+        json: bool,
+    },
+    /// Try the updates of a directory on an empty database in memory
+    Check(Dir),
+    /// Print the flattened schema: of a directory's updates, or of a cluster's database
+    Dump {
+        #[command(flatten)]
+        dir: Dir,
+        /// Database to read; without it, the updates are applied in memory
+        #[arg(long, value_name = "NAME")]
+        database: Option<String>,
+        #[command(flatten)]
+        server: ServerArgs,
+    },
+    /// Create the file of the next update
+    New {
+        #[command(flatten)]
+        dir: Dir,
+        /// Short name of the update, such as add_email
+        name: String,
+    },
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct Dir {
+    /// Directory of the updates
+    #[arg(long, value_name = "DIR", default_value = "schema")]
+    dir: PathBuf,
+}
+
+pub(crate) async fn run(command: &SchemaCommand) -> Result<()> {
+    match command {
+        SchemaCommand::Status { server, json } => status(server, *json).await,
+        SchemaCommand::Check(Dir { dir }) => check(dir).await,
+        SchemaCommand::Dump { dir: Dir { dir }, database: None, .. } => {
+            let schema = read(dir)?;
+            let database = Local::in_memory()?;
+            schema.ensure(&database).await?;
+            warn_of_rows(&database).await?;
+            say(schema.dump(&database).await?.trim_end());
+            Ok(())
+        }
+        SchemaCommand::Dump { dir: Dir { dir }, database: Some(name), server } => {
+            let database = Replicated::new(server.client(Options::default())?, name);
+            say(read(dir)?.dump(&database).await?.trim_end());
+            Ok(())
+        }
+        SchemaCommand::New { dir: Dir { dir }, name } => new(dir, name),
+    }
+}
+
+fn read(dir: &Path) -> Result<Schema> {
+    let module = Module::read(MODULE, dir)?;
+    Ok(Schema::of([standard_module()?, module])?)
+}
+
+/// Names the tables that the updates have filled, because a flattened schema has no rows.
+async fn warn_of_rows(database: &Local) -> Result<()> {
+    let mut tx = database.begin().await?;
+    let sql = "SELECT name FROM pragma_table_list WHERE schema = 'main' \
+               AND type IN ('table', 'virtual') AND name NOT GLOB 'sqlite_*' \
+               AND name NOT GLOB 'quire_schema*' \
+               AND name NOT IN ('schema', 'schema_modules') ORDER BY name";
+    for table in tx.query(sql, vec![]).await?.to::<String>()? {
+        let sql = format!("SELECT 1 FROM \"{}\" LIMIT 1", table.replace('"', "\"\""));
+        if tx.query(&sql, vec![]).await.is_ok_and(|found| !found.rows.is_empty()) {
+            tracing::warn!(target: "quire_admin::data::schema", table, "the flattened schema lacks the rows that the updates insert");
+        }
+    }
+    Ok(())
+}
+
+fn refuse_strays(strays: &[String]) -> Result<()> {
+    if !strays.is_empty() {
+        bail!(
+            "no node applies {strays:?}: an update is a file named NNNN_WORDS.sql; rename each, or \
+             move it out of the directory"
+        );
+    }
+    Ok(())
+}
+
+async fn check(dir: &Path) -> Result<()> {
+    refuse_strays(&stray_files(dir)?)?;
+    if let Some(file) = stray_extensions(dir).first() {
+        bail!("no node reads {file:?}: the file of API extensions is named `{EXTENSIONS}`");
+    }
+    let mut schema = read(dir)?;
+    schema.strict();
+    let extensions = read_extensions(&dir.join(EXTENSIONS))?;
+    schema.ensure(&Local::in_memory()?).await?;
+    note_down_sections(&Module::read(MODULE, dir)?);
+    let own = standard_module()?.len();
+    say(format_args!(
+        "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
+        dir.display(),
+        schema.len() - own,
+        quire_schema::ApiExtensions::count(&extensions),
+        schema.len(),
+        quire_schema::ApiExtensions::count(&extensions),
+    ));
+    Ok(())
+}
+
+/// Names the updates that a node of this release runs in another way than one of 0.15.
+fn note_down_sections(module: &Module) {
+    let updates = module.updates().iter().filter(|update| update.has_down_section());
+    let names: Vec<&str> = updates.map(Update::name).collect();
+    if !names.is_empty() {
+        eprintln!(
+            "not run: the down sections of {}; Quire 0.15 runs them, see docs/upgrades.md",
+            names.join(", ")
+        );
+    }
+}
+
+fn new(dir: &Path, name: &str) -> Result<()> {
+    let words: String =
+        name.trim().chars().map(|c| if c.is_whitespace() { '_' } else { c }).collect();
+    if !words.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) || words.is_empty() {
+        bail!("{name}: an update's name has letters, digits, _ - and . only");
+    }
+    if !dir.exists() {
+        std::fs::create_dir_all(dir).with_context(|| format!("{}", dir.display()))?;
+    }
+    let next = Module::read(MODULE, dir)?.len() + 1;
+    // A stray file may be meant as the next update, which would then have its number twice.
+    let mut strays = stray_files(dir)?;
+    strays.retain(|name| {
+        let digits = name.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
+        digits.parse::<u64>().is_ok_and(|number| number >= next)
+    });
+    refuse_strays(&strays)?;
+    let file = format!("{next:04}_{words}.sql");
+    let path = dir.join(file);
+    let opened = std::fs::OpenOptions::new().write(true).create_new(true).open(&path);
+    let mut opened = opened.with_context(|| format!("{}", path.display()))?;
+    let text = "-- Statements of this update: they run in one transaction, once.\n";
+    opened.write_all(text.as_bytes()).with_context(|| format!("{}", path.display()))?;
+    say(path.display());
+    Ok(())
+}
+
+#[derive(Debug, Serialize)]
+struct LevelLine {
+    id: u64,
+    name: String,
+    address: String,
+    schema: u64,
+    api_extensions: u64,
+    status: String,
+    message: String,
+    /// State of the gate as the node itself reports it, or `None` without an answer.
+    gate: Option<String>,
+}
+
+async fn status(server: &ServerArgs, json: bool) -> Result<()> {
+    let client = &server.client(Options::default())?;
+    let reply = ask(client)
+        .await?
+        .ok_or_else(|| anyhow!("no node has a schema gate: start the nodes with --schema DIR"))?;
+    let mut lines = Vec::new();
+    for node in &reply.nodes {
+        let address = node.address.to_string();
+        let own = ask_at(client, &address, ASK_MAX).await;
+        lines.push(LevelLine {
+            id: node.id,
+            name: node.name.to_string(),
+            address,
+            schema: node.schema,
+            api_extensions: node.api_extensions,
+            status: node.status.to_string(),
+            message: node.message.to_string(),
+            gate: own.map(|own| own.gate.to_string()),
+        });
+    }
+    if json {
+        say_json(&lines)?;
+    } else {
+        say(table(&lines));
+    }
+    match reply.trouble.to_string() {
+        trouble if trouble.is_empty() => Ok(()),
+        trouble => bail!("the nodes of database {} cannot be read: {trouble}", reply.database),
+    }
+}
+
+/// Asks the leader for the state of the gate. The answer of a node that is running a migration
+/// replaces the leader's answer. If the request to the leader fails, asks all members and uses one
+/// of their answers. Returns `None` if no member reports a gate.
+pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
+    if let Ok(status) = client.schema().await {
+        return Ok(Some(ask_migrating(client, &status).await.unwrap_or(status)));
+    }
+    let members = client.cluster().await?;
+    let asked = members.iter().map(|member| ask_at(client, &member.address, ASK_MAX));
+    Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
+}
+
+async fn ask_at(client: &Client, node: &impl ToString, within: Duration) -> Option<SchemaStatus> {
+    let client = client.at(&node.to_string()).ok()?;
+    tokio::time::timeout(within, client.schema()).await.ok()?.ok()
+}
+
+/// Looks for a node that is running a schema migration, and returns the status that it reports.
+///
+/// The other nodes see that node's new level and heartbeats only after the migration commits. So
+/// `known` may list the node as not online, and this function asks each such node directly.
+async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
+    let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
+    let absent = known.nodes.iter().filter(|node| !has(node, NodeStatus::Online));
+    let asked = absent.map(|node| ask_at(client, &node.address, ASK_MIGRATING_MAX));
+    let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
+    let reports = futures::future::join_all(asked).await;
+    reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))
+}
+
+fn table(lines: &[LevelLine]) -> String {
+    let mut table =
+        with_header(["node", "address", "schema", "API extensions", "status", "its gate"]);
+    for line in lines {
+        table.add_row([
+            line.name.clone(),
+            line.address.clone(),
+            line.schema.to_string(),
+            line.api_extensions.to_string(),
+            format!("{}: {}", line.status, line.message),
+            line.gate.clone().unwrap_or_else(|| "does not answer".to_owned()),
+        ]);
+    }
+    table.to_string()
+}

@@ -1,0 +1,314 @@
+//! `quire erasures`: lists and repeats the erasures of `quire-events`. A backup has the keys of the
+//! subjects that were erased after it. So a restore or an import repeats the erasures too.
+//!
+//! *Invariant*: a database is replaced only after its list is in a file, unless it is missing,
+//! damaged or behind a closed gate. That file is removed only when the database has all its erasures.
+
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::{Args, Subcommand};
+use futures::FutureExt as _;
+use futures::future::LocalBoxFuture;
+
+use crate::output::escape::one_line;
+use quire_client::wire::code;
+use quire_client::{Client, DriverError, Options};
+use quire_events::db::{Cluster, Database as _, DbError, ReadLevel, Statement};
+use quire_events::erasure;
+
+use crate::data::database::{ClusterArgs, explain};
+use crate::data::upload::{UNCHANGED, UNKNOWN};
+use crate::process::{note, say, shell_word, unless_interrupted};
+
+/// Words of the node and of SQLite for a damaged database. A `DbError` has no code.
+const DAMAGED: [&str; 4] =
+    ["is damaged", "image is malformed", "malformed database schema", "is not a database"];
+
+/// Time limit for the read that only decides about a warning.
+const PROBE_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug, Args)]
+pub struct ErasuresArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    #[command(subcommand)]
+    command: ErasuresCommand,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ErasuresCommand {
+    /// Print the erased subjects as JSON strings, one on each line
+    List {
+        /// Name of the database
+        database: String,
+    },
+    /// Erase the subjects of such a list; this cannot be undone
+    Repeat {
+        /// Name of the database
+        database: String,
+        /// Output of `quire erasures list`
+        file: PathBuf,
+    },
+}
+
+/// Options of the commands that replace a database.
+#[derive(Clone, Debug, Args)]
+pub struct RepeatArgs {
+    /// Also erase the subjects in this output of `quire erasures list`
+    #[arg(long, value_name = "FILE")]
+    pub erasures: Option<PathBuf>,
+    /// Do not repeat the erasures of the replaced database, so erased keys may work again
+    #[arg(long, conflicts_with = "erasures")]
+    no_erasures: bool,
+}
+
+pub(crate) async fn run(args: &ErasuresArgs) -> Result<()> {
+    let client = connect(&args.cluster)?;
+    match &args.command {
+        ErasuresCommand::List { database } => {
+            let mut subjects = Vec::new();
+            read_erased(&Cluster::new(client.database(database)), &mut subjects).await?;
+            match std::io::stdout().write_all(lines(&subjects).as_bytes()) {
+                Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+                    bail!("cannot write the list: {error}")
+                }
+                _ => Ok(()),
+            }
+        }
+        ErasuresCommand::Repeat { database, file } => {
+            let subjects = read_file(file)?;
+            let has_table = erase(&Cluster::new(client.database(database)), &subjects).await?;
+            ensure!(has_table, "{database} has no table ev_key: is this the database of the keys?");
+            say(format_args!("{database}: repeated {}", count(&subjects)));
+            Ok(())
+        }
+    }
+}
+
+/// The erasures that the new content of a database must get.
+pub struct Erasures {
+    client: Client,
+    name: String,
+    subjects: Vec<String>,
+    /// File with `subjects`, unless there are none.
+    file: Option<PathBuf>,
+    unread: Option<Unread>,
+}
+
+/// Reason why the list of the replaced database may be incomplete.
+enum Unread {
+    /// The node admits no clients to any database. Its schema gate may open only by the restore.
+    GateClosed,
+    Lost(String),
+}
+
+// The futures are in boxes, so that their code is compiled in this crate and not in the node's.
+impl Erasures {
+    /// Collects the erasures before an upload, and writes them to a file.
+    pub fn save<'a>(
+        cluster: &'a ClusterArgs,
+        name: &'a str,
+        args: &'a RepeatArgs,
+        replace: bool,
+    ) -> LocalBoxFuture<'a, Result<Erasures>> {
+        let save = async move {
+            let subjects = args.erasures.as_deref().map(read_file).transpose()?.unwrap_or_default();
+            let (client, name) = (connect(cluster)?, name.to_owned());
+            let mut all = Erasures { client, name, subjects, file: None, unread: None };
+            if replace && !args.no_erasures {
+                all.unread = all.read_replaced().await?;
+            }
+            // The operator's list stands in for that of a lost database.
+            all.unread = all.unread.take().filter(|_| args.erasures.is_none());
+            all.subjects.sort();
+            all.subjects.dedup();
+            if !all.subjects.is_empty() {
+                let file = write_file(&all.name, &all.subjects).map_err(|error| {
+                    anyhow!("cannot save the erasures of {} ({error}){UNCHANGED}", all.name)
+                })?;
+                let (name, shown) = (&all.name, file.display());
+                note(format_args!("note: {shown} keeps the erasures until {name} has them again"));
+                all.file = Some(file);
+            }
+            Ok(all)
+        };
+        unless_interrupted(save).boxed_local()
+    }
+
+    /// Adds the subjects of the present database. Returns the reason if there is no list to read.
+    /// Fails if a later attempt may get the list.
+    async fn read_replaced(&mut self) -> Result<Option<Unread>> {
+        let is_missing = match self.client.databases().await {
+            Ok(names) => !names.contains(&self.name),
+            // The upload is refused too, and gets a better message.
+            Err(DriverError::Sqlite { code: code::AUTH, message }) => {
+                return Ok(Some(Unread::Lost(message)));
+            }
+            Err(DriverError::Sqlite { .. }) => false,
+            Err(error) => return Err(explain(error)),
+        };
+        if self.client.schema().await.is_ok_and(|gate| gate.open == 0) {
+            return Ok(Some(Unread::GateClosed));
+        }
+        if is_missing {
+            return Ok(Some(Unread::Lost("it was missing".into())));
+        }
+        let db = Cluster::new(self.client.database(&self.name));
+        let Err(error) = read_erased(&db, &mut self.subjects).await else { return Ok(None) };
+        let (name, why) = (&self.name, error.to_string());
+        ensure!(
+            DAMAGED.iter().any(|words| why.contains(words)),
+            "cannot read the erasures of {name} ({why}): try again, or use --no-erasures{UNCHANGED}"
+        );
+        Ok(Some(Unread::Lost(why)))
+    }
+
+    /// Takes the error of the upload. Keeps the file if the database may have been replaced.
+    pub fn abandon(&self, error: anyhow::Error) -> anyhow::Error {
+        match &self.file {
+            Some(file) if error.to_string().starts_with(UNKNOWN) => {
+                anyhow!("{error:#}, and {}", self.advice(file))
+            }
+            Some(file) => {
+                let _ = std::fs::remove_file(file);
+                error
+            }
+            None => error,
+        }
+    }
+
+    /// Removes the file, because no upload follows.
+    pub fn discard(&self) {
+        if let Some(file) = &self.file {
+            let _ = std::fs::remove_file(file);
+        }
+    }
+
+    /// Returns the cause of the warning that [`Self::repeat`] would print. `has_keys` says if the
+    /// new content has rows in `ev_key`, and is `None` if it lacks that table.
+    pub fn doubt(&self, has_keys: Option<bool>) -> Option<String> {
+        let name = &self.name;
+        match (&self.unread, has_keys) {
+            (Some(Unread::Lost(why)), Some(true)) => Some(format!(
+                "the erasures of the earlier {name} are unknown, because {why}: --erasures takes a \
+                 saved list"
+            )),
+            (_, None) if self.file.is_some() => {
+                Some(format!("{name} has erasures, but the file has no table ev_key"))
+            }
+            _ => None,
+        }
+    }
+
+    /// Repeats the erasures after the upload, and removes the file.
+    pub fn repeat(&self) -> LocalBoxFuture<'_, Result<()>> {
+        let repeat = async move {
+            let name = &self.name;
+            if matches!(self.unread, Some(Unread::GateClosed)) {
+                note(format_args!(
+                    "note: the erasures of {name} could not be checked: the schema gate was closed"
+                ));
+            } else if let Some(Unread::Lost(why)) = &self.unread
+                && unless_interrupted(self.may_have_keys()).await.unwrap_or(true)
+            {
+                note(format_args!(
+                    "warning: the erasures of the earlier {name} are unknown ({why}), so erased \
+                     keys may work again: give a saved list to `quire erasures repeat`"
+                ));
+            }
+            let Some(file) = &self.file else { return Ok(()) };
+            let (db, advice) = (Cluster::new(self.client.database(name)), self.advice(file));
+            match unless_interrupted(erase(&db, &self.subjects)).await {
+                Ok(true) => {
+                    let _ = std::fs::remove_file(file);
+                    note(format_args!("note: repeated {} in {name}", count(&self.subjects)));
+                }
+                Ok(false) => note(format_args!(
+                    "warning: {name} has no table ev_key now: if its keys come back, {advice}"
+                )),
+                Err(error) => bail!("erased keys may work again in {name} ({error:#}): {advice}"),
+            }
+            Ok(())
+        };
+        repeat.boxed_local()
+    }
+
+    async fn may_have_keys(&self) -> Result<bool> {
+        let db = Cluster::new(self.client.database(&self.name).timeout(PROBE_MAX));
+        let any_key = Statement::new("SELECT 1 FROM ev_key LIMIT 1");
+        match db.read(ReadLevel::Linearizable, any_key).await {
+            Err(DbError::Refused(_)) => Ok(false),
+            rows => Ok(!rows?.is_empty()),
+        }
+    }
+
+    fn advice(&self, file: &Path) -> String {
+        format!("run `quire erasures repeat {} {}`", self.name, shell_word(&file.to_string_lossy()))
+    }
+}
+
+fn connect(cluster: &ClusterArgs) -> Result<Client> {
+    cluster.client_with(Options { create: false, ..Options::default() })
+}
+
+/// Appends the erased subjects of `db`. After an error, `subjects` has those that could be read.
+async fn read_erased(db: &Cluster, subjects: &mut Vec<String>) -> Result<()> {
+    if !erasure::has_table(db).await? {
+        return Ok(());
+    }
+    let mut after = String::new();
+    loop {
+        let page = erasure::list(db, &after).await?;
+        let Some(last) = page.last() else { return Ok(()) };
+        after.clone_from(last);
+        subjects.extend(page);
+    }
+}
+
+/// Returns false, and does nothing, if `db` has no table for keys.
+async fn erase(db: &Cluster, subjects: &[String]) -> Result<bool> {
+    let has_table = erasure::has_table(db).await?;
+    if has_table {
+        erasure::erase_all(db, subjects).await?;
+    }
+    Ok(has_table)
+}
+
+fn read_file(path: &Path) -> Result<Vec<String>> {
+    let name = path.display();
+    let text = quire_text::read(path).with_context(|| format!("cannot read {name}"))?;
+    let mut subjects = Vec::new();
+    for (line, number) in quire_text::tidy(&text).lines().zip(1_u64..) {
+        if line.is_empty() {
+            continue;
+        }
+        let Ok(subject) = serde_json::from_str::<String>(line) else {
+            bail!("{name}, line {number}: write a subject as one JSON string, such as \"ann\"");
+        };
+        erasure::check_subject(&subject).map_err(|why| anyhow!("{name}, line {number}: {why}"))?;
+        subjects.push(subject);
+    }
+    Ok(subjects)
+}
+
+/// Writes a new file. Prefers the working directory, because a restart may empty the temporary one.
+fn write_file(database: &str, subjects: &[String]) -> std::io::Result<PathBuf> {
+    let (prefix, mut new) = (format!("erasures-{database}-"), tempfile::Builder::new());
+    new.prefix(&prefix).suffix(".txt");
+    let mut file = new.tempfile_in(".").or_else(|_| new.tempfile())?;
+    file.write_all(lines(subjects).as_bytes())?;
+    file.as_file().sync_all()?;
+    Ok(file.keep()?.1)
+}
+
+fn lines(subjects: &[String]) -> String {
+    let line = |it: &String| one_line(&serde_json::Value::from(it.as_str()).to_string()) + "\n";
+    subjects.iter().map(line).collect()
+}
+
+fn count(subjects: &[String]) -> String {
+    format!("{} erasure{}", subjects.len(), if subjects.len() == 1 { "" } else { "s" })
+}

@@ -1,0 +1,59 @@
+//! `quire leases`: shows and ends the leases of an application that uses `quire-events`.
+//!
+//! *Invariant*: the end of a lease raises its fence. So its owner can commit no fenced write.
+
+use anyhow::{Result, ensure};
+use clap::{Args, Subcommand};
+
+use crate::output::table::{Mode, Output};
+use quire_client::{Options, Value};
+use quire_events::db::Cluster;
+use quire_events::{lease, schema};
+
+use crate::data::database::ClusterArgs;
+use crate::process::say;
+
+#[derive(Clone, Debug, Args)]
+pub struct LeasesArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Output format of the list
+    #[arg(long, global = true, value_enum, default_value_t)]
+    mode: Mode,
+    #[command(subcommand)]
+    command: LeasesCommand,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum LeasesCommand {
+    /// List the leases that have an owner
+    List {
+        /// Name of the database
+        database: String,
+    },
+    /// Take a lease from its owner, so that another process can take it at once
+    End {
+        /// Name of the database
+        database: String,
+        /// Name of the lease
+        name: String,
+    },
+}
+
+pub(crate) async fn run(args: &LeasesArgs) -> Result<()> {
+    let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
+    let (LeasesCommand::List { database } | LeasesCommand::End { database, .. }) = &args.command;
+    let db = Cluster::new(client.database(database));
+    schema::check(&db).await?;
+    if let LeasesCommand::End { name, .. } = &args.command {
+        ensure!(lease::revoke(&db, name).await?, "{name} has no owner: see `quire leases list`");
+        say(format_args!("{name}: ended"));
+        return Ok(());
+    }
+    let mut rows: Vec<Vec<Value>> = Vec::new();
+    for held in lease::list(&db).await? {
+        let seconds = Value::Float(held.expires_in.as_millis() as f64 / 1000.0);
+        rows.push(vec![held.name.into(), held.fence.into(), seconds]);
+    }
+    Output::stdout(args.mode).table(&["name", "number", "expires_in_seconds"], &rows)
+}

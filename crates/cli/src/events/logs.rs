@@ -1,0 +1,294 @@
+//! `quire events`: lists, appends to, reads and follows the event logs of a database.
+//!
+//! *Invariant*: an event is one line of JSON, in the form that the HTTP API has.
+
+use std::io::{self, Read as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::{Args, Subcommand};
+use serde_json::Value as Json;
+use serde_json::value::RawValue;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
+
+use crate::output::escape::one_line;
+use crate::output::table::{Mode, Output};
+use quire_client::{Options, Value};
+use quire_events::db::{Cluster, Database, Fate, WriteId};
+use quire_events::feed::{self, Feed as _, Kind, Position, SqlFeed};
+use quire_events::limits::{PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX};
+use quire_events::log::{Error, Event, Filter, Log};
+use quire_events::{http, schema};
+
+use crate::data::database::ClusterArgs;
+use crate::process::{CommandError, note, say};
+
+/// Limit of standard input. UTF-16 takes up to twice the bytes of the payload.
+const INPUT_BYTES_MAX: usize = 4 * PAYLOAD_BYTES_MAX;
+
+/// Pause of `follow` after the cluster has not answered.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug, Args)]
+pub struct EventsArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    #[command(subcommand)]
+    command: EventsCommand,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum EventsCommand {
+    /// List the logs, with the number of the last event of each
+    List {
+        /// Name of the database
+        database: String,
+        /// Output format of the list
+        #[arg(long, value_enum, default_value_t)]
+        mode: Mode,
+    },
+    /// Append one event; the database, the tables and the log are created if they are missing
+    Append(AppendArgs),
+    /// Print events, one line of JSON for each
+    Read {
+        #[command(flatten)]
+        selection: Selection,
+        /// Print at most this many events [default: all]
+        #[arg(long, value_name = "N")]
+        limit: Option<usize>,
+    },
+    /// Print events like read, and then each new event
+    Follow(Selection),
+}
+
+#[derive(Clone, Debug, Args)]
+struct AppendArgs {
+    /// Name of the database
+    database: String,
+    /// Name of the log
+    log: String,
+    /// Type of the event
+    #[arg(value_name = "TYPE")]
+    kind: String,
+    /// Content of the event, as JSON (- for standard input)
+    #[arg(allow_negative_numbers = true)]
+    data: Option<String>,
+    /// Id of the event; with it, a repeat of the command appends nothing
+    #[arg(long)]
+    id: Option<String>,
+    /// The entity that has produced the event, such as order/7
+    #[arg(long, value_name = "TYPE/ID", value_parser = parse_source)]
+    source: Option<(String, String)>,
+    /// Append only if the source has this version; 0 means a new source
+    #[arg(long, value_name = "N", requires = "source")]
+    expected_version: Option<u64>,
+    /// A tag of the event; may be repeated
+    #[arg(long)]
+    tag: Vec<String>,
+}
+
+#[derive(Clone, Debug, Args)]
+struct Selection {
+    /// Name of the database
+    database: String,
+    /// Name of the log
+    log: String,
+    /// Kind of the log: log, conductor, persistence or stream
+    #[arg(long, default_value = "log")]
+    kind: Kind,
+    /// Begin after this position, or `now`
+    #[arg(long, value_name = "POSITION", default_value = "0", value_parser = parse_start)]
+    after: Start,
+    /// Only events with one of these types; may be repeated
+    #[arg(long = "type", value_name = "TYPE")]
+    types: Vec<String>,
+    /// Only events with all of these tags; may be repeated
+    #[arg(long)]
+    tag: Vec<String>,
+    /// Only the events of this entity, such as order/7
+    #[arg(long, value_name = "TYPE/ID", value_parser = parse_source)]
+    source: Option<(String, String)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Start {
+    Now,
+    After(Position),
+}
+
+fn parse_start(text: &str) -> Result<Start, Error> {
+    if text == "now" { Ok(Start::Now) } else { text.parse().map(Start::After) }
+}
+
+fn parse_source(text: &str) -> Result<(String, String), &'static str> {
+    let (kind, id) = text.split_once('/').ok_or("give a type and an id, such as order/7")?;
+    Ok((kind.to_owned(), id.to_owned()))
+}
+
+pub(crate) async fn run(args: &EventsArgs) -> Result<(), CommandError> {
+    let open = |database: &str, create: bool| -> Result<Arc<dyn Database>> {
+        let client = args.cluster.client_with(Options { create, ..Options::default() })?;
+        Ok(Arc::new(Cluster::new(client.database(database))))
+    };
+    let done = match &args.command {
+        EventsCommand::List { database, mode } => list(&*open(database, false)?, *mode).await,
+        EventsCommand::Append(event) => {
+            let body = event.body().map_err(|error| CommandError::Usage(format!("{error:#}")))?;
+            append(open(&event.database, true)?, &event.log, body.as_bytes()).await
+        }
+        EventsCommand::Read { selection, limit } => {
+            read(open(&selection.database, false)?, selection, limit.unwrap_or(usize::MAX)).await
+        }
+        EventsCommand::Follow(selection) => {
+            follow(open(&selection.database, false)?, selection).await
+        }
+    };
+    Ok(done?)
+}
+
+async fn list(db: &dyn Database, mode: Mode) -> Result<()> {
+    let mut rows: Vec<Vec<Value>> = Vec::new();
+    for log in feed::list(db).await? {
+        rows.push(vec![log.kind.to_string().into(), log.name.into(), log.head.into()]);
+    }
+    Output::stdout(mode).table(&["kind", "name", "head"], &rows)
+}
+
+impl AppendArgs {
+    /// Returns the body of the HTTP request. It is joined as text, so that numbers keep all digits.
+    fn body(&self) -> Result<String> {
+        let quote = |text: &str| Json::from(text).to_string();
+        let tags: Vec<String> = self.tag.iter().map(|tag| quote(tag)).collect();
+        let mut event = format!(r#""type":{},"tags":[{}]"#, quote(&self.kind), tags.join(","));
+        if let Some(id) = &self.id {
+            event += &format!(r#","id":{}"#, quote(id));
+        }
+        if let Some(data) = &self.data {
+            let text = if data == "-" { input().context("standard input")? } else { data.clone() };
+            let data: &RawValue = serde_json::from_str(&text).context("DATA is not JSON")?;
+            event += &format!(r#","data":{data}"#);
+        }
+        let mut body = format!(r#"{{"events":[{{{event}}}]"#);
+        if let Some((kind, id)) = &self.source {
+            body += &format!(r#","source":{{"type":{},"id":{}"#, quote(kind), quote(id));
+            if let Some(version) = self.expected_version {
+                body += &format!(r#","expected_version":{version}"#);
+            }
+            body.push('}');
+        }
+        Ok(body + "}")
+    }
+}
+
+fn input() -> Result<String> {
+    let mut bytes = Vec::new();
+    io::stdin().take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() <= INPUT_BYTES_MAX, "an event holds at most {PAYLOAD_BYTES_MAX} bytes");
+    Ok(quire_text::decode(&bytes)?.into_owned())
+}
+
+async fn append(db: Arc<dyn Database>, log: &str, body: &[u8]) -> Result<()> {
+    let mut answer = http::append(db.clone(), log, body, WriteId::random()).await;
+    if answer.as_ref().is_err_and(|it| it.code == "NO_LOG" || it.code == "NO_TABLES") {
+        // Tables of an earlier version stay as they are: their application updates them.
+        if schema::check(&*db).await.is_err() {
+            schema::create_schema(&*db).await?;
+        }
+        Log::open(db.clone(), log).await?;
+        answer = http::append(db, log, body, WriteId::random()).await;
+    }
+    say(answer.map_err(|refusal| anyhow!("{}", refusal.message))?.trim_end());
+    Ok(())
+}
+
+impl Selection {
+    async fn open(&self, db: Arc<dyn Database>) -> Result<(SqlFeed, Position, Vec<Filter>)> {
+        let feed = match SqlFeed::open(db, self.kind, &self.log).await {
+            Err(Error::Gone(_)) => bail!("there is no log {}: see `quire events list`", self.log),
+            opened => opened?,
+        };
+        let after = match self.after {
+            Start::Now => feed.head().await?,
+            Start::After(position) => position,
+        };
+        let (types, tags, source) = (self.types.clone(), self.tag.clone(), self.source.clone());
+        Ok((feed, after, vec![Filter { types, tags, source }]))
+    }
+}
+
+/// Prints the events that the log has now. So the command ends also while others append.
+async fn read(db: Arc<dyn Database>, selection: &Selection, mut left: usize) -> Result<()> {
+    let (feed, mut after, any_of) = selection.open(db).await?;
+    let mut end = u64::MAX;
+    while left > 0 && after.number() < end {
+        let page = feed.read(after, &any_of, left.min(PAGE_EVENTS_MAX)).await.map_err(explain)?;
+        if !print(&page.events)? {
+            break;
+        }
+        (after, end) = (page.next, end.min(page.head));
+        left = left.saturating_sub(page.events.len());
+    }
+    Ok(())
+}
+
+async fn follow(db: Arc<dyn Database>, selection: &Selection) -> Result<()> {
+    let (feed, after, any_of) = selection.open(db).await?;
+    let mut events = feed::follow(feed, after, any_of);
+    let mut closed = std::pin::pin!(output_closed());
+    loop {
+        let next = tokio::select! {
+            biased;
+            () = &mut closed => return Ok(()),
+            next = events.next() => next,
+        };
+        match next {
+            Err(Error::Db(error)) if error.fate() != Fate::Reject => {
+                note(format_args!("warning: {error}; trying again"));
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            next => {
+                if !print(&[next.map_err(explain)?])? {
+                    return Ok(());
+                }
+            }
+        }
+    }
+}
+
+/// Waits until standard output is a pipe without a reader. A quiet log gives no write that fails.
+async fn output_closed() {
+    let output = io::stdout().as_fd().try_clone_to_owned();
+    // The checked constructor would make the pipe non-blocking, also for `print`.
+    if let Ok(output) = output.and_then(pipe::Sender::from_owned_fd_unchecked)
+        && output.ready(Interest::ERROR).await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
+/// Returns false if the pipe is closed.
+fn print(events: &[Event]) -> Result<bool> {
+    let mut lines = String::new();
+    for event in events {
+        // JSON has these characters only between its tokens, where an escape would be wrong.
+        lines += &one_line(&http::event_json(event).replace(['\n', '\r', '\t'], " "));
+        lines.push('\n');
+    }
+    let mut out = io::stdout().lock();
+    match out.write_all(lines.as_bytes()).and_then(|()| out.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(anyhow!("cannot write the events: {error}")),
+    }
+}
+
+fn explain(error: Error) -> anyhow::Error {
+    match error {
+        Error::BeyondHead { .. } => anyhow!("{error} Choose where to continue with --after"),
+        error => error.into(),
+    }
+}

@@ -1,0 +1,6 @@
+//! Commands for the event logs of an application, and for what is built on them.
+
+pub mod erasures;
+pub(crate) mod leases;
+pub(crate) mod logs;
+pub(crate) mod projections;

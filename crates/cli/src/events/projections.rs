@@ -1,0 +1,237 @@
+//! `quire projections`: shows and steers the projections of an application that uses
+//! `quire-events`.
+//!
+//! *Invariant*: the command runs no handler. It records a request, and the application's projectors
+//! do the work. So ending the command does not end a rebuild.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow, bail, ensure};
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use crate::output::table::{Mode, Output};
+use quire_client::{Options, Value};
+use quire_events::db::{Cluster, Database};
+use quire_events::poison::{Poison, State};
+use quire_events::projections::Error;
+use quire_events::projections::admin::{self, Generation, Status};
+
+use crate::data::database::ClusterArgs;
+use crate::process::say;
+
+/// Pause between two looks at a rebuild.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Clone, Debug, Args)]
+pub struct ProjectionsArgs {
+    #[command(flatten)]
+    cluster: ClusterArgs,
+    /// Output format of the tables
+    #[arg(long, global = true, value_enum, default_value_t)]
+    mode: Mode,
+    #[command(subcommand)]
+    command: ProjectionsCommand,
+}
+
+#[derive(Clone, Debug, Args)]
+struct Target {
+    /// Name of the database
+    database: String,
+    /// Name of the projection or the consumer; LOG/ID for a reactor of a conductor
+    name: String,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ProjectionsCommand {
+    /// List the projections with their positions, their lag and their failures
+    List {
+        /// Name of the database
+        database: String,
+    },
+    /// Show one projection, the errors of its failed aggregates, and its poison events
+    Status(Target),
+    /// Let failed aggregates continue at the event that has failed, or retry one poison event
+    Retry {
+        #[command(flatten)]
+        target: Target,
+        /// Id of one aggregate [default: all]
+        aggregate: Option<String>,
+        /// Number of a stopped or parked event
+        #[arg(long, value_name = "N", conflicts_with = "aggregate")]
+        event: Option<u64>,
+    },
+    /// Give up a poison event; rebuilds leave it out too
+    Skip {
+        #[command(flatten)]
+        target: Target,
+        /// Number of the event
+        #[arg(long, value_name = "N")]
+        event: u64,
+        /// Reason, which status shows
+        #[arg(long, value_name = "TEXT")]
+        why: String,
+    },
+    /// Empty a projection now; readers see partial results until it has caught up
+    Reset(Target),
+    /// Build a projection again while the old copy stays in use, and then swap them
+    Rebuild {
+        #[command(flatten)]
+        target: Target,
+        /// Return at once, and do not wait for the swap
+        #[arg(long)]
+        detach: bool,
+    },
+}
+
+pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
+    // The library's texts begin with the name of its original, which tells an operator nothing.
+    let plain = |error: anyhow::Error| match error.downcast_ref::<Error>() {
+        Some(error) => anyhow!("{}", error.to_string().trim_start_matches("goengine: ")),
+        None => error,
+    };
+    execute(args).await.map_err(plain)
+}
+
+async fn execute(args: &ProjectionsArgs) -> Result<()> {
+    let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
+    let open = |database: &str| Cluster::new(client.database(database));
+    let mut output = Output::stdout(args.mode);
+    match &args.command {
+        ProjectionsCommand::List { database } => {
+            let db = open(database);
+            list(&mut output, &[admin::list(&db).await?, admin::list_reactors(&db).await?].concat())
+        }
+        ProjectionsCommand::Status(Target { database, name }) => {
+            status(&mut output, &open(database), name).await
+        }
+        ProjectionsCommand::Retry { target, event: Some(event), .. } => {
+            admin::retry_event(&open(&target.database), &target.name, *event).await?;
+            say(format_args!("{}: event {event} will be tried again", target.name));
+            Ok(())
+        }
+        ProjectionsCommand::Skip { target: Target { database, name }, event, why } => {
+            admin::skip(&open(database), name, *event, why).await?;
+            say(format_args!("{name}: event {event} is skipped"));
+            Ok(())
+        }
+        ProjectionsCommand::Retry { target: Target { database, name }, aggregate, event: None } => {
+            let count = admin::retry(&open(database), name, aggregate.as_deref()).await?;
+            if let (0, Some(aggregate)) = (count, aggregate) {
+                bail!("{aggregate} has not failed in {name}: see `quire projections status`");
+            }
+            say(format_args!(
+                "{name}: {count} failure{} cleared",
+                if count == 1 { "" } else { "s" }
+            ));
+            Ok(())
+        }
+        ProjectionsCommand::Reset(Target { database, name }) => {
+            let generation = admin::reset(&open(database), name).await?;
+            say(format_args!(
+                "{name}: generation {generation} is in use, and empty until a projector fills it"
+            ));
+            Ok(())
+        }
+        ProjectionsCommand::Rebuild { target: Target { database, name }, detach } => {
+            let db = open(database);
+            let generation = admin::rebuild(&db, name).await?;
+            if !detach {
+                follow(&db, name, generation, args.cluster.timeout).await?;
+            }
+            let state = if *detach { "will be built by a projector" } else { "is in use" };
+            say(format_args!("{name}: generation {generation} {state}"));
+            Ok(())
+        }
+    }
+}
+
+fn list(output: &mut Output<'_>, all: &[Status]) -> Result<()> {
+    let mut rows = Vec::new();
+    for Status { name, stream, aggregate_type, head, active, building } in all {
+        for (copy, state) in [(Some(*active), "in use"), (*building, "building")] {
+            let Some(Generation { number, position, lag, failed }) = copy else { continue };
+            let names =
+                [name.as_str().into(), stream.as_str().into(), aggregate_type.clone().into()];
+            let numbers = [number, *head, position, lag, failed].map(Value::from);
+            rows.push([&names[..], &numbers, &[state.into()]].concat());
+        }
+    }
+    let columns = "projection stream aggregate generation head position lag failed state";
+    output.table(&columns.split(' ').collect::<Vec<_>>(), &rows)
+}
+
+async fn status(output: &mut Output<'_>, db: &dyn Database, name: &str) -> Result<()> {
+    list(output, &[admin::status(db, name).await?])?;
+    let row = |it: admin::Failure| {
+        vec![it.generation.into(), it.aggregate_id.into(), it.position.into(), it.error.into()]
+    };
+    let rows: Vec<_> = admin::failures(db, name).await?.into_iter().map(row).collect();
+    if !rows.is_empty() {
+        output.table(&["generation", "aggregate", "position", "error"], &rows)?;
+    }
+    let mut rows: Vec<Vec<Value>> = Vec::new();
+    for it in admin::poison(db, name).await? {
+        rows.push(vec![
+            it.generation.into(),
+            it.part.into(),
+            it.position.into(),
+            it.kind.into(),
+            it.state.to_string().into(),
+            u64::from(it.attempts).into(),
+            it.error.into(),
+        ]);
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    output.table(&["generation", "aggregate", "event", "type", "state", "attempts", "error"], &rows)
+}
+
+/// Fails if one of the failures of `new` stops its rebuild. A parked event does not.
+async fn check_failures(db: &dyn Database, name: &str, new: Generation) -> Result<()> {
+    let failed = format!("the rebuild of {name} has failed, and the old copy stays in use");
+    let mut parked = 0;
+    for Poison { generation, position, kind, state, error, .. } in admin::poison(db, name).await? {
+        match state {
+            _ if generation != new.number => {}
+            State::Stopped => bail!(
+                "{failed}: it has stopped at event {position} ({kind}): {error}: see `quire \
+                 projections status`"
+            ),
+            State::Parked => parked += 1,
+            _ => {}
+        }
+    }
+    ensure!(new.failed <= parked, "{failed}: see `quire projections status`");
+    Ok(())
+}
+
+/// Shows a rebuild's progress until the swap. Fails if it makes no progress for `patience`.
+async fn follow(db: &dyn Database, name: &str, generation: u64, patience: Duration) -> Result<()> {
+    let style =
+        ProgressStyle::with_template("{wide_bar} {human_pos} of {human_len} events, {eta} left")?;
+    let (bar, mut last) = (ProgressBar::new(0).with_style(style), (0, Instant::now()));
+    loop {
+        let begun = Instant::now();
+        let Status { head, active, building, .. } = admin::status(db, name).await?;
+        let Some(new) = building.filter(|new| new.number == generation) else {
+            ensure!(active.number == generation, "the rebuild of {name} was ended by a reset");
+            return Ok(());
+        };
+        if new.failed > 0 {
+            check_failures(db, name, new).await?;
+        }
+        bar.set_length(head);
+        bar.set_position(head.saturating_sub(new.lag));
+        if bar.position() != last.0 {
+            last = (bar.position(), Instant::now());
+        }
+        ensure!(
+            last.1.elapsed() < patience,
+            "no projector builds {name} now: the rebuild goes on when the application runs one"
+        );
+        // A look at many aggregates is slow. The rebuild gets most of the database's time.
+        tokio::time::sleep(POLL_INTERVAL.max(4 * begun.elapsed())).await;
+    }
+}

@@ -1,0 +1,5 @@
+//! Writes values for terminals, files and SQL, for all commands.
+
+pub mod escape;
+pub mod literal;
+pub mod table;

@@ -1,0 +1,94 @@
+//! Helpers for all commands: the error type, printing, progress bars, Ctrl-C, and the Tokio runtime.
+
+use std::io::Write;
+
+use anyhow::{Result, bail};
+use futures::FutureExt as _;
+use indicatif::{ProgressBar, ProgressStyle};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::output::escape::{self, one_line};
+use quire_config::ConfigError;
+
+#[derive(Debug)]
+pub enum CommandError {
+    /// The user must first fix the command line, the configuration or the machine: exit code 2.
+    Usage(String),
+    /// The operation failed: exit code 1.
+    Operation(anyhow::Error),
+}
+
+impl From<anyhow::Error> for CommandError {
+    fn from(error: anyhow::Error) -> CommandError {
+        CommandError::Operation(error)
+    }
+}
+
+impl From<ConfigError> for CommandError {
+    fn from(error: ConfigError) -> CommandError {
+        CommandError::Usage(error.to_string())
+    }
+}
+
+/// Prints a line of results. A closed pipe (`quire ... | head -1`) is not an error.
+pub fn say(line: impl std::fmt::Display) {
+    let mut out = escape::stdout();
+    let _ = out.write_all(format!("{line}\n").as_bytes());
+    let _ = out.flush();
+}
+
+/// Prints an error or a warning as one line. A closed stderr is not an error.
+pub fn note(line: impl std::fmt::Display) {
+    let _ = writeln!(std::io::stderr(), "{}", one_line(&line.to_string()));
+}
+
+/// Returns `text` as one word of a command that the user can paste.
+pub fn shell_word(text: &str) -> String {
+    shlex::try_quote(text).unwrap_or(text.into()).into_owned()
+}
+
+/// Prints each item as one line of JSON.
+pub fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> Result<()> {
+    Ok(lines
+        .into_iter()
+        .try_for_each(|line| serde_json::to_string(&line).map(|json| say(one_line(&json))))?)
+}
+
+/// Returns a progress bar for work on more than 1 MiB. Only a terminal shows the bar, until the bar
+/// is dropped.
+pub fn progress_bar(bytes: u64) -> ProgressBar {
+    match ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left {msg}") {
+        Ok(style) if bytes > 1 << 20 => ProgressBar::new(bytes).with_style(style),
+        _ => ProgressBar::hidden(),
+    }
+}
+
+/// Runs `work` on a new runtime.
+pub fn block_on<F: Future>(work: F) -> Result<F::Output, CommandError> {
+    Ok(runtime()?.block_on(work.boxed_local()))
+}
+
+/// Like [`block_on`], but does not wait for threads that still block, for example after Ctrl-C.
+pub fn block_on_detached<F: Future>(work: F) -> Result<F::Output, CommandError> {
+    let runtime = runtime()?;
+    let outcome = runtime.block_on(work.boxed_local());
+    runtime.shutdown_background();
+    Ok(outcome)
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
+    tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
+}
+
+/// Runs `work`. Ctrl-C and SIGTERM end it with an error, so that the caller can clean up.
+pub async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        done = work => done,
+        Some(()) = terminate.recv() => bail!("terminated"),
+        Ok(()) = tokio::signal::ctrl_c() => bail!("interrupted"),
+    }
+}

@@ -1,0 +1,206 @@
+//! Runs the workloads of `quire bench` on the cluster, through `quire_client`.
+//!
+//! *Invariant*: a failed operation is counted as an error, and not in the rate or the latencies.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, bail};
+use tokio::sync::Barrier;
+use tokio::task::JoinSet;
+
+use quire_client::{Client, Database, DriverError, Options, Session, Statement, Value, params};
+
+use super::measure::{Figures, Sample};
+use super::workload::{
+    BANK, Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+};
+
+/// Name of the benchmark's database. Each run of the benchmark recreates the table `bench` there.
+const DATABASE: &str = "quire_bench";
+
+const FILL_ROWS: i64 = 500;
+
+const ERROR_PAUSE: Duration = Duration::from_millis(10);
+
+const OPERATION_MAX: Duration = Duration::from_secs(30);
+
+fn client(addresses: &[String], connections_max: usize) -> Result<Client> {
+    let options = Options { connections_max, call_timeout: OPERATION_MAX, ..Options::default() };
+    Ok(Client::new(addresses.iter().cloned(), crate::credentials::apply(options))?)
+}
+
+/// Recreates the table `bench`, and fills it with `ROWS_BEFORE` rows.
+pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
+    let database = client(addresses, 1)?.database(DATABASE);
+    let run = async |sql: String| database.execute_batch(&sql).await.map(drop);
+    run("DROP TABLE IF EXISTS bench".to_owned()).await.context("preparing the table")?;
+    for sql in SCHEMA {
+        run(sql.to_owned()).await.context("preparing the table")?;
+    }
+    let data = Data::new(0, usize::from(u16::MAX));
+    for _ in 0..ROWS_BEFORE / FILL_ROWS {
+        let rows: Vec<String> = (0..FILL_ROWS).map(|_| format!("('{}')", data.text())).collect();
+        run(format!("INSERT INTO bench(v) VALUES {}", rows.join(",")))
+            .await
+            .context("filling the table")?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn prepare_transfers(addresses: &[String]) -> Result<()> {
+    let database = client(addresses, 1)?.database(DATABASE);
+    database.execute_batch(BANK).await.map(drop).context("preparing the accounts")
+}
+
+/// Runs `case` for the time `length`. Returns the rate and latencies, and the number of failed
+/// operations.
+pub(crate) async fn run(
+    addresses: &[String],
+    case: Case,
+    round: usize,
+    length: Duration,
+) -> Result<(Figures, u64)> {
+    let client = client(addresses, case.clients)?;
+    let ready = Arc::new(Barrier::new(case.clients + 1));
+    let mut workers = JoinSet::new();
+    for number in 1..=case.clients {
+        let (client, ready) = (client.clone(), ready.clone());
+        let data = Data::new(number, round);
+        workers.spawn(async move {
+            let worker = Worker::start(client, case, data).await;
+            ready.wait().await;
+            worker?.work(Instant::now() + length).await
+        });
+    }
+    ready.wait().await;
+    let start = Instant::now();
+    let (mut all, mut errors, mut last_error) = (Sample::new()?, 0, None);
+    while let Some(worker) = workers.join_next().await {
+        let done = worker.map_err(|error| anyhow!("a client ended: {error}"))??;
+        all.add(&done.sample);
+        errors += done.errors;
+        last_error = done.last_error.or(last_error);
+    }
+    let figures = all.figures(start.elapsed());
+    match last_error {
+        Some(error) if figures.rate_per_s == 0.0 => {
+            bail!(
+                "{} at {} clients: no operation succeeded: {error}",
+                case.workload.name(),
+                case.clients
+            )
+        }
+        _ => Ok((figures, errors)),
+    }
+}
+
+struct Worker {
+    operation: Operation,
+    data: Data,
+}
+
+enum Operation {
+    Insert(Statement),
+    Txn100(Session),
+    Batch100(Database),
+    Select(Statement),
+    Ping(Client),
+    Transfer(Database, Workload),
+}
+
+struct WorkerResult {
+    sample: Sample,
+    errors: u64,
+    last_error: Option<DriverError>,
+}
+
+impl Worker {
+    /// Creates a worker, and runs one unmeasured operation to warm up its connection.
+    async fn start(client: Client, case: Case, data: Data) -> Result<Worker> {
+        let level = case.level.unwrap_or_default();
+        let database: Database = client.database(DATABASE).read_level(level);
+        let operation = match case.workload {
+            Workload::Insert => Operation::Insert(database.prepare(INSERT).await?),
+            Workload::Txn100 => Operation::Txn100(database.session()),
+            Workload::Batch100 => Operation::Batch100(database),
+            Workload::Select => Operation::Select(database.prepare(SELECT).await?),
+            Workload::Ping => Operation::Ping(client),
+            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => {
+                Operation::Transfer(database, case.workload)
+            }
+        };
+        let mut worker = Worker { operation, data };
+        worker.operate().await.with_context(|| case.workload.name())?;
+        Ok(worker)
+    }
+
+    async fn work(mut self, deadline: Instant) -> Result<WorkerResult> {
+        let mut done = WorkerResult { sample: Sample::new()?, errors: 0, last_error: None };
+        while Instant::now() < deadline {
+            let start = Instant::now();
+            match self.operate().await {
+                Ok(()) => done.sample.record(start.elapsed()),
+                Err(error) => {
+                    done.errors += 1;
+                    done.last_error = Some(error);
+                    tokio::time::sleep(ERROR_PAUSE).await;
+                }
+            }
+        }
+        Ok(done)
+    }
+
+    async fn operate(&mut self) -> Result<(), DriverError> {
+        let data = &self.data;
+        match &mut self.operation {
+            Operation::Insert(insert) => insert.execute(params![data.text()]).await.map(drop),
+            Operation::Select(select) => select.query(params![data.key()]).await.map(drop),
+            Operation::Ping(client) => client.ping().await,
+            Operation::Transfer(database, workload) => transfer(database, *workload, data).await,
+            Operation::Batch100(database) => {
+                let row = |_| (INSERT, params![data.text()]);
+                database.batch((0..TRANSACTION_ROWS).map(row)).await.map(drop)
+            }
+            Operation::Txn100(session) => {
+                let outcome = transaction(session, data).await;
+                if outcome.is_err() {
+                    session.abandon();
+                }
+                outcome
+            }
+        }
+    }
+}
+
+/// The driver repeats the transfer after a conflict.
+async fn transfer(database: &Database, workload: Workload, data: &Data) -> Result<(), DriverError> {
+    let statements = &data.transfer(workload);
+    let pause = move || async move {
+        if let Some(pause) = workload.pause() {
+            tokio::time::sleep(pause).await;
+        }
+    };
+    pause().await;
+    let run = |mut transaction: quire_client::Transaction| async move {
+        for (number, (sql, params)) in statements.iter().enumerate() {
+            pause().await;
+            let params: Vec<Value> = params.iter().copied().map(Value::Integer).collect();
+            match number {
+                0 => drop(transaction.query(sql, params).await?),
+                _ => drop(transaction.execute(sql, params).await?),
+            }
+        }
+        pause().await;
+        Ok(())
+    };
+    database.concurrent_transaction(run).await
+}
+
+async fn transaction(session: &mut Session, data: &Data) -> Result<(), DriverError> {
+    session.execute("BEGIN IMMEDIATE", params![]).await?;
+    for _ in 0..TRANSACTION_ROWS {
+        session.execute(INSERT, params![data.text()]).await?;
+    }
+    session.execute("COMMIT", params![]).await.map(drop)
+}
