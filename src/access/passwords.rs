@@ -121,7 +121,7 @@ impl Access {
         if !is_good {
             // In a task of its own, so that a caller cannot skip the pause by leaving.
             let check = self.clone().check_password(turn, key, stored.clone(), password.to_owned());
-            match quire_base::spawn(check).await {
+            match tokio::spawn(check).await {
                 Ok(Some(verdict)) => is_good = verdict,
                 _ => return false,
             }

@@ -65,7 +65,7 @@ pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
     let of = member.clone();
     let work = std::panic::AssertUnwindSafe(async move { carry_out(&of, job).await });
     let (task, result) = work.catch_unwind().remote_handle();
-    quire_base::spawn_on(&member.clients, task);
+    member.clients.spawn(task);
     match result.await {
         Ok(done) => done.map_err(|error| format!("{error:#}")),
         Err(_) => Err("the backup panicked: this is a bug".to_owned()),

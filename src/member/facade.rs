@@ -135,23 +135,23 @@ impl Member {
     /// Spawns the tasks of all parts. Another order would change the simulation of each seed.
     fn spawn_tasks(self: &Arc<Member>) {
         let [proposer, outcomes] = spawn_proposer(&self.leader);
-        let recovery = quire_base::spawn(self.reads.clone().await_recovery());
-        let disk = quire_base::spawn(self.disk_space.clone().run());
-        let rounds = quire_base::spawn_on(&self.clients, self.reads.clone().run_rounds());
-        let lead = quire_base::spawn(self.leader.clone().run());
-        let repair = quire_base::spawn(self.repair.clone().run());
-        let roles = quire_base::spawn(self.membership.clone().manage_roles());
-        let diagnosis = quire_base::spawn(self.diagnosis.clone().run());
-        let cleaner = quire_base::spawn(self.databases.clone().run_cleaner());
+        let recovery = tokio::spawn(self.reads.clone().await_recovery());
+        let disk = tokio::spawn(self.disk_space.clone().run());
+        let rounds = self.clients.spawn(self.reads.clone().run_rounds());
+        let lead = tokio::spawn(self.leader.clone().run());
+        let repair = tokio::spawn(self.repair.clone().run());
+        let roles = tokio::spawn(self.membership.clone().manage_roles());
+        let diagnosis = tokio::spawn(self.diagnosis.clone().run());
+        let cleaner = tokio::spawn(self.databases.clone().run_cleaner());
         let reads = self.reads.clone();
-        let waivers = quire_base::spawn(async move { reads.waivers.run().await });
+        let waivers = tokio::spawn(async move { reads.waivers.run().await });
         let tasks = [
             lead, proposer, outcomes, rounds, recovery, disk, repair, roles, diagnosis, cleaner,
             waivers,
         ];
         self.tasks.lock().extend(tasks.map(|task| self.shared.catalog.node_end().watch(task)));
         let member = self.clone();
-        let stop_after_fatal = quire_base::spawn(async move {
+        let stop_after_fatal = tokio::spawn(async move {
             member.wait_fatal().await;
             member.core().stop().await;
         });

@@ -172,8 +172,8 @@ impl NodeGate {
     pub(crate) fn spawn(self: &Arc<NodeGate>) -> Vec<JoinHandle<()>> {
         let [passing, keeping] = [(); 2].map(|()| self.clone());
         vec![
-            quire_base::spawn(async move { passing.guard().await }),
-            quire_base::spawn(async move { keeping.keep_nodes().await }),
+            tokio::spawn(async move { passing.guard().await }),
+            tokio::spawn(async move { keeping.keep_nodes().await }),
         ]
     }
 

@@ -370,7 +370,7 @@ impl Node {
         let (control_listener, control) = bound.unzip();
         let listeners =
             Listeners { public: listener, in_process: arriving, control: control_listener };
-        let serving = quire_base::spawn(server::serve(listeners, context, stopping.subscribe()));
+        let serving = tokio::spawn(server::serve(listeners, context, stopping.subscribe()));
         if !crate::sqlite::preupdate::IS_BUILT_IN {
             tracing::warn!(
                 "this program's SQLite lacks the preupdate hook: while this node leads, writes to \
@@ -380,10 +380,10 @@ impl Node {
         let checkpoints = checkpoints::keep(member.clone(), holds, stopping.subscribe());
         let promises =
             silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
-        let mut tasks = vec![quire_base::spawn(checkpoints), quire_base::spawn(promises)];
+        let mut tasks = vec![tokio::spawn(checkpoints), tokio::spawn(promises)];
         if listens_later {
             let founder = Founder { member: member.clone(), hooks: hooks.clone(), listen };
-            tasks.push(quire_base::spawn(founder.run()));
+            tasks.push(tokio::spawn(founder.run()));
         } else {
             if founding::founds_alone(&config) {
                 founding::check_not_called(listen, &hooks, &identity).await?;
@@ -392,7 +392,7 @@ impl Node {
         }
         if is_hosted {
             founder::call(&member).await;
-            tasks.push(quire_base::spawn(emptied::invite(member.clone())));
+            tasks.push(tokio::spawn(emptied::invite(member.clone())));
         }
         let verification = Verification {
             cause: doubt,
@@ -401,10 +401,10 @@ impl Node {
             hooks: hooks.clone(),
             disk: disk.clone(),
         };
-        tasks.push(quire_base::spawn(verification.keep(stopping.subscribe())));
-        tasks.push(quire_base::spawn(ended::listen(hooks.clone(), member.clone())));
+        tasks.push(tokio::spawn(verification.keep(stopping.subscribe())));
+        tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone())));
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
-        tasks.push(quire_base::spawn(telling));
+        tasks.push(tokio::spawn(telling));
         let address = config.address.clone();
         let registration = Registration {
             id: stored.id,
@@ -415,25 +415,25 @@ impl Node {
             member: member.clone(),
             hooks,
         };
-        tasks.push(quire_base::spawn(registration.keep(stopping.subscribe())));
+        tasks.push(tokio::spawn(registration.keep(stopping.subscribe())));
         {
             // The tasks of the gate and of the backups query databases. The consensus thread must
             // not do that, so they run on the clients' runtime.
             let _clients = clients.as_ref().map(Handle::enter);
             tasks.extend(gate.iter().flat_map(NodeGate::spawn));
-            tasks.push(quire_base::spawn(schedule::keep(member.clone())));
-            tasks.push(quire_base::spawn(crate::backup::history::watch::keep(member.clone())));
-            tasks.push(quire_base::spawn(crate::member::builds::keep(member.clone())));
+            tasks.push(tokio::spawn(schedule::keep(member.clone())));
+            tasks.push(tokio::spawn(crate::backup::history::watch::keep(member.clone())));
+            tasks.push(tokio::spawn(crate::member::builds::keep(member.clone())));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();
             let watch = LossWatch { member: of, history, disk: disk.clone(), may_have_founded };
-            tasks.push(quire_base::spawn(watch.keep()));
-            tasks.push(quire_base::spawn(access.keep(disk.clone())));
+            tasks.push(tokio::spawn(watch.keep()));
+            tasks.push(tokio::spawn(access.keep(disk.clone())));
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));
         }
         let end = member.catalog().node_end();
-        let serving = quire_base::spawn(end.clone().join(serving));
+        let serving = tokio::spawn(end.clone().join(serving));
         let tasks = tasks.into_iter().map(|task| end.watch(task)).collect();
         Ok(Node {
             address,

@@ -279,7 +279,7 @@ impl Core {
         let core = self.clone();
         let change = change(core.clone());
         // A separate task runs the change, so it is finished even if the caller stops waiting.
-        let task = quire_base::spawn_on(&self.runtime, async move {
+        let task = self.runtime.spawn(async move {
             let _alone = alone;
             if core.is_joint() {
                 core.change(JointChange::finish().0, true).await?;

@@ -408,7 +408,7 @@ impl Core {
         let core = self.clone();
         // This task allows campaigns again once the entries are applied. It also ends when the core
         // stops, or the ban is replaced: otherwise each entry would keep waking it.
-        quire_base::spawn_on(&self.runtime, async move {
+        self.runtime.spawn(async move {
             let mut metrics = core.metrics.clone();
             while core.applied_index() < Some(entries.saturating_sub(1)) {
                 if metrics.changed().await.is_err() || core.against.lock().lacks != Some(entries) {

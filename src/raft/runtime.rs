@@ -58,7 +58,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        quire_base::spawn(future)
+        tokio::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -18,12 +18,11 @@ use parking_lot::{Condvar, Mutex};
 
 use super::threads;
 
-/// Spawns a task without its type. `tokio::spawn` compiles four copies of its machinery for each
-/// type of future, which slows every build.
+/// The same as `tokio::spawn`.
 pub fn spawn<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> tokio::task::JoinHandle<T> {
-    tokio::spawn(futures::FutureExt::boxed(task))
+    tokio::spawn(task)
 }
 
 /// Like [`spawn`], on another runtime.
@@ -31,7 +30,7 @@ pub fn spawn_on<T: Send + 'static>(
     runtime: &tokio::runtime::Handle,
     task: impl Future<Output = T> + Send + 'static,
 ) -> tokio::task::JoinHandle<T> {
-    runtime.spawn(futures::FutureExt::boxed(task))
+    runtime.spawn(task)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,18 +100,14 @@ impl Executor {
     ) -> Option<T> {
         match self {
             Executor::Inline => Some(work()),
-            Executor::Threads => {
-                let done = start_blocking(Box::new(|| Box::new(work())))?.await.ok()??;
-                done.downcast().ok().map(|done| *done)
-            }
+            Executor::Threads => start_blocking(work)?.await.ok()?,
         }
     }
 }
 
-/// A result without its type, for the same reason as in [`spawn`].
-type Untyped = Box<dyn std::any::Any + Send>;
-
-fn start_blocking(work: Job<Untyped>) -> Option<tokio::task::JoinHandle<Option<Untyped>>> {
+fn start_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<tokio::task::JoinHandle<Option<T>>> {
     let work = Arc::new(Mutex::new(Some(work)));
     let queued = work.clone();
     let run = move || {
@@ -236,7 +231,7 @@ impl Drop for LaneInner {
     }
 }
 
-type Job<T = ()> = Box<dyn FnOnce() -> T + Send>;
+type Job = Box<dyn FnOnce() + Send>;
 
 /// Lane that runs closures in order. Clones share it.
 #[derive(Clone)]

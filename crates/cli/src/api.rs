@@ -173,7 +173,7 @@ async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Resul
     let talk = async {
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        quire_base::spawn(connection);
+        tokio::spawn(connection);
         let (head, body) = sender.send_request(request.clone()).await?.into_parts();
         Ok::<_, hyper::Error>(Answer {
             status: head.status,

@@ -261,7 +261,7 @@ impl ServerArgs {
             }
         };
         if limit > 2 * SILENCE_MAX {
-            WATCHED.call_once(|| drop(quire_base::spawn(explain)));
+            WATCHED.call_once(|| drop(tokio::spawn(explain)));
         }
         Client::new(self.addresses(), credentials::apply(options))
     }

@@ -283,7 +283,7 @@ impl Publisher {
         let (wanted, changes) = watch::channel(wanted);
         let outcome = Arc::new(Mutex::new(Outcome::default()));
         let (work, _task) = keep_written(destination, changes, outcome.clone()).remote_handle();
-        quire_base::spawn(work);
+        tokio::spawn(work);
         Publisher { wanted, sent_at: Instant::now(), sent_versions, outcome, _task }
     }
 

@@ -51,7 +51,7 @@ impl ForkWatch {
     pub(super) fn start(member: Arc<Member>, cluster: String) -> ForkWatch {
         let forked = Arc::new(Mutex::new(None));
         let (work, _task) = watch(member, cluster, forked.clone()).remote_handle();
-        quire_base::spawn(work);
+        tokio::spawn(work);
         ForkWatch { forked, _task }
     }
 

@@ -139,7 +139,7 @@ fn run_archivers(
                 tenure,
             };
             let (task, _task) = Archiver { files }.run().remote_handle();
-            quire_base::spawn(task);
+            tokio::spawn(task);
             let Archive { keep_ms, since, .. } = *archive;
             Running { tenure, keep_ms, since, storage: storage.clone(), _task }
         });

@@ -71,7 +71,7 @@ impl Concurrency {
         if crowd < CROWD_MIN || count * 4 >= crowd {
             wake();
         } else if count == 1 {
-            quire_base::spawn(async move {
+            tokio::spawn(async move {
                 tokio::time::sleep(GATHER_MAX).await;
                 wake();
             });

@@ -47,10 +47,10 @@ struct Proposer {
 /// Starts the task that appends deltas, and the task that handles the outcomes.
 pub(crate) fn spawn_proposer(leader: &Arc<Leader>) -> [JoinHandle<()>; 2] {
     let (sender, receiver) = mpsc::channel(limits::PROPOSALS_OPEN_MAX);
-    let outcomes = quire_base::spawn(watch_proposals(leader.clone(), receiver));
+    let outcomes = tokio::spawn(watch_proposals(leader.clone(), receiver));
     let parts = Arc::new(Semaphore::new(limits::PARTS_IN_FLIGHT_MAX));
     let mut proposer = Proposer { leader: leader.clone(), sender, parts, turn: 0, discarded: None };
-    let appending = quire_base::spawn(async move {
+    let appending = tokio::spawn(async move {
         loop {
             proposer.leader.published.notified().await;
             while proposer.round().await {}

@@ -243,7 +243,7 @@ impl Membership {
             // stops and its connection closes.
             (STOPPING, _) => {
                 let this = self.clone();
-                let replaced = quire_base::spawn(async move { this.replace(from).await }).await;
+                let replaced = tokio::spawn(async move { this.replace(from).await }).await;
                 replaced.unwrap_or(Err(ChangeFailure::LeadershipLost)).map(drop)
             }
             _ => return Err(PeerRefusal::new("unknown kind of membership change")),

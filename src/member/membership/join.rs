@@ -157,7 +157,7 @@ impl Membership {
         // removal. In the other cases the task below gives the vote back.
         if known.votes() && (!self.shared.options.roles.automatic || voters.is_multiple_of(2)) {
             let (core, id) = (self.shared.core.clone(), known.id);
-            quire_base::spawn(async move {
+            tokio::spawn(async move {
                 if let Err(failure) = core.assign(id, Role::Voter, ChangeTurn::Wait).await {
                     let what = "a member did not get its vote back: make it a voter with `quire \
                                 cluster assign`";

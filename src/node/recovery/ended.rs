@@ -72,7 +72,7 @@ pub(crate) fn old_member(cluster: u64, address: &str) -> String {
 pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: &Arc<dyn Dial>) {
     let ask = |address: &String| {
         let connecting = connect(dialer, identity, 0, address, Channel::Requests);
-        quire_base::spawn(async move { drop(connecting.await) })
+        tokio::spawn(async move { drop(connecting.await) })
     };
     let answers = futures::future::join_all(addresses.iter().map(ask));
     let _ = tokio::time::timeout(limits::JOIN_CHECK_MAX, answers).await;

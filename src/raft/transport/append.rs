@@ -431,7 +431,7 @@ impl AppendClient {
                 LinkState::Closed => {
                     let (to, address) = (self.target, self.address.get());
                     let dial = connect(&self.dialer, &self.identity, to, &address, Channel::Append);
-                    self.state = LinkState::Dialing(quire_base::spawn(dial));
+                    self.state = LinkState::Dialing(tokio::spawn(dial));
                 }
                 LinkState::Dialing(dial) => {
                     let dialed = dial.await;

@@ -84,7 +84,7 @@ impl CallClient {
     ) -> CallClient {
         let address = address.into();
         let (asked, questions) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
-        quire_base::spawn(async move {
+        tokio::spawn(async move {
             let mut questions = questions;
             while let Some(first) = questions.recv().await {
                 let to = connect(&dialer, &identity, target, &address.get(), Channel::Requests);

@@ -292,7 +292,7 @@ pub(crate) async fn serve(
     let (Ok(ConnectionEnd::Moves), Some(clients)) = (&ended, context.clients.clone()) else {
         return gateway.close(ended, &context).await;
     };
-    quire_base::spawn_on(&clients, async move {
+    clients.spawn(async move {
         let _serving = serving;
         if let Err(error) = gateway.socket.stream.move_here() {
             let why = format!("it could not move to the clients' threads: {error}");

@@ -31,7 +31,7 @@ impl From<ChangeFailure> for Refusal {
 /// the number of such tasks.
 pub(super) async fn change(context: &ConnectionContext, request: Request) -> Result<(), Refusal> {
     let (member, permit) = (context.member.clone(), context.changes.clone().acquire_owned().await);
-    let task = quire_base::spawn(async move {
+    let task = tokio::spawn(async move {
         let _permit = permit;
         run(&member, request).await
     });

@@ -249,7 +249,7 @@ impl Run {
             self.stream.note_end(StreamEnd::Closed);
         } else if self.broken.is_none() {
             let is_blank = self.is_blank();
-            quire_base::spawn(self.stream.wait(is_blank));
+            tokio::spawn(self.stream.wait(is_blank));
         }
     }
 

@@ -196,7 +196,7 @@ impl Forwarder {
         builder.initial_connection_window_size(WINDOW_BYTES);
         builder.initial_stream_window_size(ANSWER_WINDOW_BYTES);
         let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
-        quire_base::spawn(connection);
+        tokio::spawn(connection);
 
         // The answer to a write may be lost, so the follower must know this before it sends one.
         let live = sender.send_request(livez()).await.ok()?;

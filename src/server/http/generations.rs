@@ -147,7 +147,7 @@ impl Generation {
             let generation = Generation::begin(before, term, now).await?;
             let slot = Arc::downgrade(OwnedMutexGuard::mutex(known));
             let member = Arc::downgrade(now.member);
-            quire_base::spawn(sweep(slot, member, now.name.clone(), generation.current));
+            tokio::spawn(sweep(slot, member, now.name.clone(), generation.current));
             **known = Some(generation);
         }
         known.as_mut().ok_or(Failure::NotLeader)

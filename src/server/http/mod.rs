@@ -123,7 +123,7 @@ impl Http {
         };
         // In a task of its own, so that requests do not poll the signal that all connections share.
         let mut stopping = self.services.stopping.clone();
-        let stop = quire_base::spawn(async move { drop(stopping.wait_for(|stop| *stop).await) });
+        let stop = tokio::spawn(async move { drop(stopping.wait_for(|stop| *stop).await) });
         let stop = tokio_util::task::AbortOnDropHandle::new(stop);
         tokio::select! {
             biased;

@@ -131,7 +131,7 @@ async fn send_while_made(
         done = &mut work => return done.map(|whole| typed(content_type, whole)),
         Some(first) = received.recv() => first,
     };
-    quire_base::spawn(work);
+    tokio::spawn(work);
     let rest = futures::stream::unfold(Some(received), async |received| {
         let mut received = received?;
         match received.recv().await {

@@ -138,9 +138,7 @@ impl UnreadBody {
         } else {
             // The answer goes first, or `Expect: 100-continue` would ask the client for the body.
             let access = access.clone();
-            quire_base::spawn(
-                async move { access.let_stranger_wait(DISCARD_AFTER_MAX, read).await },
-            );
+            tokio::spawn(async move { access.let_stranger_wait(DISCARD_AFTER_MAX, read).await });
         }
     }
 }

@@ -122,7 +122,7 @@ impl Dispatcher {
         let mut accepted = Accepted { stream, permit, caller, origin };
         match visitor {
             Visitor::Peer { name } => {
-                quire_base::spawn_on(&self.consensus.clone(), async move {
+                self.consensus.clone().spawn(async move {
                     accepted.stream.move_here().ok()?;
                     (self.first_word(&mut accepted).await? == PREAMBLE).then_some(())?;
                     self.serve_peer(accepted, name).await
@@ -240,7 +240,7 @@ impl Dispatcher {
         F: Future<Output = Option<()>> + Send + 'static,
     {
         let clients = self.context.clients.as_ref().unwrap_or(&self.consensus).clone();
-        quire_base::spawn_on(&clients, async move {
+        clients.spawn(async move {
             accepted.stream.move_here().ok()?;
             Box::pin(serve(self, accepted)).await
         });

@@ -326,7 +326,7 @@ pub async fn serve(
                 let mut caller = Caller::stranger(&name_of(&*stream));
                 trusted_as.inspect(|name| caller.trust(name));
                 let stream = WatchedStream::new(stream, &permit);
-                quire_base::spawn(dispatcher.clone().dispatch(Accepted {
+                tokio::spawn(dispatcher.clone().dispatch(Accepted {
                     stream,
                     permit,
                     caller,

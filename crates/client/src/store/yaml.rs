@@ -7,8 +7,6 @@
 //!   Role: 0
 //! ```
 //!
-//! With `#[inline]`, only a program that uses this store compiles the YAML reader for it.
-//!
 //! *Invariant*: the file is always a whole list. A new list is written to a temporary file, synced
 //! and renamed, and then the directory is synced.
 
@@ -45,7 +43,6 @@ fn named(path: &Path, error: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{}: {error}", path.display()))
 }
 
-#[inline]
 fn read(path: &Path) -> io::Result<Vec<Server>> {
     match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -70,7 +67,6 @@ fn read(path: &Path) -> io::Result<Vec<Server>> {
     Ok(servers)
 }
 
-#[inline]
 fn write(path: &Path, servers: &[Server]) -> io::Result<()> {
     let text = serde_saphyr::to_string(&servers).map_err(|error| named(path, error))?;
     let mut temporary = path.as_os_str().to_owned();
@@ -95,13 +91,11 @@ fn write(path: &Path, servers: &[Server]) -> io::Result<()> {
 }
 
 impl ServerStore for YamlStore {
-    #[inline]
     fn get(&self) -> BoxFuture<'_, io::Result<Vec<Server>>> {
         let path = self.path.clone();
         Box::pin(blocking(move || read(&path)))
     }
 
-    #[inline]
     fn set(&self, servers: Vec<Server>) -> BoxFuture<'_, io::Result<()>> {
         let (path, writing) = (self.path.clone(), self.writing.clone());
         Box::pin(blocking(move || {

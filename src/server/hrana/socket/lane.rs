@@ -349,7 +349,7 @@ impl Drop for Lane {
     fn drop(&mut self) {
         if let Some((close, runtime)) = self.close().zip(tokio::runtime::Handle::try_current().ok())
         {
-            quire_base::spawn_on(&runtime, close);
+            runtime.spawn(close);
         }
     }
 }

@@ -212,7 +212,7 @@ async fn upload(
 ) -> Answer {
     let call = call.clone();
     // In a task of its own, so that the import is removed at once if the client leaves.
-    let task = quire_base::spawn(async move {
+    let task = tokio::spawn(async move {
         let members = call.member().leadership().members.into_iter();
         let addresses =
             members.map(|member| quire_base::address::for_members(&member.address).to_owned());
