@@ -18,9 +18,9 @@ use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::Snapshot;
 
-use quire_backup::archive::{self, Found};
 use quire_backup::encryption::Recipients;
 use quire_backup::history::Witness;
+use quire_backup::listing::{self, Found};
 use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
 use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
@@ -85,7 +85,7 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
         }
         Job::Probe { destination, witness: None } => {
             let name = format!(".quire-probe-{}-{:x}", member.id(), member.env().random.next_u64());
-            return archive::probe(&Place::parse(&destination).await?, &name).await;
+            return listing::probe(&Place::parse(&destination).await?, &name).await;
         }
         Job::Backup { database, destination, keep, recent_ms } => {
             (database, destination, keep, recent_ms)
@@ -121,7 +121,7 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
             }
             Err(error) => {
                 let is_down =
-                    error.is::<PlaceError>() && archive::databases(&run.archive).await.is_err();
+                    error.is::<PlaceError>() && listing::databases(&run.archive).await.is_err();
                 let error = error.context(format!("database {name}"));
                 if is_down {
                     return Err(error);
@@ -168,7 +168,7 @@ impl Run {
             // of it would push the useful ones out.
             return Ok(None);
         }
-        let mut earlier = archive::survey(&self.archive, name).await?;
+        let mut earlier = listing::survey(&self.archive, name).await?;
         if let Some(at) = self.find_recent(member, name, &earlier)
             && is_sound(&earlier[at].backup.file).await?
         {
@@ -182,7 +182,7 @@ impl Run {
         header.schedule = Some(self.schedule.clone());
         header.is_imported = is_imported(member, snapshot.store().id()).await;
         header.cluster_name = crate::member::naming::name(member).await?;
-        let (file, bytes) = archive::add_after(
+        let (file, bytes) = listing::add_after(
             &self.archive,
             &earlier,
             &mut header,

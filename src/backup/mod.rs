@@ -16,5 +16,5 @@ pub use quire_backup::{BackupReader, Header, MAGIC, Place, write};
 
 /// A directory of backups, with one directory for each database.
 pub mod archive {
-    pub use quire_backup::archive::{Backup, add, backups, databases};
+    pub use quire_backup::listing::{Backup, add, backups, databases};
 }

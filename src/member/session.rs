@@ -21,8 +21,8 @@ mod client_transaction;
 mod contention;
 mod departure;
 mod describe;
+mod foreign_keys;
 mod idle;
-mod keys;
 mod offload;
 mod once;
 mod pending;
@@ -53,7 +53,7 @@ use super::{Failure, Member};
 use client_transaction::{ClientTransaction, Ending};
 use contention::Contention;
 pub(crate) use contention::Outlook;
-use keys::SessionKeys;
+use foreign_keys::SessionKeys;
 use once::OnceTransaction;
 use pending::PendingVersions;
 use route::Kind;
@@ -409,7 +409,7 @@ impl Session {
         let work = checked.map(|statement| {
             let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
             work.is_whole = self.is_single_request && outside && work.verb.counts_changes();
-            work.doubts_keys = self.keys.are_in_doubt;
+            work.foreign_keys_uncertain = self.keys.are_in_doubt;
             work
         });
         let answer = self.answer(work).await;

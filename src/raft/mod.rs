@@ -11,7 +11,7 @@
 //! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
 //! | [`promises`] | promises of members, and silent members |
 //! | `trust` | rules for a node that may run on an older copy of its directory |
-//! | `history` | finds a member with committed entries that the leader lacks |
+//! | `divergence` | finds a member with committed entries that the leader lacks |
 //! | `log_store` | openraft's log storage over the log on disk |
 //! | `codec` | commands, frames and messages in bytes |
 //! | `transport` | connections, requests to peers, and answers to their requests |
@@ -24,7 +24,7 @@ pub(crate) mod changes;
 mod codec;
 pub(crate) mod config;
 pub(crate) mod core;
-pub(crate) mod history;
+pub(crate) mod divergence;
 mod joint;
 pub(crate) mod lease;
 pub(crate) mod log_store;

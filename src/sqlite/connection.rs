@@ -32,8 +32,8 @@ mod counters;
 mod cursor;
 mod erasure;
 mod error;
+pub(crate) mod foreign_keys;
 mod imported;
-pub(crate) mod keys;
 mod migration;
 mod numbering;
 mod once;
@@ -138,7 +138,7 @@ pub struct Connection {
     /// Set once `PRAGMA secure_delete` is on.
     zeroes_freed: Cell<bool>,
     /// Set while the client may believe that foreign keys are off.
-    doubts_keys: Cell<bool>,
+    foreign_keys_uncertain: Cell<bool>,
 }
 
 struct QueryProgress {
@@ -185,7 +185,7 @@ impl Connection {
             schema_version: AtomicI64::new(-1),
             fail_in_schema: Cell::new(None),
             zeroes_freed: Cell::new(false),
-            doubts_keys: Cell::new(false),
+            foreign_keys_uncertain: Cell::new(false),
             query: RefCell::default(),
             ran: Cell::new(None),
             refuses_commit: Arc::default(),

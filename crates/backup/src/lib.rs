@@ -7,7 +7,7 @@
 //! | `encryption` | public and private keys, and files in the format of `age` |
 //! | `file` | writes a backup file, and reads it with all checks |
 //! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
-//! | `archive` | a directory of backups: names and listing |
+//! | `listing` | a directory of backups: names and listing |
 //! | `owner` | decides which cluster a backup belongs to |
 //! | `retention` | removes old backups |
 //! | `destination` | the spellings of a schedule's place |
@@ -22,12 +22,12 @@
 //! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
 //! after a new one of its cluster was read back and matched its digest.
 
-pub mod archive;
 pub mod destination;
 pub mod encryption;
 mod file;
 mod format;
 pub mod history;
+pub mod listing;
 pub mod owner;
 mod place;
 pub mod retention;
@@ -35,4 +35,6 @@ pub mod stream;
 
 pub use file::{BackupReader, is_sound, write, write_to};
 pub use format::{Header, MAGIC};
+/// The name of [`listing`] in earlier releases.
+pub use listing as archive;
 pub use place::{Place, PlaceError, blocking};

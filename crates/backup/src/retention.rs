@@ -6,10 +6,10 @@
 use anyhow::{Context as _, Result};
 use futures::future::BoxFuture;
 
-use super::archive::Found;
 use super::file::is_sound;
 use super::format::Header;
 use super::place::PlaceError;
+use crate::listing::Found;
 
 /// Start of the error of a retention. The new backup is good in spite of this error.
 pub const NOT_REMOVED: &str = "old backups cannot be removed";

@@ -9,7 +9,7 @@ use quire::base::{Env, limits};
 use quire::server::Listener;
 
 use crate::failure::Failure;
-use crate::vacant;
+use crate::parked;
 
 const DEFAULT_PORT: u16 = 8080;
 
@@ -30,7 +30,7 @@ pub(crate) fn with_port(address: &str) -> String {
 impl Bound {
     /// Also returns the address, with the chosen name for `@`.
     pub(crate) fn at(address: &str) -> Result<(Bound, String), Failure> {
-        vacant::free(address);
+        parked::free(address);
         let named = |name: &str| {
             let listener = UnixListener::bind_addr(&net::SocketAddr::from_abstract_name(name)?)?;
             Ok((Bound::Abstract(listener), format!("@{name}")))

@@ -9,6 +9,6 @@ mod connect;
 mod failure;
 mod ffi;
 mod handle;
+mod parked;
 mod running;
 mod signals;
-mod vacant;

@@ -12,8 +12,8 @@ use quire::node::{Config, Node};
 use crate::bind::Bound;
 use crate::connect::{Connect, Connector};
 use crate::failure::Failure;
+use crate::parked::ParkedListener;
 use crate::signals::block_signals;
-use crate::vacant::Vacant;
 
 /// Gets a message when the start or the handover is done.
 type Done = mpsc::SyncSender<()>;
@@ -39,7 +39,7 @@ impl Running {
             block_signals();
             let text = |error: std::io::Error| error.to_string();
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let vacant = Vacant::of(&bound, &bind_address);
+            let parked = ParkedListener::of(&bound, &bind_address);
             let own = (config.address.clone(), bind_address);
             let (connector, _calls) = Connector::start(own, connect).map_err(text)?;
             runtime.map_err(text)?.block_on(async {
@@ -48,7 +48,7 @@ impl Running {
                 let node = node.map_err(|error| error.to_string())?;
                 let _ = started.send(());
                 let ended = watch(node, asked).await;
-                vacant.and_then(Vacant::keep);
+                parked.and_then(ParkedListener::keep);
                 ended
             })
         };

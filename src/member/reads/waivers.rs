@@ -44,29 +44,33 @@ const TURNS: u32 = 2;
 
 /// The leader's newest word. Words are ordered by their term and their number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Word {
+struct WaiverNotice {
     term: u64,
     number: u64,
     is_waived: bool,
 }
 
-impl Word {
+impl WaiverNotice {
     fn encode(self) -> Bytes {
         [&self.term.to_le_bytes()[..], &self.number.to_le_bytes(), &[u8::from(self.is_waived)]]
             .concat()
             .into()
     }
 
-    fn decode(body: &[u8]) -> Result<Word, Malformed> {
+    fn decode(body: &[u8]) -> Result<WaiverNotice, Malformed> {
         let mut reader = Reader::new(body);
-        Ok(Word { term: reader.u64()?, number: reader.u64()?, is_waived: reader.u8()? == 1 })
+        Ok(WaiverNotice {
+            term: reader.u64()?,
+            number: reader.u64()?,
+            is_waived: reader.u8()? == 1,
+        })
     }
 }
 
 /// What the leader knows.
 #[derive(Default)]
 struct Given {
-    word: Word,
+    word: WaiverNotice,
     /// Members that may have a waiver of this term.
     holders: BTreeSet<NodeId>,
     /// Time of the last return of a waiver.
@@ -78,7 +82,7 @@ struct Given {
 /// What a follower knows.
 #[derive(Default)]
 struct Held {
-    word: Word,
+    word: WaiverNotice,
     /// Term in which this member has ended its lease. It stays ended for that term.
     used_in: u64,
 }
@@ -147,19 +151,19 @@ impl Waivers {
     }
 
     /// Keeps only the members that must hear the word.
-    fn next_word(&self, term: u64, others: &mut Vec<MemberInfo>) -> Word {
+    fn next_word(&self, term: u64, others: &mut Vec<MemberInfo>) -> WaiverNotice {
         let mut given = self.given.lock();
         if given.word.term != term {
             given.holders.clear();
         }
         let is_waived = given.wanted_until <= self.shared.now();
-        given.word = Word { term, number: given.word.number + 1, is_waived };
+        given.word = WaiverNotice { term, number: given.word.number + 1, is_waived };
         others.retain(|it| if is_waived { it.votes() } else { given.holders.contains(&it.id) });
         given.holders.extend(others.iter().map(|it| it.id));
         given.word
     }
 
-    async fn tell(&self, member: &MemberInfo, word: Word) {
+    async fn tell(&self, member: &MemberInfo, word: WaiverNotice) {
         let (network, body) = (&self.shared.network, word.encode());
         let told =
             network.inquire_with(member.id, &member.address, Inquiry::Waiver, body, ANSWER_MAX);
@@ -178,7 +182,8 @@ impl Waivers {
 
     /// Answers [`Inquiry::Waiver`] with 1 if this member has a waiver, or has used one.
     pub(crate) fn answer(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let (word, mut held) = (Word::decode(body).map_err(PeerRefusal::new)?, self.held.lock());
+        let (word, mut held) =
+            (WaiverNotice::decode(body).map_err(PeerRefusal::new)?, self.held.lock());
         held.word = held.word.max(word);
         Ok(vec![u8::from(held.word.is_waived || held.used_in >= word.term)].into())
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sqlite::connection::Surplus;
-use crate::sqlite::connection::keys::dropped_table;
+use crate::sqlite::connection::foreign_keys::dropped_table;
 use crate::sqlite::{
     BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError, Value,
 };
@@ -54,7 +54,7 @@ pub(crate) struct Work<S> {
     /// Set if an error must undo the statement, even with the conflict rule FAIL.
     pub is_whole: bool,
     /// Set if the client may believe that foreign keys are off.
-    pub doubts_keys: bool,
+    pub foreign_keys_uncertain: bool,
     pub cancel: Cancel,
     pub sink: S,
 }
@@ -93,7 +93,7 @@ impl<S> Work<S> {
     /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
     /// refuse the actions of foreign keys.
     pub(crate) fn changes_only_rows(&self) -> bool {
-        self.verb.counts_changes() && self.batch.is_empty() && !self.doubts_keys
+        self.verb.counts_changes() && self.batch.is_empty() && !self.foreign_keys_uncertain
     }
 }
 
@@ -107,7 +107,7 @@ impl<S: RowSink> Work<S> {
         sink: S,
     ) -> Box<Work<S>> {
         let (verb, kind, cancel) = (Verb::of(sql), kind_of(sql), cancel.clone());
-        let (sql, batch, is_whole, doubts_keys) = (sql.into(), vec![], false, false);
+        let (sql, batch, is_whole, foreign_keys_uncertain) = (sql.into(), vec![], false, false);
         Box::new(Work {
             sql,
             verb,
@@ -117,7 +117,7 @@ impl<S: RowSink> Work<S> {
             batch,
             request,
             is_whole,
-            doubts_keys,
+            foreign_keys_uncertain,
             cancel,
             sink,
         })
@@ -173,7 +173,10 @@ impl<S: RowSink> Work<S> {
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
-        if self.doubts_keys || self.dropped_table().is_some() || self.needs_undo(connection) {
+        if self.foreign_keys_uncertain
+            || self.dropped_table().is_some()
+            || self.needs_undo(connection)
+        {
             return None;
         }
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
@@ -191,12 +194,12 @@ impl<S: RowSink> Work<S> {
 
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         self.sink.begin(Delivery::Hold);
-        connection.doubt_keys(self.doubts_keys);
+        connection.set_foreign_keys_uncertain(self.foreign_keys_uncertain);
         let result = match self.dropped_table() {
             Some(table) => connection.keeping_children(&table, || self.run(connection)),
             None => self.run(connection),
         };
-        connection.doubt_keys(false);
+        connection.set_foreign_keys_uncertain(false);
         done(connection, result)
     }
 

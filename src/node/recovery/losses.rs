@@ -1,5 +1,5 @@
 //! Makes a loss of committed writes loud. The leader finds a member that holds entries which the
-//! cluster lacks ([`crate::raft::history`]). It records the loss ([`crate::member::losses`]), and
+//! cluster lacks ([`crate::raft::divergence`]). It records the loss ([`crate::member::losses`]), and
 //! tells that member to stop. Each member reports the record as a concern.
 //!
 //! *Invariant*: a member is stopped only by a leader that a quorum has confirmed after it compared
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::member::{Concern, Member, losses};
-use crate::raft::history::{History, Suspect};
+use crate::raft::divergence::{History, Suspect};
 use crate::raft::messages::Inquiry;
 use quire_base::{DatabaseName, Executor, NodeId};
 use quire_disk::{self, Disk};

@@ -375,7 +375,7 @@ impl Admission {
         self.encode_with_claim(&[])
     }
 
-    /// Returns the claim ([`crate::raft::history`]) in the body of an admission. Empty if there is
+    /// Returns the claim ([`crate::raft::divergence`]) in the body of an admission. Empty if there is
     /// none.
     pub(crate) fn claim_in(body: &Bytes) -> Bytes {
         body.slice(ADMITTED_BYTES.min(body.len())..)

@@ -28,7 +28,7 @@ use crate::raft::codec::frames::{
     PREAMBLE, Rejection, Standing, VERSION, kind,
 };
 use crate::raft::config::RaftTimeouts;
-use crate::raft::history::History;
+use crate::raft::divergence::History;
 use crate::raft::promises::Promises;
 use crate::raft::trust::{Certainty, Unsure};
 use quire_base::{MemberInfo, NodeId, address, limits};

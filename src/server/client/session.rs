@@ -391,8 +391,8 @@ impl ClientSession {
         self.session.set_level(level);
     }
 
-    pub(crate) fn doubt_keys(&mut self, doubts: bool) {
-        self.session.doubt_keys(doubts);
+    pub(crate) fn set_foreign_keys_uncertain(&mut self, doubts: bool) {
+        self.session.set_foreign_keys_uncertain(doubts);
     }
 
     pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {

@@ -17,7 +17,7 @@
 //! | `once` | the header `Idempotency-Key` |
 //! | `unused` | refuses settings that would end with their request |
 //! | `counters` | refuses writes that rely on an earlier request's `last_insert_rowid()` |
-//! | `keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
+//! | `foreign_keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
@@ -26,9 +26,9 @@
 pub(super) mod attempt;
 mod counters;
 mod database;
+mod foreign_keys;
 pub(super) mod forward;
 mod generations;
-mod keys;
 mod once;
 mod options;
 mod origins;

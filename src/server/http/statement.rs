@@ -17,7 +17,7 @@ use quire_base::{DatabaseName, Permission};
 
 use super::attempt::runner::AttemptRunner;
 use super::counters::Counters;
-use super::keys::ClientKeys;
+use super::foreign_keys::ClientKeys;
 use super::output::Output;
 use super::problem::Problem;
 use super::request::HttpRequest;
@@ -156,9 +156,9 @@ impl JsonSession {
         let doubts = self.keys.doubts(self.session.client(), self.session.database_id(), sql);
         let doubts = doubts.await.unwrap_or(true);
 
-        self.session.doubt_keys(doubts);
+        self.session.set_foreign_keys_uncertain(doubts);
         let answer = self.start(sql, params, form).await;
-        self.session.doubt_keys(false);
+        self.session.set_foreign_keys_uncertain(false);
 
         // A script stops at its first error, before its writes and its closing ON.
         if answer.is_err() {

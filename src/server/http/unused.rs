@@ -1,7 +1,7 @@
 //! Settings, temporary objects and transactions that no statement can use, because their session
 //! ends with the request. The client probably wants them for its next request, which gets a new
 //! session. So they are refused. Only `foreign_keys = OFF` passes, because migration tools send it
-//! alone: `keys` refuses the writes that rely on it.
+//! alone: `foreign_keys` refuses the writes that rely on it.
 //!
 //! *Invariant*: a PRAGMA that sets the default passes. So does one that ends an earlier setting.
 

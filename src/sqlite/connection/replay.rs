@@ -18,7 +18,7 @@ use quire_store::pages::Snapshot;
 use super::super::inputs::{Inputs, ReplayTime};
 use super::super::pragma;
 use super::targets::{Numbered, Standing};
-use super::transcript::{Hearing, Listener, Step, Told, Transcript, bytes_of, is_stop};
+use super::transcript::{AnswerHash, AnswerHasher, Listener, Step, Transcript, bytes_of, is_stop};
 use super::{
     Cancel, Connection, Ran, RowSink, STEPS_BETWEEN_CHECKS, SqlError, Surplus, Value, note_blocking,
 };
@@ -154,7 +154,7 @@ impl Connection {
         let is_outer =
             matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
         transcript.hearing =
-            (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(Hearing::default);
+            (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(AnswerHasher::default);
         if transcript.hearing.is_none() {
             return false;
         }
@@ -165,7 +165,7 @@ impl Connection {
         transcript.grow(bytes_of(&sql, params));
         // A copy, because a parameter may keep the buffer of its whole request alive.
         let params = params.iter().map(|value| value.as_ref().stored().to_value()).collect();
-        let told = Told { cut_after: Some(0), ..Told::default() };
+        let told = AnswerHash { cut_after: Some(0), ..AnswerHash::default() };
         transcript.steps.push(Step { sql, params, surplus, inputs, claim, told });
         true
     }
@@ -334,7 +334,7 @@ impl Connection {
         is_compared: bool,
     ) -> Result<Replayed, SqlError> {
         let Step { sql, params, surplus, inputs, told, .. } = step;
-        let mut hearing = Hearing::default();
+        let mut hearing = AnswerHasher::default();
         let mut listener =
             Listener { hearing: &mut hearing, client: None, cut_after: told.cut_after };
         inputs.rewind(time);

@@ -32,7 +32,7 @@ pub(super) struct Transcript {
     /// Below `bytes` if the client has no more memory.
     pub held: Held,
     /// The answer to the last step, while more rows may follow.
-    pub hearing: Option<Hearing>,
+    pub hearing: Option<AnswerHasher>,
 }
 
 pub(super) struct Step {
@@ -41,12 +41,12 @@ pub(super) struct Step {
     pub surplus: Surplus,
     pub inputs: Inputs,
     pub claim: Option<Claim>,
-    pub told: Told,
+    pub told: AnswerHash,
 }
 
 /// What a client was told about a statement.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Told {
+pub(super) struct AnswerHash {
     pub hash: u128,
     /// Set if the client did not get the end of the answer, but only this many parts: the columns,
     /// and each row.
@@ -55,7 +55,7 @@ pub(super) struct Told {
 }
 
 #[derive(Default)]
-pub(super) struct Hearing {
+pub(super) struct AnswerHasher {
     pub hash: Xxh3,
     pub parts: u64,
     /// Set once a part was refused.
@@ -64,7 +64,7 @@ pub(super) struct Hearing {
 
 /// Hashes an answer. In the first run it passes the answer on, and in a replay it cuts it.
 pub(super) struct Listener<'a> {
-    pub hearing: &'a mut Hearing,
+    pub hearing: &'a mut AnswerHasher,
     pub client: Option<&'a mut dyn RowSink>,
     pub cut_after: Option<u64>,
 }
@@ -116,13 +116,17 @@ pub(super) fn is_stop(error: &SqlError) -> bool {
     matches!(error.primary(), ffi::SQLITE_INTERRUPT | ffi::SQLITE_TOOBIG)
 }
 
-impl Hearing {
+impl AnswerHasher {
     /// `end` is `None` if more rows follow. `wrote` has the counters of a statement that writes.
-    pub(super) fn told(&mut self, end: Option<Result<(), &SqlError>>, wrote: Option<Ran>) -> Told {
+    pub(super) fn told(
+        &mut self,
+        end: Option<Result<(), &SqlError>>,
+        wrote: Option<Ran>,
+    ) -> AnswerHash {
         let is_stopped = |end: &Result<(), &SqlError>| wrote.is_none() && end.is_err_and(is_stop);
         let Some(end) = end.filter(|end| !self.is_cut && !is_stopped(end)) else {
             let hash = self.hash.digest128();
-            return Told { hash, cut_after: Some(self.parts), has_failed: false };
+            return AnswerHash { hash, cut_after: Some(self.parts), has_failed: false };
         };
         if let Err(error) = end {
             self.hash.update(&error.code.to_le_bytes());
@@ -132,7 +136,7 @@ impl Hearing {
             self.hash.update(&last_insert_rowid.to_le_bytes());
             self.hash.update(&changes.to_le_bytes());
         }
-        Told { hash: self.hash.digest128(), cut_after: None, has_failed: end.is_err() }
+        AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed: end.is_err() }
     }
 }
 

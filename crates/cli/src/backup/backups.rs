@@ -13,7 +13,7 @@ use clap::{Args, Subcommand};
 use crate::output::table::{Mode, Output};
 use quire_backup::encryption::{self, Recipients};
 use quire_backup::retention::{NOT_REMOVED, Retention};
-use quire_backup::{self as backup, BackupReader, Header, Place, archive};
+use quire_backup::{self as backup, BackupReader, Header, Place, listing};
 use quire_base::DatabaseName;
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Schedule, ScheduleStatus, Value};
@@ -250,7 +250,7 @@ impl Copier<'_> {
         let Copier { args, client, place, is_file, to, cluster, given_name } = self;
         // The node ends a copy that is not read. So the place is read before the copy begins.
         let earlier = match args.keep {
-            Some(_) => archive::survey(place, &DatabaseName::new(name)?).await?,
+            Some(_) => listing::survey(place, &DatabaseName::new(name)?).await?,
             None => Vec::new(),
         };
         let (mut dump, digest) = client.backup(name).await.map_err(|error| match error {
@@ -294,7 +294,7 @@ impl Copier<'_> {
             });
         let (file, bytes) = match is_file {
             true => (place.clone(), backup::write_to(place, &header, Box::pin(pieces), to).await?),
-            false => archive::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?,
+            false => listing::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?,
         };
         drop(progress);
         say(format_args!("{file}: {}", describe(&header, bytes)));
@@ -333,17 +333,17 @@ fn time(at: SystemTime) -> Value {
 async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
     let (archive, mut rows) = (Place::parse(archive).await?, Vec::new());
     let mut unread = None;
-    for name in archive::databases(&archive).await? {
-        let row = |backup: archive::Backup| -> Vec<Value> {
+    for name in listing::databases(&archive).await? {
+        let row = |backup: listing::Backup| -> Vec<Value> {
             let [version, bytes] = [backup.version, backup.bytes].map(|it| it.cast_signed().into());
             let file = backup.file.to_string().into();
             vec![name.as_str().into(), time(backup.taken), version, bytes, file]
         };
         if !with_clusters {
-            rows.extend(archive::backups(&archive, &name).await?.into_iter().map(row));
+            rows.extend(listing::backups(&archive, &name).await?.into_iter().map(row));
             continue;
         }
-        for archive::Found { backup, header } in archive::survey(&archive, &name).await? {
+        for listing::Found { backup, header } in listing::survey(&archive, &name).await? {
             let cluster = header.as_ref().map_or(Value::Null, |it| it.cluster_or_unnamed().into());
             rows.push([row(backup), vec![cluster]].concat());
             unread = unread.or(header.err());

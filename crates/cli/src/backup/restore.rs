@@ -16,7 +16,7 @@ use bytes::Bytes;
 use clap::Args;
 
 use quire_backup::history::{Survey, show_time};
-use quire_backup::{BackupReader, Header, Place, archive};
+use quire_backup::{BackupReader, Header, Place, listing};
 use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
 
@@ -328,7 +328,7 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     let source = Place::parse(source).await?;
     let mut found = Vec::new();
     let mut unlisted = Failures::default();
-    for name in archive::databases(&source).await? {
+    for name in listing::databases(&source).await? {
         match Candidates::find(&source, name.clone()).await {
             Ok(candidates) => found.extend(candidates),
             Err(error) => unlisted.add(name, format!("{error:#}")),

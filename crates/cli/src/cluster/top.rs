@@ -1,9 +1,9 @@
 //! `quire top`: members, rates, lags and slow statements, live in the terminal.
 //!
 //! It shows what each member's `/cluster`, `/metrics` and `/slow` say. A rate is the difference
-//! between two looks.
+//! between two samples.
 //!
-//! *Invariant*: it only reads. A member that does not answer delays a look by one timeout at most.
+//! *Invariant*: it only reads. A member that does not answer delays a sample by one timeout at most.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Read, Write as _};
@@ -45,7 +45,7 @@ const CLEAR: &str = "\x1b[H\x1b[2J";
 pub struct TopArgs {
     #[command(flatten)]
     server: ServerArgs,
-    /// Time between two looks
+    /// Time between two samples
     #[arg(long, value_name = "TIME", value_parser = parse_timeout, default_value = "1s")]
     every: Duration,
     /// Print one picture and end; this is the default without a terminal
@@ -54,7 +54,7 @@ pub struct TopArgs {
 }
 
 /// What one member has said.
-struct Look {
+struct Sample {
     at: Instant,
     cluster: Json,
     /// Values by series, as in `quire_is_leader`.
@@ -116,12 +116,12 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         ..Options::default()
     })?;
     let mut members = members_of(&api.get("/cluster").await?);
-    let mut before = look_at_all(&members).await;
+    let mut before = sample_all(&members).await;
     loop {
         tokio::time::sleep(args.every).await;
         // The first addresses may be gone by now.
         api.addresses = members.iter().map(|member| text(&member["address"]).to_owned()).collect();
-        let (now, projections) = tokio::join!(look_at_all(&members), projections(&api, &client));
+        let (now, projections) = tokio::join!(sample_all(&members), projections(&api, &client));
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
         output.width = width();
@@ -138,7 +138,7 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         if !is_live {
             return Ok(());
         }
-        members = newest(&now).map_or(members, |look| members_of(&look.cluster));
+        members = newest(&now).map_or(members, |sample| members_of(&sample.cluster));
         before = now;
     }
 }
@@ -154,15 +154,15 @@ fn members_of(cluster: &Json) -> Vec<Json> {
     cluster["members"].as_array().cloned().unwrap_or_default()
 }
 
-/// Returns the look of the leader, or else of the member with the highest term.
-fn newest(looks: &BTreeMap<u64, Look>) -> Option<&Look> {
-    looks
+/// Returns the sample of the leader, or else of the member with the highest term.
+fn newest(samples: &BTreeMap<u64, Sample>) -> Option<&Sample> {
+    samples
         .values()
         .max_by_key(|it| (it.cluster["term"].as_u64(), it.cluster["leader"] == it.cluster["node"]))
 }
 
-async fn look_at_all(members: &[Json]) -> BTreeMap<u64, Look> {
-    let look = async |member: &Json| {
+async fn sample_all(members: &[Json]) -> BTreeMap<u64, Sample> {
+    let sample = async |member: &Json| {
         let api = Api { addresses: vec![text(&member["address"]).to_owned()], timeout: ANSWER_MAX };
         let metrics = api.send(Method::GET, "/metrics", String::new());
         let (cluster, metrics, slow) = tokio::join!(api.get("/cluster"), metrics, api.get("/slow"));
@@ -171,18 +171,18 @@ async fn look_at_all(members: &[Json]) -> BTreeMap<u64, Look> {
         };
         let metrics = String::from_utf8_lossy(&metrics.ok()?).lines().filter_map(sample).collect();
         // Only an admin sees the slow statements.
-        let look = Look {
+        let sample = Sample {
             at: Instant::now(),
             cluster: cluster.ok()?,
             metrics,
             slow: slow.unwrap_or_default(),
         };
-        Some((member["id"].as_u64()?, look))
+        Some((member["id"].as_u64()?, sample))
     };
-    join_all(members.iter().map(look)).await.into_iter().flatten().collect()
+    join_all(members.iter().map(sample)).await.into_iter().flatten().collect()
 }
 
-impl Look {
+impl Sample {
     /// Adds the series of a metric that have `label`.
     fn sum(&self, name: &str, label: &str) -> f64 {
         let is_wanted =
@@ -190,17 +190,17 @@ impl Look {
         self.metrics.iter().filter(|(series, _)| is_wanted(series)).map(|(_, value)| value).sum()
     }
 
-    fn grown(&self, before: Option<&Look>, name: &str, label: &str) -> f64 {
+    fn grown(&self, before: Option<&Sample>, name: &str, label: &str) -> f64 {
         before.map_or(0.0, |it| (self.sum(name, label) - it.sum(name, label)).max(0.0))
     }
 
-    fn rate(&self, before: Option<&Look>, name: &str, label: &str) -> f64 {
+    fn rate(&self, before: Option<&Sample>, name: &str, label: &str) -> f64 {
         let seconds = before.map_or(1.0, |before| (self.at - before.at).as_secs_f64());
         self.grown(before, name, label) / seconds
     }
 
     /// Returns the cells from "reads/s" to "memory".
-    fn figures(&self, before: Option<&Look>) -> [String; 6] {
+    fn figures(&self, before: Option<&Sample>) -> [String; 6] {
         let grown = |name, label| self.grown(before, name, label);
         let rate = |kind| {
             format!("{:.0}", self.rate(before, "quire_statement_duration_seconds_count", kind))
@@ -221,10 +221,10 @@ impl Look {
 fn draw_members(
     output: &mut Output<'_>,
     members: &[Json],
-    before: &BTreeMap<u64, Look>,
-    now: &BTreeMap<u64, Look>,
+    before: &BTreeMap<u64, Sample>,
+    now: &BTreeMap<u64, Sample>,
 ) -> Result<()> {
-    let seen = newest(now).map_or(&Json::Null, |look| &look.cluster);
+    let seen = newest(now).map_or(&Json::Null, |sample| &sample.cluster);
     let leader = seen["leader"].as_u64();
     output.line(&match leader {
         Some(id) => format!("leader: node {id}, term {}", seen["term"]),
@@ -235,16 +235,16 @@ fn draw_members(
         let id = member["id"].as_u64().unwrap_or_default();
         let role = if leader == Some(id) { "leader" } else { text(&member["role"]) };
         let lag = lags.iter().find(|it| it["id"] == id).and_then(|it| it["lag_entries"].as_u64());
-        let look = now.get(&id);
-        let state =
-            look.map_or("does not answer", |look| look.cluster["trouble"].as_str().unwrap_or("ok"));
+        let sample = now.get(&id);
+        let state = sample
+            .map_or("does not answer", |sample| sample.cluster["trouble"].as_str().unwrap_or("ok"));
         let names = [
             id.to_string(),
             text(&member["address"]).into(),
             role.into(),
             lag.map(|it| it.to_string()).unwrap_or_default(),
         ];
-        let figures = look.map(|look| look.figures(before.get(&id))).unwrap_or_default();
+        let figures = sample.map(|sample| sample.figures(before.get(&id))).unwrap_or_default();
         names.into_iter().chain(figures).chain([state.to_owned()]).map(Value::from).collect()
     };
     let columns = "node,address,role,lag,reads/s,writes/s,commit ms,sessions,in tx,memory,state";
@@ -263,10 +263,10 @@ fn draw_members(
 /// Adds a line if transactions were replayed or refused.
 fn draw_replays(
     output: &mut Output<'_>,
-    before: &BTreeMap<u64, Look>,
-    now: &BTreeMap<u64, Look>,
+    before: &BTreeMap<u64, Sample>,
+    now: &BTreeMap<u64, Sample>,
 ) -> Result<()> {
-    let rate = |name| now.iter().map(|(id, look)| look.rate(before.get(id), name, "")).sum();
+    let rate = |name| now.iter().map(|(id, sample)| sample.rate(before.get(id), name, "")).sum();
     match [rate("quire_replays_total"), rate("quire_conflicts_total")] {
         [0.0_f64, 0.0] => Ok(()),
         [replays, conflicts] => output
@@ -279,7 +279,7 @@ fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
     columns.iter().filter_map(|at| row.get(*at).cloned()).collect()
 }
 
-fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Look>) -> Result<()> {
+fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Sample>) -> Result<()> {
     let mut all: Vec<&Json> =
         now.values().filter_map(|it| it.slow["statements"].as_array()).flatten().collect();
     all.sort_by_key(|it| std::cmp::Reverse(it["at"].as_u64()));
@@ -325,13 +325,13 @@ mod tests {
     fn picture(width: Option<u16>) -> String {
         let member = |id| json!({ "id": id, "address": "192.168.100.101:9001", "role": "voter" });
         let long = "a very long text ".repeat(9);
-        let look = Look {
+        let sample = Sample {
             at: Instant::now(),
             cluster: json!({ "leader": 1, "term": 2, "trouble": long }),
             metrics: [("quire_memory_bytes{used}".to_owned(), 123.0 * 1024.0)].into(),
             slow: json!({ "statements": [{ "database": "shop", "statement": long }] }),
         };
-        let now = BTreeMap::from([(1, look)]);
+        let now = BTreeMap::from([(1, sample)]);
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
         output.width = width;
@@ -353,16 +353,16 @@ mod tests {
     #[test]
     fn replays_and_conflicts_are_rates() {
         let start = Instant::now();
-        let look = |seconds, replays: f64, conflicts: f64| {
+        let sample = |seconds, replays: f64, conflicts: f64| {
             let metrics = [("quire_replays_total", replays), ("quire_conflicts_total", conflicts)];
             let metrics = metrics.map(|(name, value)| (name.to_owned(), value)).into();
             let at = start + Duration::from_secs(seconds);
-            BTreeMap::from([(1, Look { at, cluster: Json::Null, metrics, slow: Json::Null })])
+            BTreeMap::from([(1, Sample { at, cluster: Json::Null, metrics, slow: Json::Null })])
         };
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
-        draw_replays(&mut output, &look(0, 5.0, 1.0), &look(2, 5.0, 1.0)).unwrap();
-        draw_replays(&mut output, &look(0, 5.0, 1.0), &look(2, 205.0, 7.0)).unwrap();
+        draw_replays(&mut output, &sample(0, 5.0, 1.0), &sample(2, 5.0, 1.0)).unwrap();
+        draw_replays(&mut output, &sample(0, 5.0, 1.0), &sample(2, 205.0, 7.0)).unwrap();
         drop(output);
         assert_eq!(picture, b"transactions: 100 replays/s, 3 conflicts/s\n");
     }

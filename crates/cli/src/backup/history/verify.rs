@@ -14,7 +14,7 @@ use serde_json::Value as Json;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
 use quire_backup::history::{self, Line, SpanEnd, Survey, show_time};
-use quire_backup::{BackupReader, Place, archive};
+use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName};
 
 use crate::api::{Api, text};
@@ -174,8 +174,8 @@ impl Check<'_> {
 
     /// Reads the plain backups that share the place.
     async fn backups(&mut self, place: &Place) -> Result<()> {
-        for database in archive::databases(place).await? {
-            for backup in archive::backups(place, &database).await? {
+        for database in listing::databases(place).await? {
+            for backup in listing::backups(place, &database).await? {
                 let read = async {
                     BackupReader::open_with(&backup.file, self.keys).await?.verify().await
                 };

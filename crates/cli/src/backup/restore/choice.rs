@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, bail, ensure};
 use bytesize::ByteSize;
 
-use quire_backup::archive::{self, Found};
 use quire_backup::history::Unclear;
+use quire_backup::listing::{self, Found};
 use quire_backup::owner::{UNNAMED, newest_by_cluster};
 use quire_backup::{Header, Place};
 use quire_base::DatabaseName;
@@ -45,7 +45,7 @@ pub(super) struct Asked<'a> {
 pub(super) struct Candidates {
     name: DatabaseName,
     /// Ordered by their times.
-    all: Vec<(archive::Backup, Header)>,
+    all: Vec<(listing::Backup, Header)>,
     /// Position of each cluster's last backup in `all`.
     by_cluster: BTreeMap<String, usize>,
     /// Time and error of the newest backup with an unreadable header. It may be of any cluster.
@@ -62,7 +62,7 @@ impl Candidates {
     pub(super) async fn find(archive: &Place, name: DatabaseName) -> Result<Option<Candidates>> {
         let mut all = Vec::new();
         let mut unread = None;
-        for Found { backup, header } in archive::survey(archive, &name).await? {
+        for Found { backup, header } in listing::survey(archive, &name).await? {
             match header {
                 Ok(header) => all.push((backup, header)),
                 Err(error) => unread = Some((backup.taken, error)),
@@ -87,7 +87,7 @@ impl Candidates {
         }
         let Some(at) = at else { return Ok(None) };
 
-        let (archive::Backup { file, taken, .. }, header) = &self.all[at];
+        let (listing::Backup { file, taken, .. }, header) = &self.all[at];
         let is_past = *taken <= SystemTime::now() + CLOCKS_APART_MAX;
         ensure!(is_past, "{file} has a date in the future, so it may not be the newest: {ADVICE}");
         let (of, name) = (&header.database, &self.name);
@@ -109,7 +109,7 @@ impl Candidates {
             let Some((other, own)) = order(header).zip(order(last)) else { return false };
             other > own || (other == own && header.digest != last.digest)
         };
-        let both = |(other, header): &(archive::Backup, Header)| {
+        let both = |(other, header): &(listing::Backup, Header)| {
             let (own, last) = (&backup.file, describe(last));
             format!("{own} ({last}) or {} ({})", other.file, describe(header))
         };

@@ -22,23 +22,23 @@ const KEPT_MAX: usize = 8;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// The thread ends at its first failure after the sender is dropped.
-type Kept = (Vacant, Sender<()>, JoinHandle<()>);
+type Kept = (ParkedListener, Sender<()>, JoinHandle<()>);
 
 /// The oldest is the first.
 static KEPT: Mutex<VecDeque<Kept>> = Mutex::new(VecDeque::new());
 
-pub(crate) struct Vacant {
+pub(crate) struct ParkedListener {
     address: String,
     listener: UnixListener,
 }
 
-impl Vacant {
-    pub(crate) fn of(bound: &Bound, address: &str) -> Option<Vacant> {
+impl ParkedListener {
+    pub(crate) fn of(bound: &Bound, address: &str) -> Option<ParkedListener> {
         let is_chosen =
             |name: &&str| name.len() == 5 && name.bytes().all(|it| it.is_ascii_hexdigit());
         address.strip_prefix('@').filter(is_chosen)?;
         let Bound::Abstract(listener) = bound else { return None };
-        Some(Vacant { address: address.to_owned(), listener: listener.try_clone().ok()? })
+        Some(ParkedListener { address: address.to_owned(), listener: listener.try_clone().ok()? })
     }
 
     /// The node must have ended. Returns `None` if the socket is closed instead.
@@ -64,13 +64,13 @@ impl Vacant {
 /// Lets this process bind `address` again.
 pub(crate) fn free(address: &str) {
     let mut kept = KEPT.lock();
-    let at = kept.iter().position(|(vacant, ..)| vacant.address == address);
+    let at = kept.iter().position(|(parked, ..)| parked.address == address);
     at.and_then(|at| kept.remove(at)).map(end);
 }
 
-fn end((vacant, goes_on, thread): Kept) -> Option<()> {
+fn end((parked, goes_on, thread): Kept) -> Option<()> {
     drop(goes_on);
     // This fails the thread's `accept`.
-    rustix::net::shutdown(&vacant.listener, rustix::net::Shutdown::Both).ok()?;
+    rustix::net::shutdown(&parked.listener, rustix::net::Shutdown::Both).ok()?;
     thread.join().ok()
 }

@@ -89,8 +89,8 @@ impl Connection {
     }
 
     /// While `doubts` is true, a statement fails if it fires an action of a foreign key.
-    pub(crate) fn doubt_keys(&self, doubts: bool) {
-        self.doubts_keys.set(doubts);
+    pub(crate) fn set_foreign_keys_uncertain(&self, doubts: bool) {
+        self.foreign_keys_uncertain.set(doubts);
     }
 
     /// Runs `step`, which steps the writing statement `sql`. While the keys are in doubt, undoes
@@ -104,7 +104,7 @@ impl Connection {
         sql: &str,
         step: impl FnOnce() -> Result<Ran, SqlError>,
     ) -> Result<Ran, SqlError> {
-        if !self.doubts_keys.get() || !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
+        if !self.foreign_keys_uncertain.get() || !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
             return step();
         }
         let mut counters = self.counters();

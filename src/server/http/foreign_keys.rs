@@ -10,7 +10,7 @@
 use crate::member::Failure;
 use crate::member::keys_off::{self, Doubt, KeysOff};
 use crate::server::client::Client;
-use crate::sqlite::connection::keys::dropped_table;
+use crate::sqlite::connection::foreign_keys::dropped_table;
 use crate::sqlite::pragma;
 use quire_base::DatabaseId;
 use quire_base::sql::{self, Control, Verb};

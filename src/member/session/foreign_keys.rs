@@ -31,7 +31,7 @@ pub(super) struct SessionKeys {
 
 impl Session {
     /// While `doubts` is true, a statement fails if it fires an action of a foreign key.
-    pub(crate) fn doubt_keys(&mut self, doubts: bool) {
+    pub(crate) fn set_foreign_keys_uncertain(&mut self, doubts: bool) {
         self.keys.are_in_doubt = doubts;
     }
 
