@@ -1,4 +1,4 @@
-"""Records what a release offers and stores, for the tests in tests/processes/releases.rs.
+"""Records what a release offers and stores, for the tests in tests/processes/project/releases.rs.
 
     record.py BUILD SOURCE FOLDER
 

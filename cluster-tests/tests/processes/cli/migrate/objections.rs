@@ -1,0 +1,186 @@
+//! A file does what it does in SQLite and in its own tool, or it is refused.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+
+use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder};
+use crate::backup::backups::warned;
+use crate::cli::import::{CLUSTER, integer, refused, run};
+
+/// Two files had one number. The message advised to skip the up file, and the down file ran.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_twin_of_an_up_file_never_runs_in_its_place() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    for (at, (up, down)) in (0..).zip([
+        ("2_b.sql", "2_b-down.sql"),
+        ("2_b_forward.sql", "2_b_backward.sql"),
+        ("2_up.sql", "2_dn.sql"),
+    ]) {
+        let name = &format!("m_twin{at}");
+        let dir = &folder(cluster, name, &[("1_a.sql", FIRST), (up, SECOND), (down, DOWN)])?;
+        let skipping = cluster.quire(&["migrate", name, dir, "--skip", up])?;
+        refused(&skipping, "its name is that of a down file")?;
+        refused(&skipping, &format!("the database {name} was created"))?;
+        warned(&cluster.quire(&["migrate", name, dir])?, &format!("not run: {down}"))?;
+        refused(&cluster.quire(&["migrate", name, dir, "--skip", up])?, "but is left out now")?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    }
+
+    let files = [("1_a.sql", FIRST), ("2_make.sql", SECOND), ("2_clear.sql", DOWN)];
+    let dir = &folder(cluster, "m_twins", &files)?;
+    refused(&cluster.quire(&["migrate", "m_twins", dir])?, "leave that one out with --skip")
+}
+
+/// A later name ended in "up", so an applied file looked like a down file, and stopped all runs.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_applied_file_is_not_judged_again() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_round_down");
+    let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_round_down.sql", SECOND)])?;
+    run(cluster, &["migrate", name, dir])?;
+    fs::write(format!("{dir}/9_clean_up.sql"), THIRD)?;
+    run(cluster, &["migrate", name, dir])?;
+
+    let new = "m_round_down_new";
+    refused(&cluster.quire(&["migrate", new, dir])?, "write `2_round_down.sql none`")?;
+    fs::write(format!("{dir}/down-sections"), "2_round_down.sql none")?;
+    run(cluster, &["migrate", new, dir])?;
+    for name in [name, new] {
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
+    Ok(())
+}
+
+/// Each of these files was applied, and stored NULL or ran SQL that its tool would not run.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_objections");
+    let liquibase = format!("--liquibase formatted sql\n--changeset a:2 context:test\n{DOWN}");
+    let journal = r#"{"entries": [{"when": 1, "tag": "V1__a"}]}"#;
+    let second = "V2__b.sql";
+    for (sql, beside, words) in [
+        ("UPDATE t SET n = :owner", None, "the parameter :owner would be NULL"),
+        ("UPDATE t SET n = $owner", None, "the parameter $owner would be NULL"),
+        ("UPDATE t SET n = #owner", None, "the parameter # would be NULL"),
+        ("UPDATE t SET n = ? RETURNING n", None, "the parameter ? would be NULL"),
+        ("-- +goose ENVSUB ON\nUPDATE t SET n = '$N'", None, "the placeholder $N has no value"),
+        (&liquibase, None, "condition of Liquibase"),
+        (DOWN, Some(("V2__b.sql.conf", "shouldExecute=false")), "pass --skip V2__b.sql;"),
+        (DOWN, Some(("meta/_journal.json", journal)), "pass --skip V2__b.sql;"),
+    ] {
+        let mut files = vec![("V1__a.sql", FIRST), (second, sql)];
+        files.extend(beside);
+        let dir = &folder(cluster, name, &files)?;
+        refused(&cluster.quire(&["migrate", name, dir, "--skip", "*.conf"])?, words)?;
+        run(cluster, &["migrate", name, dir, "--skip", second])?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 1);
+    }
+
+    let settings = ("V2__b.sql.conf", "executeInTransaction = false");
+    let dir = &folder(cluster, name, &[("V1__a.sql", FIRST), (second, SECOND), settings])?;
+    run(cluster, &["migrate", name, dir])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    Ok(())
+}
+
+/// goose keeps the text after `ENVSUB OFF`, and Flyway repeats a file for a new value.
+#[tokio::test(flavor = "multi_thread")]
+async fn placeholders_are_filled_as_their_tools_do() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_values");
+    let goose = "-- +goose Up\nCREATE TABLE t(n, text); INSERT INTO t VALUES (0, '${V}');
+        -- +goose ENVSUB ON\nUPDATE t SET text = text || ' ${V} $V $.a ';
+        -- +goose ENVSUB OFF\nUPDATE t SET text = text || '${V}';";
+    let repeatable = ("R__rate.sql", "UPDATE t SET n = n * 10 + '${V}'");
+    let dir = &folder(cluster, name, &[("1.sql", goose), repeatable])?;
+    for value in ["V=5", "V=5", "V=6"] {
+        run(cluster, &["migrate", name, dir, "--placeholder", value])?;
+    }
+    refused(&cluster.quire(&["migrate", name, dir])?, "pass --placeholder 'V=VALUE'")?;
+    let query = "SELECT n FROM t WHERE text = '${V} 5 5 $.a ${V}'";
+    assert_eq!(integer(cluster, name, query).await?, 56);
+    Ok(())
+}
+
+/// Two files used a temporary table of one name. The second also saw the rows of the first, but
+/// only when both ran together.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_temporary_table_ends_with_its_file() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_temporary");
+    let adds = |digit: u8| {
+        format!(
+            "CREATE TEMP TABLE IF NOT EXISTS ids(id INTEGER PRIMARY KEY AUTOINCREMENT);
+             CREATE VIRTUAL TABLE temp.words USING fts5(word); INSERT INTO ids VALUES ({digit});
+             UPDATE t SET n = n * 10 + (SELECT sum(id) FROM ids);
+             CREATE TEMP TRIGGER stop BEFORE UPDATE ON t BEGIN SELECT RAISE(IGNORE); END;"
+        )
+    };
+    let files = [("1.sql", FIRST), ("2.sql", &adds(2)), ("3.sql", &adds(3))];
+    let dir = &folder(cluster, name, &files)?;
+    run(cluster, &["migrate", name, dir])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+
+    fs::write(format!("{dir}/4.sql"), "CREATE TEMP TABLE shared AS SELECT 4 AS id")?;
+    fs::write(format!("{dir}/5.sql"), "UPDATE t SET n = n * 10 + (SELECT id FROM shared)")?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "add the line `4.sql`")?;
+    fs::write(format!("{dir}/run-as-written"), "4.sql")?;
+    run(cluster, &["migrate", name, dir])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 1234);
+    Ok(())
+}
+
+/// March ran before the 15th of February, without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn dates_that_end_with_the_year_do_not_run_out_of_order() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_year_last");
+    for names in [
+        "01-02-2024_a.sql 15-02-2024_b.sql 03-03-2024_c.sql",
+        "01022024_a.sql 15022024_b.sql 03032024_c.sql",
+        "02_01_2024_a.sql 12_15_2024_b.sql 03_03_2025_c.sql",
+    ] {
+        let files: Vec<_> = names.split(' ').zip([FIRST, SECOND, THIRD]).collect();
+        let dir = &folder(cluster, name, &files)?;
+        refused(&cluster.quire(&["migrate", name, dir])?, "has a date that ends with the year")?;
+        run(cluster, &["migrate", name, dir, "--numeric-order", "--dry-run"])?;
+    }
+
+    let dir = &folder(cluster, name, &[("01-15-2024.sql", FIRST), ("02-01-2024.sql", SECOND)])?;
+    ensure!(cluster.quire(&["migrate", name, dir])?.stderr.is_empty());
+    assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    Ok(())
+}
+
+/// The file seemed to save the child rows, so the rebuild fired the cascade, and rows were lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let family = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1);
+        CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p ON DELETE CASCADE, k);
+        INSERT INTO c VALUES (1, 1, 'read'); CREATE TABLE g(c); INSERT INTO g VALUES (1);";
+    let grandchild = family.replace("g(c)", "g(c REFERENCES c ON DELETE CASCADE)");
+    let trigger = format!("{family} CREATE TRIGGER r AFTER DELETE ON c BEGIN DELETE FROM g; END");
+    let again = "INSERT OR IGNORE INTO c SELECT * FROM s";
+    let prunes = format!("DELETE FROM g WHERE c NOT IN (SELECT id FROM c); {again}");
+    let derived = "INSERT INTO c(p, k) SELECT p, 'write' FROM s";
+
+    for (at, (first, insert, words)) in (0..).zip([
+        (&*grandchild, again, "deletes or changes the rows of g"),
+        (&trigger, again, "fires its triggers"),
+        (family, derived, "does not put them back"),
+        (family, &prunes, "uses before it puts them back"),
+    ]) {
+        let name = &format!("m_refill{at}");
+        let rebuild = format!(
+            "CREATE TEMP TABLE s AS SELECT * FROM c; CREATE TABLE q(id INTEGER PRIMARY KEY);
+             INSERT INTO q SELECT * FROM p; DROP TABLE p; ALTER TABLE q RENAME TO p; {insert}"
+        );
+        let dir = &folder(cluster, name, &[("1.sql", first), ("2.sql", &rebuild)])?;
+        let output = cluster.quire(&["migrate", name, dir])?;
+        refused(&output, words)?;
+        refused(&output, "pass --no-foreign-keys")?;
+
+        run(cluster, &["migrate", name, dir, "--no-foreign-keys"])?;
+        let kept = "SELECT count(*) FROM g JOIN c ON c = id WHERE k = 'read'";
+        assert_eq!(integer(cluster, name, kept).await?, 1);
+    }
+    Ok(())
+}

@@ -1,0 +1,9 @@
+//! The life of a node: its start, its upgrades, its recovery, and what its operator is told.
+
+pub mod copies;
+pub mod drills;
+pub mod image;
+pub mod operating;
+pub mod recover;
+pub mod start;
+pub mod upgrade;

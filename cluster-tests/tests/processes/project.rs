@@ -1,0 +1,7 @@
+//! The promises of releases, the manual, and the tools of these tests.
+
+pub mod documented;
+pub mod harness;
+pub mod planted;
+pub mod relay;
+pub mod releases;
