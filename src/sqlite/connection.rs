@@ -11,12 +11,11 @@
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::time::Duration;
 
-use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
-use rusqlite::{OpenFlags, TransactionState, ffi};
+use rusqlite::{TransactionState, ffi};
 
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
@@ -24,8 +23,9 @@ use quire_base::threads::note_blocking;
 use quire_base::{Permission, limits};
 use quire_client::wire::code::INTERRUPTED;
 use quire_client::wire::{Value, ValueRef};
-use quire_store::pages::{PagesError, Store};
+use quire_store::pages::PagesError;
 
+mod answer_hash;
 mod batch;
 mod changes;
 mod counters;
@@ -37,26 +37,29 @@ mod imported;
 mod migration;
 mod numbering;
 mod once;
+mod open;
 mod order;
 mod ran;
 mod replay;
 mod rows;
+mod schema;
 mod targets;
 mod transcript;
 mod whole;
+mod writes;
 
 use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
-use super::inputs::{self, Inputs};
+use super::inputs::Inputs;
 use super::link::{Link, Published, Seen, View};
 use super::query::{OpenQuery, Prepared, Statement, StatementCache};
 use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
 use super::temp::TempSpace;
-use super::{functions, pragma, tokens, vfs};
+use super::{pragma, tokens, vfs};
 use changes::Recorder;
 use counters::SeededCounters;
 use error::{rewound, timed_out, with_cause};
-use rows::{RefusalNotingSink, step_all, step_rows, tell_columns};
+use rows::{RefusalNotingSink, step_all, tell_columns};
 use targets::Numbering;
 use transcript::Transcript;
 
@@ -69,16 +72,6 @@ pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
 pub(crate) use replay::{Company, Replayed};
 pub use rows::{Column, Columns, Delivery, RowSink};
-
-/// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
-/// statements have a separate cache.
-const OWN_STATEMENTS_MAX: usize = 24;
-
-/// Bytes of the longest statement that is accepted.
-const SQL_BYTES_MAX: i32 = 16 << 20;
-
-/// Makes SQLite load the schema again before the next statement. Reads nothing itself.
-const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Described {
@@ -151,86 +144,6 @@ struct QueryProgress {
 }
 
 impl Connection {
-    pub fn open(store: Arc<Store>, options: &ConnectionOptions) -> Result<Connection, SqlError> {
-        if !vfs::ensure_registered() {
-            return Err(SqlError::new(ffi::SQLITE_ERROR, "the virtual file system is missing"));
-        }
-        let link = Link::new(store, options.view, options.transaction_bytes_max);
-        // `PRAGMA database_list` shows this name.
-        let name = format!("{}.db", link.store().name());
-        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
-            | OpenFlags::SQLITE_OPEN_CREATE
-            | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let heap = Heap::new();
-        options.space.enter();
-        heap.enter();
-        let open = || rusqlite::Connection::open_with_flags_and_vfs(&name, flags, vfs::VFS_NAME);
-        let opened = vfs::with_link(link.clone(), open);
-        // SQLite reads the file's header while it opens, so an error may come from the store.
-        let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
-        let mut connection = Connection {
-            raw,
-            recorder: Recorder::default(),
-            numbering: Numbering::default(),
-            transcript: RefCell::default(),
-            heap,
-            idle: None,
-            statements: RefCell::default(),
-            link,
-            guard: Guard::new(options.shared),
-            space: options.space.clone(),
-            stop: Stop::new(options.time_limit.clone()),
-            requests: options.requests.clone(),
-            counters: Arc::default(),
-            schema_version: AtomicI64::new(-1),
-            fail_in_schema: Cell::new(None),
-            zeroes_freed: Cell::new(false),
-            foreign_keys_uncertain: Cell::new(false),
-            query: RefCell::default(),
-            ran: Cell::new(None),
-            refuses_commit: Arc::default(),
-        };
-        let configured = connection.configure(options);
-        configured.map_err(|error| with_cause(&connection.link, error))?;
-        Ok(connection)
-    }
-
-    fn configure(&mut self, options: &ConnectionOptions) -> Result<(), SqlError> {
-        let raw = &mut self.raw;
-        let page_size = self.link.page_size();
-        raw.execute_batch(&format!(
-            "PRAGMA page_size = {page_size}; PRAGMA journal_mode = DELETE; \
-             PRAGMA synchronous = OFF; PRAGMA foreign_keys = ON; PRAGMA cell_size_check = ON; \
-             PRAGMA cache_size = -{};",
-            options.cache_kib
-        ))?;
-        raw.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
-        // Views and triggers need this for MATCH, `bm25` and the like. The guard judges their
-        // actions as it judges those of any statement.
-        raw.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, true)?;
-        raw.set_limit(Limit::SQLITE_LIMIT_SQL_LENGTH, SQL_BYTES_MAX)?;
-        functions::register(raw)?;
-        raw.set_prepared_statement_cache_capacity(OWN_STATEMENTS_MAX);
-        let guard = self.guard.clone();
-        raw.authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
-            guard.authorize(&context)
-        }))?;
-        let (stop, link) = (self.stop.clone(), self.link.clone());
-        // The progress handler stops a statement by returning true. SQLite also calls it after a
-        // commit. It must return false then, or a committed statement is reported as interrupted.
-        let is_due = move || !link.has_committed() && (stop.is_due() || link.is_ended());
-        raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
-        let refuses = self.refuses_commit.clone();
-        raw.commit_hook(Some(move || refuses.load(Ordering::Relaxed)))?;
-        if options.view == View::Head {
-            inputs::register(raw)?;
-        }
-        if !options.shared {
-            self.override_counters()?;
-        }
-        Ok(())
-    }
-
     /// From now on, charges this connection for the memory and temporary files that SQLite uses on
     /// the current thread.
     #[inline]
@@ -366,45 +279,6 @@ impl Connection {
         }
         self.follow_recording(sql)?;
         self.judge_text(sql)
-    }
-
-    /// Loads the schema again if another connection has changed it. SQLite itself notices a change
-    /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
-    /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
-    fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
-        if self.link.knows_schema() || sql::control(sql).is_some() {
-            return Ok(());
-        }
-        self.recorder.note_other_writer();
-        // The first read of a transaction selects its snapshot, and `PRAGMA schema_version` is a
-        // read. So until the client's transaction has read, the schema version is taken directly
-        // from the store.
-        let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
-        let version = match reads_nothing.then(|| self.link.newest_schema()) {
-            Some(Ok(version)) => version,
-            _ => {
-                let ask = "PRAGMA schema_version";
-                let asked = || self.raw.prepare_cached(ask)?.query_row([], |row| row.get(0));
-                self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
-            }
-        };
-        if self.schema_version.swap(version, Ordering::Relaxed) != version {
-            self.raw.flush_prepared_statement_cache();
-            self.statements.borrow_mut().clear();
-            self.recorder.forget_tables();
-            self.numbering.forget_tables();
-            self.internally(FORGET_SCHEMA)?;
-        }
-        if reads_nothing {
-            return Ok(());
-        }
-        self.link.note_schema();
-        Ok(())
-    }
-
-    fn read_schema_version(&self) -> Result<i64, SqlError> {
-        let ask = "/* quire */ PRAGMA main.schema_version";
-        self.run_own_statement(ask, |it| it.query_row([], |row| row.get(0)))
     }
 
     /// Refuses a statement if its text alone breaks a rule. Returns the text to prepare.
@@ -641,50 +515,6 @@ impl Connection {
         })
     }
 
-    fn step_writing(
-        &self,
-        sql: &str,
-        statement: &mut Statement,
-        sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        let before = self.raw.total_changes();
-        let returning = statement.column_count() > 0;
-        let mut changes = None;
-        let stepped = if returning {
-            self.step_returning(statement, sink, &mut changes)
-        } else {
-            self.unless_committed(step_all(statement, sink))
-        };
-        let interrupted =
-            |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT && !self.is_autocommit();
-        if stepped.as_ref().is_err_and(interrupted) {
-            // SQLite usually rolls back the transaction when a write is interrupted. It does not if
-            // the interrupt comes after the statement's last step, so the rollback is done here.
-            self.roll_back();
-        }
-        if stepped.is_err() && Verb::of(sql) == Verb::Alter {
-            // SQLite has undone the failed ALTER in the database, but not in its cached schema.
-            self.internally(FORGET_SCHEMA)?;
-        }
-        if Verb::of(sql).counts_changes() {
-            self.counters.counted.store(true, Ordering::Relaxed);
-        }
-        if let Some(changes) = changes.filter(|it| *it != self.raw.changes()) {
-            self.seed(&Counters { changes, ..self.counters() });
-        }
-        let ran = Ran {
-            wrote: true,
-            last_insert_rowid: self.raw.last_insert_rowid(),
-            changes: changes.unwrap_or(self.raw.changes()),
-            total_changes: self.raw.total_changes() - before,
-            ..Ran::default()
-        };
-        // A failed statement changes the counters, too.
-        self.ran.set(Some(ran));
-        let (columns, rows) = stepped?;
-        Ok(Ran { columns, rows, ..ran })
-    }
-
     /// Turns an error after the commit into success. SQLite can run out of memory or temporary
     /// space after the VFS has published the transaction. The error does not undo the commit.
     fn unless_committed<T: Default>(&self, stepped: Result<T, SqlError>) -> Result<T, SqlError> {
@@ -706,68 +536,6 @@ impl Connection {
 
     pub fn is_shared(&self) -> bool {
         self.guard.is_shared()
-    }
-
-    /// Steps a statement that writes and returns rows. Undoes the statement if the sink fails or a
-    /// row is too large. A reset alone would keep the changes. If SQLite itself fails, it
-    /// undoes the statement (except with `OR FAIL`).
-    fn step_returning(
-        &self,
-        statement: &mut Statement,
-        sink: &mut dyn RowSink,
-        changes: &mut Option<u64>,
-    ) -> Result<(usize, u64), SqlError> {
-        if self.is_autocommit() {
-            let stepped = step_rows(statement, sink);
-            // SQLite commits when an unfinished statement is reset. So after an error, the commit
-            // hook must refuse that commit.
-            self.refuses_commit.store(stepped.is_err(), Ordering::Relaxed);
-            statement.reset();
-            self.refuses_commit.store(false, Ordering::Relaxed);
-            return self.unless_committed(stepped);
-        }
-        let mut sink = RefusalNotingSink { sink, refused: false };
-        self.in_savepoint(|| {
-            let stepped = step_all(statement, &mut sink);
-            // At the savepoint's end, FTS5 writes its index, and SQLite counts that instead.
-            *changes = Some(self.raw.changes());
-            let lacks_row = |error: &SqlError| error.undoes() || error.code == ffi::SQLITE_TOOBIG;
-            let undo = sink.refused || stepped.as_ref().is_err_and(lacks_row);
-            (stepped, undo)
-        })
-    }
-
-    /// Runs `work` in a savepoint. If no transaction is open, the savepoint is the transaction.
-    /// `work` returns its result, and a flag that is true if its changes must be undone.
-    fn in_savepoint<T>(
-        &self,
-        work: impl FnOnce() -> (Result<T, SqlError>, bool),
-    ) -> Result<T, SqlError> {
-        let alone = self.raw.is_autocommit();
-        self.internally("SAVEPOINT quire_internal")?;
-        let (done, undo) = work();
-        if self.raw.is_autocommit() {
-            return done;
-        }
-        if undo && alone {
-            // The savepoint is the whole transaction. ROLLBACK TO and RELEASE would commit it, and
-            // create an empty version.
-            self.roll_back();
-            return done;
-        }
-        let undone = match undo {
-            true => self.internally("ROLLBACK TO quire_internal"),
-            false => Ok(()),
-        };
-        // If the savepoint is the whole transaction, RELEASE commits. RELEASE can fail and leave
-        // the savepoint open, so the changes are then undone below.
-        let released = undone.and_then(|()| self.internally("RELEASE quire_internal"));
-        let released = self.unless_committed(released);
-        let undo_all = "ROLLBACK TO quire_internal; RELEASE quire_internal";
-        if released.is_err() && (alone || self.internally(undo_all).is_err()) {
-            self.roll_back();
-        }
-        released.and(done)
     }
 
     /// Runs the node's internal SQL, without the checks that `guard.rs` applies to clients' SQL.

@@ -9,19 +9,15 @@
 
 use rusqlite::ffi;
 
-use quire_base::limits;
-use quire_base::memory::Held;
 use quire_base::planted::{Bug, planted};
-use quire_base::sql::{self, Control};
+use quire_base::sql;
 use quire_store::pages::Snapshot;
 
-use super::super::inputs::{Inputs, ReplayTime};
-use super::super::pragma;
-use super::targets::{Numbered, Standing};
-use super::transcript::{AnswerHash, AnswerHasher, Listener, Step, Transcript, bytes_of, is_stop};
-use super::{
-    Cancel, Connection, Ran, RowSink, STEPS_BETWEEN_CHECKS, SqlError, Surplus, Value, note_blocking,
-};
+use super::super::inputs::ReplayTime;
+use super::answer_hash::{AnswerHasher, Listener, is_stop};
+use super::targets::Standing;
+use super::transcript::{Step, Transcript};
+use super::{Cancel, Connection, SqlError, note_blocking};
 
 const BEGIN: &str = "/* quire */ BEGIN";
 
@@ -59,152 +55,7 @@ impl Replayed {
     }
 }
 
-/// True for a statement that a rollback does not undo, so that a replay must leave it out.
-fn is_lasting(sql: &str) -> bool {
-    sql::leaves_state(sql)
-        || pragma::is_setting(sql)
-        || quire_schema::foreign_keys_switch(sql).is_some()
-}
-
 impl Connection {
-    /// Begins the transcript of a transaction, directly after its BEGIN.
-    pub(crate) fn begin_transcript(&self, is_concurrent: bool, held: Held) {
-        let checks = limits::TRANSCRIPT_STEPS_MAX / u64::from(STEPS_BETWEEN_CHECKS.unsigned_abs());
-        self.link.set_private(is_concurrent);
-        *self.transcript.borrow_mut() = Some(Box::new(Transcript {
-            steps: Vec::new(),
-            is_concurrent,
-            is_closed: false,
-            goes_on: false,
-            snapshot: None,
-            defers_keys: false,
-            counters: self.counters(),
-            checks_max: self.stop.checks() + checks,
-            bytes: 0,
-            held,
-            hearing: None,
-        }));
-    }
-
-    /// Ends the transcript. A transaction with private writes is rolled back.
-    pub(crate) fn end_transcript(&self) {
-        if self.transcript.take().is_some() {
-            if self.link.is_private() && self.is_writing() {
-                self.roll_back();
-            }
-            self.link.set_private(false);
-        }
-    }
-
-    /// Comes before a write. Returns true if it is the first of a plain transaction, which a replay
-    /// may take to head. The write is no part of the transcript, and the caller ends that afterwards.
-    pub(crate) fn close_transcript(&self) -> bool {
-        if self.link.is_private() {
-            return false;
-        }
-        if !self.is_replay_short() {
-            self.end_transcript();
-        }
-        self.transcript.borrow_mut().as_mut().map(|it| it.is_closed = true).is_some()
-    }
-
-    #[inline]
-    pub(crate) fn has_transcript(&self) -> bool {
-        self.transcript.borrow().is_some()
-    }
-
-    /// True when other writers may wait for a replay of the statements so far.
-    pub(crate) fn is_replay_short(&self) -> bool {
-        self.transcript.borrow().as_ref().is_some_and(|it| self.stop.checks() <= it.checks_max)
-    }
-
-    /// Notes that more statements will follow the replay. They may rely on the order of rowids.
-    pub(crate) fn expect_more(&self) {
-        if let Some(transcript) = self.transcript.borrow_mut().as_mut() {
-            transcript.goes_on = true;
-        }
-    }
-
-    /// True for a setting with which a replay would run the earlier statements.
-    pub(crate) fn would_change_replay(&self, sql: &str) -> bool {
-        let has_steps = self.transcript.borrow().as_ref().is_some_and(|it| !it.steps.is_empty());
-        has_steps && is_lasting(sql) && !pragma::is_harmless(sql)
-    }
-
-    /// True when the transcript has room for this statement.
-    pub(crate) fn can_transcribe(&self, sql: &str, params: &[Value]) -> bool {
-        let fits = |it: &Transcript| {
-            it.held.bytes() == it.bytes as u64
-                && it.bytes + bytes_of(sql, params) <= limits::TRANSCRIPT_BYTES_MAX
-        };
-        self.is_replay_short() && self.transcript.borrow().as_deref().is_some_and(fits)
-    }
-
-    /// Adds a statement to the transcript, and takes its claim. Returns false if the statement
-    /// belongs into no transcript. Otherwise it must run through [`Connection::listen`].
-    pub(super) fn transcribe(
-        &self,
-        sql: &str,
-        params: &[Value],
-        surplus: Surplus,
-        numbered: &mut Option<Numbered>,
-    ) -> bool {
-        let mut transcript = self.transcript.borrow_mut();
-        let Some(transcript) = transcript.as_mut() else { return false };
-        let is_outer =
-            matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
-        transcript.hearing =
-            (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(AnswerHasher::default);
-        if transcript.hearing.is_none() {
-            return false;
-        }
-
-        let sql = numbered.as_ref().map_or_else(|| sql.into(), |it| it.sql.clone());
-        let inputs = Inputs::new(numbered.as_ref().map(|it| it.first_rowid));
-        let claim = numbered.as_mut().and_then(|it| it.claim.take());
-        transcript.grow(bytes_of(&sql, params));
-        // A copy, because a parameter may keep the buffer of its whole request alive.
-        let params = params.iter().map(|value| value.as_ref().stored().to_value()).collect();
-        let told = AnswerHash { cut_after: Some(0), ..AnswerHash::default() };
-        transcript.steps.push(Step { sql, params, surplus, inputs, claim, told });
-        true
-    }
-
-    /// Runs the last statement of the transcript, or its next slice. `work` returns `None` if more
-    /// rows follow.
-    pub(super) fn listen(
-        &self,
-        sink: &mut dyn RowSink,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
-    ) -> Result<Option<Ran>, SqlError> {
-        let heard = self.transcript.borrow_mut().take_if(|it| it.hearing.is_some());
-        let Some(mut transcript) = heard else { return work(sink) };
-        let Transcript { steps, hearing: Some(hearing), .. } = &mut *transcript else {
-            return work(sink);
-        };
-        let Some(step) = steps.last_mut() else { return work(sink) };
-        let bytes_before = step.inputs.bytes();
-        let mut listener = Listener { hearing, client: Some(sink), cut_after: None };
-        let ran = step.inputs.supply(|| work(&mut listener));
-        let end = ran.as_ref().map(|ran| ran.map(drop)).transpose();
-        step.told = hearing.told(end, self.ran.get());
-        let more = step.inputs.bytes() - bytes_before;
-        transcript.grow(more);
-        *self.transcript.borrow_mut() = Some(transcript);
-        ran
-    }
-
-    /// Notes that the last statement of the transcript could not begin.
-    pub(super) fn note_refusal(&self, error: SqlError) -> SqlError {
-        if let Some(Transcript { steps, hearing: Some(hearing), .. }) =
-            self.transcript.borrow_mut().as_deref_mut()
-            && let Some(step) = steps.last_mut()
-        {
-            step.told = hearing.told(Some(Err(&error)), None);
-        }
-        error
-    }
-
     /// Moves the transaction to head.
     ///
     /// A concurrent transaction must hold the write slot. Afterwards it is a plain one without a

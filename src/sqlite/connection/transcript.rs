@@ -3,15 +3,17 @@
 
 use std::sync::Arc;
 
-use rusqlite::ffi;
-use xxhash_rust::xxh3::Xxh3;
-
+use quire_base::limits;
 use quire_base::memory::Held;
+use quire_base::sql::{self, Control};
 
 use super::super::inputs::Inputs;
-use super::rows::hash_value;
-use super::targets::Claim;
-use super::{Columns, Counters, Delivery, Ran, RowSink, SqlError, Surplus, Value, ValueRef};
+use super::super::pragma;
+use super::answer_hash::{AnswerHash, AnswerHasher, Listener};
+use super::targets::{Claim, Numbered};
+use super::{
+    Connection, Counters, Ran, RowSink, STEPS_BETWEEN_CHECKS, SqlError, Surplus, Value, ValueRef,
+};
 
 pub(super) struct Transcript {
     pub steps: Vec<Step>,
@@ -44,102 +46,6 @@ pub(super) struct Step {
     pub told: AnswerHash,
 }
 
-/// What a client was told about a statement.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct AnswerHash {
-    pub hash: u128,
-    /// Set if the client did not get the end of the answer, but only this many parts: the columns,
-    /// and each row.
-    pub cut_after: Option<u64>,
-    pub has_failed: bool,
-}
-
-#[derive(Default)]
-pub(super) struct AnswerHasher {
-    pub hash: Xxh3,
-    pub parts: u64,
-    /// Set once a part was refused.
-    pub is_cut: bool,
-}
-
-/// Hashes an answer. In the first run it passes the answer on, and in a replay it cuts it.
-pub(super) struct Listener<'a> {
-    pub hearing: &'a mut AnswerHasher,
-    pub client: Option<&'a mut dyn RowSink>,
-    pub cut_after: Option<u64>,
-}
-
-impl Listener<'_> {
-    fn pass_on(
-        &mut self,
-        part: impl FnOnce(&mut dyn RowSink) -> Result<(), SqlError>,
-    ) -> Result<(), SqlError> {
-        self.hearing.parts += 1;
-        let passed = match &mut self.client {
-            Some(client) => part(*client),
-            None if self.cut_after == Some(self.hearing.parts) => {
-                Err(SqlError::new(ffi::SQLITE_ERROR, "the client has read no further"))
-            }
-            None => Ok(()),
-        };
-        self.hearing.is_cut |= passed.is_err();
-        passed
-    }
-}
-
-impl RowSink for Listener<'_> {
-    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        for column in columns.iter() {
-            for text in [column.name, column.declared.unwrap_or_default()] {
-                hash_value(&mut self.hearing.hash, ValueRef::Text(text.as_bytes()));
-            }
-        }
-        self.pass_on(|client| client.columns(columns))
-    }
-
-    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        values.iter().for_each(|value| hash_value(&mut self.hearing.hash, *value));
-        self.pass_on(|client| client.row(values))
-    }
-
-    fn begin(&mut self, delivery: Delivery) -> bool {
-        self.client.as_mut().is_none_or(|client| client.begin(delivery))
-    }
-
-    fn is_full(&self) -> bool {
-        self.client.as_ref().is_some_and(|client| client.is_full())
-    }
-}
-
-/// True for an error that says nothing about the data.
-pub(super) fn is_stop(error: &SqlError) -> bool {
-    matches!(error.primary(), ffi::SQLITE_INTERRUPT | ffi::SQLITE_TOOBIG)
-}
-
-impl AnswerHasher {
-    /// `end` is `None` if more rows follow. `wrote` has the counters of a statement that writes.
-    pub(super) fn told(
-        &mut self,
-        end: Option<Result<(), &SqlError>>,
-        wrote: Option<Ran>,
-    ) -> AnswerHash {
-        let is_stopped = |end: &Result<(), &SqlError>| wrote.is_none() && end.is_err_and(is_stop);
-        let Some(end) = end.filter(|end| !self.is_cut && !is_stopped(end)) else {
-            let hash = self.hash.digest128();
-            return AnswerHash { hash, cut_after: Some(self.parts), has_failed: false };
-        };
-        if let Err(error) = end {
-            self.hash.update(&error.code.to_le_bytes());
-            self.hash.update(error.message.as_bytes());
-        }
-        if let Some(Ran { last_insert_rowid, changes, .. }) = wrote {
-            self.hash.update(&last_insert_rowid.to_le_bytes());
-            self.hash.update(&changes.to_le_bytes());
-        }
-        AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed: end.is_err() }
-    }
-}
-
 /// Memory that a statement takes in a transcript.
 pub(super) fn bytes_of(sql: &str, params: &[Value]) -> usize {
     let bytes = params.iter().map(|value| match value.as_ref().stored() {
@@ -154,5 +60,152 @@ impl Transcript {
         self.bytes += bytes;
         // Without the memory, the transcript takes no further statement.
         let _ = self.held.resize(self.bytes as u64);
+    }
+}
+
+/// True for a statement that a rollback does not undo, so that a replay must leave it out.
+fn is_lasting(sql: &str) -> bool {
+    sql::leaves_state(sql)
+        || pragma::is_setting(sql)
+        || quire_schema::foreign_keys_switch(sql).is_some()
+}
+
+impl Connection {
+    /// Begins the transcript of a transaction, directly after its BEGIN.
+    pub(crate) fn begin_transcript(&self, is_concurrent: bool, held: Held) {
+        let checks = limits::TRANSCRIPT_STEPS_MAX / u64::from(STEPS_BETWEEN_CHECKS.unsigned_abs());
+        self.link.set_private(is_concurrent);
+        *self.transcript.borrow_mut() = Some(Box::new(Transcript {
+            steps: Vec::new(),
+            is_concurrent,
+            is_closed: false,
+            goes_on: false,
+            snapshot: None,
+            defers_keys: false,
+            counters: self.counters(),
+            checks_max: self.stop.checks() + checks,
+            bytes: 0,
+            held,
+            hearing: None,
+        }));
+    }
+
+    /// Ends the transcript. A transaction with private writes is rolled back.
+    pub(crate) fn end_transcript(&self) {
+        if self.transcript.take().is_some() {
+            if self.link.is_private() && self.is_writing() {
+                self.roll_back();
+            }
+            self.link.set_private(false);
+        }
+    }
+
+    /// Comes before a write. Returns true if it is the first of a plain transaction, which a replay
+    /// may take to head. The write is no part of the transcript, and the caller ends that afterwards.
+    pub(crate) fn close_transcript(&self) -> bool {
+        if self.link.is_private() {
+            return false;
+        }
+        if !self.is_replay_short() {
+            self.end_transcript();
+        }
+        self.transcript.borrow_mut().as_mut().map(|it| it.is_closed = true).is_some()
+    }
+
+    #[inline]
+    pub(crate) fn has_transcript(&self) -> bool {
+        self.transcript.borrow().is_some()
+    }
+
+    /// True when other writers may wait for a replay of the statements so far.
+    pub(crate) fn is_replay_short(&self) -> bool {
+        self.transcript.borrow().as_ref().is_some_and(|it| self.stop.checks() <= it.checks_max)
+    }
+
+    /// Notes that more statements will follow the replay. They may rely on the order of rowids.
+    pub(crate) fn expect_more(&self) {
+        if let Some(transcript) = self.transcript.borrow_mut().as_mut() {
+            transcript.goes_on = true;
+        }
+    }
+
+    /// True for a setting with which a replay would run the earlier statements.
+    pub(crate) fn would_change_replay(&self, sql: &str) -> bool {
+        let has_steps = self.transcript.borrow().as_ref().is_some_and(|it| !it.steps.is_empty());
+        has_steps && is_lasting(sql) && !pragma::is_harmless(sql)
+    }
+
+    /// True when the transcript has room for this statement.
+    pub(crate) fn can_transcribe(&self, sql: &str, params: &[Value]) -> bool {
+        let fits = |it: &Transcript| {
+            it.held.bytes() == it.bytes as u64
+                && it.bytes + bytes_of(sql, params) <= limits::TRANSCRIPT_BYTES_MAX
+        };
+        self.is_replay_short() && self.transcript.borrow().as_deref().is_some_and(fits)
+    }
+
+    /// Adds a statement to the transcript, and takes its claim. Returns false if the statement
+    /// belongs into no transcript. Otherwise it must run through [`Connection::listen`].
+    pub(super) fn transcribe(
+        &self,
+        sql: &str,
+        params: &[Value],
+        surplus: Surplus,
+        numbered: &mut Option<Numbered>,
+    ) -> bool {
+        let mut transcript = self.transcript.borrow_mut();
+        let Some(transcript) = transcript.as_mut() else { return false };
+        let is_outer =
+            matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
+        transcript.hearing =
+            (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(AnswerHasher::default);
+        if transcript.hearing.is_none() {
+            return false;
+        }
+
+        let sql = numbered.as_ref().map_or_else(|| sql.into(), |it| it.sql.clone());
+        let inputs = Inputs::new(numbered.as_ref().map(|it| it.first_rowid));
+        let claim = numbered.as_mut().and_then(|it| it.claim.take());
+        transcript.grow(bytes_of(&sql, params));
+        // A copy, because a parameter may keep the buffer of its whole request alive.
+        let params = params.iter().map(|value| value.as_ref().stored().to_value()).collect();
+        let told = AnswerHash { cut_after: Some(0), ..AnswerHash::default() };
+        transcript.steps.push(Step { sql, params, surplus, inputs, claim, told });
+        true
+    }
+
+    /// Runs the last statement of the transcript, or its next slice. `work` returns `None` if more
+    /// rows follow.
+    pub(super) fn listen(
+        &self,
+        sink: &mut dyn RowSink,
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
+    ) -> Result<Option<Ran>, SqlError> {
+        let heard = self.transcript.borrow_mut().take_if(|it| it.hearing.is_some());
+        let Some(mut transcript) = heard else { return work(sink) };
+        let Transcript { steps, hearing: Some(hearing), .. } = &mut *transcript else {
+            return work(sink);
+        };
+        let Some(step) = steps.last_mut() else { return work(sink) };
+        let bytes_before = step.inputs.bytes();
+        let mut listener = Listener { hearing, client: Some(sink), cut_after: None };
+        let ran = step.inputs.supply(|| work(&mut listener));
+        let end = ran.as_ref().map(|ran| ran.map(drop)).transpose();
+        step.told = hearing.told(end, self.ran.get());
+        let more = step.inputs.bytes() - bytes_before;
+        transcript.grow(more);
+        *self.transcript.borrow_mut() = Some(transcript);
+        ran
+    }
+
+    /// Notes that the last statement of the transcript could not begin.
+    pub(super) fn note_refusal(&self, error: SqlError) -> SqlError {
+        if let Some(Transcript { steps, hearing: Some(hearing), .. }) =
+            self.transcript.borrow_mut().as_deref_mut()
+            && let Some(step) = steps.last_mut()
+        {
+            step.told = hearing.told(Some(Err(&error)), None);
+        }
+        error
     }
 }

@@ -1,0 +1,32 @@
+//! The sink for statements that must not return rows.
+
+use rusqlite::ffi;
+
+use crate::sqlite::{Columns, RowSink, SqlError, ValueRef, pragma};
+use quire_client::wire::code;
+
+/// Sink for requests that expect no rows. A row causes an error.
+pub(super) struct NoRows {
+    /// Set for a PRAGMA that the node replaces by a query, such as `PRAGMA busy_timeout = N`. The
+    /// rows of that query are ignored.
+    of_setting: bool,
+}
+
+impl NoRows {
+    pub(super) fn of(sql: &str) -> NoRows {
+        NoRows { of_setting: pragma::replace(sql).is_some() }
+    }
+}
+
+impl RowSink for NoRows {
+    fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
+        Ok(())
+    }
+
+    fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        if self.of_setting {
+            return Ok(());
+        }
+        Err(SqlError::new(ffi::SQLITE_ERROR, code::ROWS_YIELDED))
+    }
+}

@@ -1,0 +1,109 @@
+//! Opens a connection, and gives it the settings, functions and hooks that the node relies on.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use rusqlite::config::DbConfig;
+use rusqlite::limits::Limit;
+use rusqlite::{OpenFlags, ffi};
+
+use quire_store::pages::Store;
+
+use super::super::guard::Guard;
+use super::super::heap::Heap;
+use super::super::link::{Link, View};
+use super::super::stop::{STEPS_BETWEEN_CHECKS, Stop};
+use super::super::{functions, inputs, vfs};
+use super::changes::Recorder;
+use super::targets::Numbering;
+use super::{Connection, ConnectionOptions, SqlError, with_cause};
+
+/// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
+/// statements have a separate cache.
+const OWN_STATEMENTS_MAX: usize = 24;
+
+/// Bytes of the longest statement that is accepted.
+const SQL_BYTES_MAX: i32 = 16 << 20;
+
+impl Connection {
+    pub fn open(store: Arc<Store>, options: &ConnectionOptions) -> Result<Connection, SqlError> {
+        if !vfs::ensure_registered() {
+            return Err(SqlError::new(ffi::SQLITE_ERROR, "the virtual file system is missing"));
+        }
+        let link = Link::new(store, options.view, options.transaction_bytes_max);
+        // `PRAGMA database_list` shows this name.
+        let name = format!("{}.db", link.store().name());
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
+            | OpenFlags::SQLITE_OPEN_CREATE
+            | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let heap = Heap::new();
+        options.space.enter();
+        heap.enter();
+        let open = || rusqlite::Connection::open_with_flags_and_vfs(&name, flags, vfs::VFS_NAME);
+        let opened = vfs::with_link(link.clone(), open);
+        // SQLite reads the file's header while it opens, so an error may come from the store.
+        let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
+        let mut connection = Connection {
+            raw,
+            recorder: Recorder::default(),
+            numbering: Numbering::default(),
+            transcript: RefCell::default(),
+            heap,
+            idle: None,
+            statements: RefCell::default(),
+            link,
+            guard: Guard::new(options.shared),
+            space: options.space.clone(),
+            stop: Stop::new(options.time_limit.clone()),
+            requests: options.requests.clone(),
+            counters: Arc::default(),
+            schema_version: AtomicI64::new(-1),
+            fail_in_schema: Cell::new(None),
+            zeroes_freed: Cell::new(false),
+            foreign_keys_uncertain: Cell::new(false),
+            query: RefCell::default(),
+            ran: Cell::new(None),
+            refuses_commit: Arc::default(),
+        };
+        let configured = connection.configure(options);
+        configured.map_err(|error| with_cause(&connection.link, error))?;
+        Ok(connection)
+    }
+
+    fn configure(&mut self, options: &ConnectionOptions) -> Result<(), SqlError> {
+        let raw = &mut self.raw;
+        let page_size = self.link.page_size();
+        raw.execute_batch(&format!(
+            "PRAGMA page_size = {page_size}; PRAGMA journal_mode = DELETE; \
+             PRAGMA synchronous = OFF; PRAGMA foreign_keys = ON; PRAGMA cell_size_check = ON; \
+             PRAGMA cache_size = -{};",
+            options.cache_kib
+        ))?;
+        raw.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
+        // Views and triggers need this for MATCH, `bm25` and the like. The guard judges their
+        // actions as it judges those of any statement.
+        raw.set_db_config(DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, true)?;
+        raw.set_limit(Limit::SQLITE_LIMIT_SQL_LENGTH, SQL_BYTES_MAX)?;
+        functions::register(raw)?;
+        raw.set_prepared_statement_cache_capacity(OWN_STATEMENTS_MAX);
+        let guard = self.guard.clone();
+        raw.authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
+            guard.authorize(&context)
+        }))?;
+        let (stop, link) = (self.stop.clone(), self.link.clone());
+        // The progress handler stops a statement by returning true. SQLite also calls it after a
+        // commit. It must return false then, or a committed statement is reported as interrupted.
+        let is_due = move || !link.has_committed() && (stop.is_due() || link.is_ended());
+        raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
+        let refuses = self.refuses_commit.clone();
+        raw.commit_hook(Some(move || refuses.load(Ordering::Relaxed)))?;
+        if options.view == View::Head {
+            inputs::register(raw)?;
+        }
+        if !options.shared {
+            self.override_counters()?;
+        }
+        Ok(())
+    }
+}

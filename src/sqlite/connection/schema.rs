@@ -1,0 +1,51 @@
+//! Keeps what a connection has cached about the schema in step with the database.
+
+use std::sync::atomic::Ordering;
+
+use quire_base::sql;
+
+use super::{Connection, SqlError, with_cause};
+
+/// Makes SQLite load the schema again before the next statement. Reads nothing itself.
+pub(super) const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
+
+impl Connection {
+    /// Loads the schema again if another connection has changed it. SQLite itself notices a change
+    /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
+    /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
+    pub(super) fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
+        if self.link.knows_schema() || sql::control(sql).is_some() {
+            return Ok(());
+        }
+        self.recorder.note_other_writer();
+        // The first read of a transaction selects its snapshot, and `PRAGMA schema_version` is a
+        // read. So until the client's transaction has read, the schema version is taken directly
+        // from the store.
+        let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
+        let version = match reads_nothing.then(|| self.link.newest_schema()) {
+            Some(Ok(version)) => version,
+            _ => {
+                let ask = "PRAGMA schema_version";
+                let asked = || self.raw.prepare_cached(ask)?.query_row([], |row| row.get(0));
+                self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
+            }
+        };
+        if self.schema_version.swap(version, Ordering::Relaxed) != version {
+            self.raw.flush_prepared_statement_cache();
+            self.statements.borrow_mut().clear();
+            self.recorder.forget_tables();
+            self.numbering.forget_tables();
+            self.internally(FORGET_SCHEMA)?;
+        }
+        if reads_nothing {
+            return Ok(());
+        }
+        self.link.note_schema();
+        Ok(())
+    }
+
+    pub(super) fn read_schema_version(&self) -> Result<i64, SqlError> {
+        let ask = "/* quire */ PRAGMA main.schema_version";
+        self.run_own_statement(ask, |it| it.query_row([], |row| row.get(0)))
+    }
+}
