@@ -202,14 +202,21 @@ pub(super) async fn write(
     rest: Pieces<'_>,
     to: &Recipients,
 ) -> Result<u64> {
-    let mut pieces = match to.is_empty() {
-        true => stream::iter([Ok(first.into())]).chain(rest).boxed(),
-        false => encrypt(first, rest, to)?,
+    let mut pieces = if to.is_empty() {
+        stream::iter([Ok(first.into())]).chain(rest).boxed()
+    } else {
+        encrypt(first, rest, to)?
     };
-    let (mut upload, mut waiting, mut size, mut checksum) = (None, Vec::new(), 0, 0);
+
+    // A small file is put with one request. An upload begins only once the file is large.
+    let mut upload = None;
+    let mut waiting = Vec::new();
+    let mut size = 0;
+    let mut checksum = 0;
     let sent = async {
         while let Some(piece) = pieces.try_next().await? {
-            (size, checksum) = (size + piece.len() as u64, crc32c::crc32c_append(checksum, &piece));
+            size += piece.len() as u64;
+            checksum = crc32c::crc32c_append(checksum, &piece);
             waiting.extend_from_slice(&piece);
             if waiting.len() > PIECE_BYTES && upload.is_none() {
                 upload = Some(file.create().await?);
@@ -220,14 +227,18 @@ pub(super) async fn write(
         }
         anyhow::Ok(())
     };
-    match (sent.await, upload) {
-        (Ok(()), Some(upload)) => upload.finish().await?,
-        (Ok(()), None) => file.put(waiting).await?,
-        (Err(error), upload) => {
-            futures::future::OptionFuture::from(upload.map(|it| it.abort())).await;
-            return Err(error);
+    if let Err(error) = sent.await {
+        if let Some(upload) = upload {
+            upload.abort().await;
         }
+        return Err(error);
     }
+    match upload {
+        Some(upload) => upload.finish().await?,
+        None => file.put(waiting).await?,
+    }
+
+    // Callers release the log or remove older files next, so the stored bytes must be right.
     let add = |sum, piece: Bytes| std::future::ready(Ok(crc32c::crc32c_append(sum, &piece)));
     if stored(file, size).try_fold(0, add).await? != checksum {
         file.remove().await?;

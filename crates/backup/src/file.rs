@@ -189,7 +189,10 @@ impl BackupReader {
     /// Returns the next whole pages, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let Header { page_size, pages, digest, .. } = self.header;
-        let (file, page_size) = (&self.file, usize::try_from(page_size)?);
+        let file = &self.file;
+        let page_size = usize::try_from(page_size)?;
+
+        // An encrypted file is decoded as a stream.
         if let Some(decoder) = &mut self.decrypted {
             let decoder = decoder.get_mut().unwrap_or_else(PoisonError::into_inner);
             if let Some(pages) = decoder.next().await? {
@@ -200,13 +203,17 @@ impl BackupReader {
                 return Ok(Some(pages));
             }
         }
+
         let Some(frame) = self.frames.next() else {
             ensure!(self.digest == digest, "{file} is damaged: its pages do not match its digest");
             return Ok(None);
         };
-        let (from, to) = (self.offset, self.offset + u64::from(frame.bytes));
+        let from = self.offset;
+        let to = from + u64::from(frame.bytes);
         let count = (pages - self.pages).min(u32::try_from(FRAME_BYTES / page_size)?);
-        let (first, last) = (self.pages + 1, self.pages + count);
+        let first = self.pages + 1;
+        let last = self.pages + count;
+
         let compressed = file.read(from..to.min(self.size)).await?;
         let read = blocking(move || {
             let pages = format::decompress(&compressed, frame, count as usize * page_size);
@@ -221,7 +228,10 @@ impl BackupReader {
                  {last}"
             );
         };
-        (self.offset, self.pages, self.digest) = (to, last, self.digest ^ digest);
+
+        self.offset = to;
+        self.pages = last;
+        self.digest ^= digest;
         Ok(Some(pages.into()))
     }
 

@@ -16,9 +16,6 @@
 //! Programs use this crate through `quire::backup`.
 //! It does not restore. A restore is an import of the pages that `file` reads.
 //!
-//! The functions that the node calls return boxed futures. An `async fn` is compiled again in each
-//! crate that awaits it.
-//!
 //! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
 //! after a new one of its cluster was read back and matched its digest.
 

@@ -133,8 +133,8 @@ async fn name_next(
     header.foreign_until = header.find_foreign(&headers);
     let database = DatabaseName::new(&header.database)?;
     // Versions begin again after an import, so only the time tells backups apart and orders them.
-    let (present, mut taken) =
-        (backups(archive, &database).await?, humantime::parse_rfc3339(&header.taken)?);
+    let present = backups(archive, &database).await?;
+    let mut taken = humantime::parse_rfc3339(&header.taken)?;
     while present.iter().any(|backup| backup.taken == taken) {
         tokio::time::sleep(SECOND).await;
         taken += SECOND;
@@ -167,7 +167,9 @@ pub fn probe<'a>(archive: &'a Place, name: &'a str) -> BoxFuture<'a, Result<()>>
 fn parse_name(name: &str) -> Option<(SystemTime, u64)> {
     let name = name.strip_suffix(encryption::SUFFIX).unwrap_or(name);
     let (time, version) = name.strip_suffix(SUFFIX)?.split_once("Z-v")?;
-    let (hour, minute, second) = (time.get(..13)?, time.get(13..15)?, time.get(15..)?);
-    let taken = humantime::parse_rfc3339(&format!("{hour}:{minute}:{second}Z")).ok()?;
+    let date_and_hour = time.get(..13)?;
+    let minute = time.get(13..15)?;
+    let second = time.get(15..)?;
+    let taken = humantime::parse_rfc3339(&format!("{date_and_hour}:{minute}:{second}Z")).ok()?;
     Some((taken, version.parse().ok()?))
 }

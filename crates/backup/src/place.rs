@@ -393,7 +393,8 @@ fn connect(bucket: &str) -> Result<(AmazonS3, AmazonS3)> {
 
 /// Shortens an error to its cause. The errors of a bucket have a whole request and XML in them.
 fn explain(error: &anyhow::Error) -> String {
-    let (all, cause) = (error.to_string(), error.root_cause().to_string());
+    let all = error.to_string();
+    let cause = error.root_cause().to_string();
     let tag = |name| Some(all.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
     match (tag("Code"), tag("Message")) {
         (Some(code), Some(message)) => format!("{code}: {message}"),
@@ -420,7 +421,8 @@ fn create_directory(directory: &Path) -> io::Result<()> {
 
 /// Creates the unfinished file for `path`. Also removes the unfinished files of killed processes.
 fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
-    let (directory, (prefix, suffix)) = (directory_of(path), PARTIAL);
+    let directory = directory_of(path);
+    let (prefix, suffix) = PARTIAL;
     for Entry { name, .. } in list_directory(directory)? {
         let path = directory.join(&name);
         let age = || path.metadata().ok()?.modified().ok()?.elapsed().ok();

@@ -42,7 +42,8 @@ pub struct BackupEncoder<S> {
 
 impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupEncoder<S> {
     pub fn new(header: &Header, pages: S) -> Result<BackupEncoder<S>> {
-        let (first, bytes_left) = (Some(header.encode()?), usize::try_from(header.bytes())?);
+        let first = Some(header.encode()?);
+        let bytes_left = usize::try_from(header.bytes())?;
         Ok(BackupEncoder { pages: Collected::new(pages), first, bytes_left, frames: Some(vec![]) })
     }
 
@@ -84,7 +85,8 @@ impl<S: Stream<Item = Result<Bytes>> + Unpin> BackupDecoder<S> {
 
     /// Returns the next whole pages, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
-        let (offset, input) = (self.offset, &mut self.input);
+        let offset = self.offset;
+        let input = &mut self.input;
         let left = self.header.bytes().saturating_sub((self.frames.len() * FRAME_BYTES) as u64);
         if left == 0 {
             let closing = format::encode_closing(&self.frames);

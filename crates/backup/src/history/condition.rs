@@ -3,7 +3,6 @@
 //! *Invariant*: a [`Condition`] comes from one listing, and reads no file.
 
 use anyhow::Result;
-use futures::future::BoxFuture;
 
 use super::directory::{Directory, Line, Piece, check_mark, renew_mark};
 use super::name::Link;
@@ -57,9 +56,10 @@ impl Condition {
     /// True when files are missing that a restore to a time from `start_ms` on needs. The run has
     /// written all commits up to `version`.
     pub fn has_lost_history(&self, version: u64, start_ms: u64) -> bool {
-        let Some(line) = self.line.as_ref().filter(|_| self.can_restore(version)) else {
+        let Some(line) = &self.line else { return true };
+        if !self.can_restore(version) {
             return true;
-        };
+        }
 
         // Each span but the first begins after a hole. A backup may be ahead of the segments.
         let mut later_spans = spans(line).into_iter().skip(1);
@@ -103,13 +103,13 @@ impl Condition {
     }
 
     /// True when the newest backup was written for these keys. This reads its first bytes.
-    pub fn is_backup_for<'a>(&'a self, keys: &'a Recipients) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(is_for(self.backup(), keys))
+    pub async fn is_backup_for(&self, keys: &Recipients) -> Result<bool> {
+        is_for(self.backup(), keys).await
     }
 
     /// The same for the newest segment.
-    pub fn is_segment_for<'a>(&'a self, keys: &'a Recipients) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(is_for(self.segment(), keys))
+    pub async fn is_segment_for(&self, keys: &Recipients) -> Result<bool> {
+        is_for(self.segment(), keys).await
     }
 }
 
@@ -126,15 +126,14 @@ async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
 
 /// Fails if `place` may be a mount point without its storage. If only the mark is gone, and the
 /// archive's `directory` is there, this writes the mark again.
-pub fn check_storage<'a>(place: &'a Place, directory: &'a Place) -> BoxFuture<'a, Result<()>> {
-    Box::pin(async move {
-        match check_mark(place).await {
-            Err(error) if !error.is::<PlaceError>() && directory.is_directory().await? => {
-                renew_mark(place).await
-            }
-            checked => checked,
-        }
-    })
+pub async fn check_storage(place: &Place, directory: &Place) -> Result<()> {
+    let Err(error) = check_mark(place).await else { return Ok(()) };
+
+    let is_mark_missing = !error.is::<PlaceError>();
+    if is_mark_missing && directory.is_directory().await? {
+        return renew_mark(place).await;
+    }
+    Err(error)
 }
 
 /// A file that one member writes, so that the others can show that they have the same storage.
@@ -145,19 +144,17 @@ impl Witness {
         Witness(place.join(&format!(".quire-probe-{number:x}")))
     }
 
-    pub fn write(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let mut upload = self.0.create().await?;
-            upload.write("A test of `quire archive on`.\n".into()).await?;
-            upload.finish().await
-        })
+    pub async fn write(&self) -> Result<()> {
+        let mut upload = self.0.create().await?;
+        upload.write("A test of `quire archive on`.\n".into()).await?;
+        upload.finish().await
     }
 
-    pub fn is_there(&self) -> BoxFuture<'_, Result<bool>> {
-        Box::pin(async move { Ok(self.0.size().await?.is_some()) })
+    pub async fn is_there(&self) -> Result<bool> {
+        Ok(self.0.size().await?.is_some())
     }
 
-    pub fn remove(&self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(self.0.remove())
+    pub async fn remove(&self) -> Result<()> {
+        self.0.remove().await
     }
 }

@@ -1,5 +1,8 @@
 //! The files of one database, and the lines that they form.
 //!
+//! There is no manifest. The name of each file has its run, its versions, and the run before it. So
+//! a listing gives the runs, and [`Directory::line`] follows them back from the newest one.
+//!
 //! *Invariant*: a line has one history. The newest backup before the kept time stays, with all
 //! files after it. So does a line that no later run has replaced: another cluster may have it.
 
@@ -22,20 +25,21 @@ use crate::place::{Place, PlaceError};
 /// No database can have this name, so backups may use the same prefix.
 pub(super) const ROOT: &str = "_archive";
 
-/// A file that is written to learn the time of the place.
+/// A file that is written to learn the time of the destination's own clock.
 const CLOCK: &str = "clock";
 
-/// A file that tells the place from an empty one, such as a mount point without its storage.
+/// A file that tells the destination from an empty one, such as a mount point without its storage.
 const MARK: &str = "mark";
 
 /// Requests that are made at the same time.
 pub(super) const REQUESTS_MAX: usize = 16;
 
+/// Returns the directory of one database of one cluster, in the destination `archive`.
 pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
     archive.join(ROOT).join(&format!("{cluster}-{id}"))
 }
 
-/// Returns false if the place has its mark already.
+/// Gives a destination its mark. Returns false if it has the mark already.
 pub async fn mark(archive: &Place) -> Result<bool> {
     let is_new = archive.join(ROOT).join(MARK).size().await?.is_none();
     if is_new {
@@ -50,6 +54,7 @@ pub async fn renew_mark(archive: &Place) -> Result<()> {
     archive.join(ROOT).join(MARK).put("Quire keeps archives here.\n".into()).await
 }
 
+/// Fails if the destination has no mark.
 pub async fn check_mark(archive: &Place) -> Result<()> {
     let mark = archive.join(ROOT).join(MARK);
     ensure!(
@@ -59,6 +64,7 @@ pub async fn check_mark(archive: &Place) -> Result<()> {
     Ok(())
 }
 
+/// A backup or a segment, as a listing shows it.
 pub(super) struct File {
     pub name: Name,
     pub place: Place,
@@ -68,6 +74,7 @@ pub(super) struct File {
 /// Leaves out the copies that other programs make beside a file, such as `…_shop-copy.log.zst`.
 /// They would pass for a rename. `files` are those of one run.
 fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
+    // A copy differs only in a longer name of the database, so it sorts right after its original.
     let key = |name: &Name| (name.kind, name.from, name.to, name.earliest_ms, name.latest_ms);
     files.sort_by(|a, b| (key(&a.name), &a.name.database).cmp(&(key(&b.name), &b.name.database)));
     files.dedup_by(|copy, original| {
@@ -89,6 +96,7 @@ impl Piece {
     }
 }
 
+/// One unbroken history of a database: a run, with the runs that it continues.
 #[derive(Clone)]
 pub struct Line {
     /// `CLUSTER-ID`, and the run if the database has several lines.
@@ -155,24 +163,29 @@ impl Line {
 
     /// Returns the segments that lead from version `from` towards `to`, and how far they get.
     pub(super) fn chain(&self, from: u64, to: u64) -> (Vec<&Piece>, u64) {
-        let (mut chain, mut at) = (Vec::new(), from);
+        let mut chain = Vec::new();
+        let mut reached = from;
+        // A merged segment stands before those that it replaces, so they are passed over.
         for piece in self.segments() {
-            if at < to && (piece.file.name.from..piece.to).contains(&at) {
+            let has_next_commit = (piece.file.name.from..piece.to).contains(&reached);
+            if reached < to && has_next_commit {
                 chain.push(piece);
-                at = piece.to.min(to);
+                reached = piece.to.min(to);
             }
         }
-        (chain, at)
+        (chain, reached)
     }
 
     /// Returns the version and time of the newest backup, if it leads to the last version.
     pub fn useful_backup(&self) -> Option<(u64, u64)> {
-        let (backup, last) = (self.backups().next_back()?, self.last_version());
-        (self.chain(backup.to, last).1 == last).then_some((backup.to, backup.file.name.latest_ms))
+        let backup = self.backups().next_back()?;
+        let last = self.last_version();
+        let (_, reached) = self.chain(backup.to, last);
+        (reached == last).then_some((backup.to, backup.file.name.latest_ms))
     }
 }
 
-/// The place from which the next run goes on.
+/// The last segment of a line, from which the next run goes on.
 pub struct End {
     pub run: u64,
     pub position: Position,
@@ -181,21 +194,25 @@ pub struct End {
     pub is_dropped: bool,
 }
 
+/// One listing of the files of a database.
 pub struct Directory {
+    /// `CLUSTER-ID`.
     name: String,
     pub(super) place: Place,
+    /// The files of each run. A later run has a higher id.
     runs: BTreeMap<u64, Vec<Arc<File>>>,
     /// The segment that each run wrote last.
     tips: BTreeMap<u64, Arc<File>>,
     /// The last run of each line, the newest first.
     ends: Vec<u64>,
-    /// Time of the place when it got the file [`CLOCK`].
+    /// Time of the destination when it got the file [`CLOCK`].
     clock_ms: Option<u64>,
-    /// Time of the place when it got the newest file of any kind.
+    /// Time of the destination when it got the newest file of any kind.
     newest_file_ms: Option<u64>,
 }
 
 impl Directory {
+    /// Lists the files, and finds their lines.
     pub fn list(place: Place) -> BoxFuture<'static, Result<Directory>> {
         Box::pin(async move {
             let mut listed = Directory::list_names(place).await?;
@@ -204,25 +221,31 @@ impl Directory {
         })
     }
 
-    /// The result has no lines until [`Directory::find_lines`] has run.
+    /// Lists the files, and reads none. The result has no lines until [`Directory::find_lines`] has
+    /// run.
     pub(super) async fn list_names(place: Place) -> Result<Directory> {
         let mut runs = BTreeMap::<u64, Vec<Arc<File>>>::new();
         let mut clock_ms = None;
-        let entries = place.list().await?;
-        let times = entries.iter().filter_map(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
-        let newest_file_ms = times.max().map(millis);
-        for entry in entries {
-            if let Some((name, bytes)) = Name::parse(&entry.name).zip(entry.bytes) {
+        let mut newest_file_ms = None;
+        for entry in place.list().await? {
+            let modified = entry.modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+            let modified_ms = modified.map(millis);
+            newest_file_ms = newest_file_ms.max(modified_ms);
+
+            if let Some(name) = Name::parse(&entry.name)
+                && let Some(bytes) = entry.bytes
+            {
                 let file = File { name, place: place.join(&entry.name), bytes };
                 runs.entry(file.name.run).or_default().push(Arc::new(file));
             } else if entry.name == CLOCK {
-                clock_ms = entry.modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+                clock_ms = modified_ms;
             }
         }
-        runs.values_mut().for_each(remove_stray_copies);
+        for files in runs.values_mut() {
+            remove_stray_copies(files);
+        }
 
         let name = place.to_string().rsplit('/').next().unwrap_or_default().to_owned();
-        let clock_ms = clock_ms.map(millis);
         Ok(Directory {
             name,
             place,
@@ -234,7 +257,7 @@ impl Directory {
         })
     }
 
-    /// Must come before [`Directory::find_lines`].
+    /// Forgets some runs. This must come before [`Directory::find_lines`].
     pub(super) fn retain_runs(&mut self, is_kept: impl Fn(u64) -> bool) {
         self.runs.retain(|run, _| is_kept(*run));
     }
@@ -247,6 +270,8 @@ impl Directory {
             }
         }
 
+        // From the newest run back: a run ends a line of its own, unless a line so far has all its
+        // commits. A deposed leader may have written on beside its successor.
         let mut lines: Vec<Line> = Vec::new();
         'runs: for (run, files) in self.runs.iter().rev() {
             let parent = self.parent(*run);
@@ -267,19 +292,18 @@ impl Directory {
         self.runs.values().flatten().any(|it| it.name.database == database)
     }
 
-    /// Returns 0 if there is no file.
+    /// Returns the id of the newest run, or 0 if there is no file.
     pub fn last_run(&self) -> u64 {
         self.runs.keys().next_back().copied().unwrap_or(0)
     }
 
     /// True when the newest run has more than a backup.
     pub fn has_segments(&self) -> bool {
-        self.runs
-            .values()
-            .next_back()
-            .is_some_and(|files| files.iter().any(|it| it.name.kind != Kind::Backup))
+        let Some(newest_run) = self.runs.values().next_back() else { return false };
+        newest_run.iter().any(|file| file.name.kind != Kind::Backup)
     }
 
+    /// Returns how each run began.
     fn links(&self) -> impl DoubleEndedIterator<Item = (u64, Link)> {
         self.runs.iter().filter_map(|(run, files)| Some((*run, files.first()?.name.link)))
     }
@@ -293,17 +317,23 @@ impl Directory {
     /// it needless, returns the run before it. The line then has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
         let files = self.runs.get(&run)?;
-        let Link::Continues(before) = files.first()?.name.link else { return None };
-        let (found, earlier) = self.runs.range(..=before.min(run.checked_sub(1)?)).next_back()?;
-        if *found == before {
-            return Some(before);
+        let Link::Continues(named) = files.first()?.name.link else { return None };
+
+        // A parent is always an earlier run, whatever a name says. So no line has a circle.
+        let latest_possible = named.min(run.checked_sub(1)?);
+        let (&found, found_files) = self.runs.range(..=latest_possible).next_back()?;
+        if found == named {
+            return Some(named);
         }
 
-        // A run without commits can expire before the backup that its successors need.
-        let is_joint =
-            earlier.iter().map(|it| it.name.to).max() == files.iter().map(|it| it.name.from).min();
-        let mut later = self.runs.range(run..).flat_map(|(_, files)| files);
-        (is_joint || later.all(|it| it.name.kind != Kind::Backup)).then_some(*found)
+        // The named run has no file left. A run without commits can expire before the backup that
+        // its successors need, and then the versions still meet.
+        let found_end = found_files.iter().map(|file| file.name.to).max();
+        let own_start = files.iter().map(|file| file.name.from).min();
+        let mut later_files = self.runs.range(run..).flat_map(|(_, files)| files);
+        let is_needed =
+            found_end == own_start || later_files.all(|file| file.name.kind != Kind::Backup);
+        is_needed.then_some(found)
     }
 
     /// Returns a line for each run that no other run has taken over, the newest last.
@@ -313,6 +343,7 @@ impl Directory {
             lines[at].replaced_by = self.replacement(&lines[at], &lines[at + 1..]);
         }
 
+        // Two lines of which neither has replaced the other are a fork.
         let has_others = lines.len() > 1;
         let is_forked = lines.iter().filter(|it| it.replaced_by.is_none()).count() > 1;
         for line in &mut lines {
@@ -334,26 +365,34 @@ impl Directory {
             return possible.next().map(|it| it.link);
         }
 
-        let (start, link) =
-            self.links().find(|(_, it)| [Link::Follows(run), Link::Gap(run)].contains(it))?;
+        // Only a run that names this one has replaced it. Any other may be another cluster's.
+        let names_run = |link: Link| link == Link::Follows(run) || link == Link::Gap(run);
+        let (start, link) = self.links().find(|(_, link)| names_run(*link))?;
         possible.any(|it| it.runs.contains(&start)).then_some(link)
     }
 
+    /// Returns the line that ends with `run`.
     fn line(&self, run: u64) -> Line {
         let mut pieces = Vec::new();
         let mut runs = Vec::new();
         let mut link = Link::Follows(0);
+
+        // Walk from each run to the one that it continues.
         let mut next = Some(run);
-        let mut limit = u64::MAX;
-        while let Some((id, files)) = next.take().and_then(|id| self.runs.get_key_value(&id)) {
-            let end = limit;
+        let mut first_version = u64::MAX;
+        while let Some(id) = next
+            && let Some(files) = self.runs.get(&id)
+        {
+            // This run counts only up to where the later ones begin. What it wrote after that is a
+            // repetition, or another history.
+            let end = first_version;
             for file in files.iter().filter(|it| it.name.from < end || it.name.to <= end) {
                 pieces.push(Piece { file: file.clone(), to: file.name.to.min(end) });
-                limit = limit.min(file.name.from);
+                first_version = first_version.min(file.name.from);
                 link = file.name.link;
             }
-            runs.push(*id);
-            next = self.parent(*id);
+            runs.push(id);
+            next = self.parent(id);
         }
         pieces.sort_by_key(|it| (it.file.name.from, Reverse(it.to), it.file.name.latest_ms));
 
@@ -384,6 +423,7 @@ impl Directory {
                     file: file.name.to_string(),
                     is_dropped: file.name.kind == Kind::Last,
                 })),
+                // A failure of the storage may pass. It must not begin a new line.
                 Err(error) if error.is::<PlaceError>() => Err(error),
                 Err(error) => {
                     tracing::warn!(target: "quire::backup::history", %error, "an archive is damaged");
@@ -397,18 +437,35 @@ impl Directory {
     fn expired(&self, start_ms: u64) -> Vec<&Arc<File>> {
         let mut needed = BTreeSet::new();
         for line in self.lines() {
-            if (line.replaced_by.is_some() || line.is_dropped()) && line.latest_ms() < start_ms {
+            // Only a line that has ended can expire as a whole. Any other may still be written, by
+            // this cluster or by a copy of it.
+            let has_ended = line.replaced_by.is_some() || line.is_dropped();
+            if has_ended && line.latest_ms() < start_ms {
                 continue;
             }
-            let first = line.backups().rev().find(|it| it.file.name.latest_ms <= start_ms);
-            let is_later = |it: &&Piece| first.is_none_or(|first| it.to > first.to);
-            let kept = line.pieces.iter().filter(is_later).chain(first);
-            let kept = kept.map(|it| &it.file).chain(&line.tip);
-            needed.extend(kept.map(|it| it.name.to_string()));
+
+            // A restore to `start_ms` begins with the newest backup before that time. Without
+            // such a backup, all files are needed.
+            let base = line.backups().rev().find(|backup| backup.file.name.latest_ms <= start_ms);
+            if let Some(base) = base {
+                needed.insert(base.file.name.to_string());
+            }
+            for piece in &line.pieces {
+                if base.is_none_or(|base| piece.to > base.to) {
+                    needed.insert(piece.file.name.to_string());
+                }
+            }
+
+            // The next leader goes on from the last segment.
+            if let Some(tip) = &line.tip {
+                needed.insert(tip.name.to_string());
+            }
         }
-        let old = self.runs.values().flatten().filter(|it| it.name.latest_ms < start_ms);
+
+        // A file within the kept time stays, even if no line needs it.
+        let old = self.runs.values().flatten().filter(|file| file.name.latest_ms < start_ms);
         let mut expired: Vec<_> = old.filter(|it| !needed.contains(&it.name.to_string())).collect();
-        expired.sort_by_key(|it| (it.name.run, it.name.to, it.name.kind));
+        expired.sort_by_key(|file| (file.name.run, file.name.to, file.name.kind));
         expired
     }
 
@@ -432,15 +489,20 @@ impl Directory {
     ) -> BoxFuture<'static, Result<Directory>> {
         Box::pin(async move {
             let listed = Directory::list(place.clone()).await?;
-            if listed.expired(now_ms.saturating_sub(keep_ms)).is_empty() {
+            if !listed.has_expired_files(now_ms.saturating_sub(keep_ms)) {
                 return Ok(listed);
             }
-            // A full disk takes no file, and only this removal can make room there. The time of
-            // the newest file that it has is safe too, because the true time is later.
+
+            // A clock that is far ahead would remove the whole history. So learn the time of the
+            // destination too, from a new file, and take the earlier of the two.
             let stamped = place.join(CLOCK).put(now_ms.to_string().into()).await;
             let listed = Directory::list(place.clone()).await?;
-            let place_ms = if stamped.is_ok() { listed.clock_ms } else { listed.newest_file_ms };
-            let now_ms = place_ms.unwrap_or(0).min(now_ms);
+            // A full disk takes no file, and only this removal can make room there. The time of
+            // the newest file that it has is safe too, because the true time is later.
+            let destination_ms =
+                if stamped.is_ok() { listed.clock_ms } else { listed.newest_file_ms };
+            let now_ms = destination_ms.unwrap_or(0).min(now_ms);
+
             for file in listed.expired(now_ms.saturating_sub(keep_ms)) {
                 file.place.remove().await?;
             }

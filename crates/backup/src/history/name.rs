@@ -9,6 +9,7 @@ use crate::encryption::SUFFIX;
 /// Random bits of a run's id. The bits above them are the time at which it began.
 pub(super) const RANDOM_BITS: u32 = 20;
 
+/// Returns the time at which the run with this id began.
 pub fn began_ms(run: u64) -> u64 {
     run >> RANDOM_BITS
 }
@@ -86,8 +87,8 @@ impl fmt::Display for Name {
             Link::Follows(before) => ('f', before),
             Link::Gap(before) => ('g', before),
         };
-        let (kind, suffix) =
-            (KINDS[self.kind as usize].1, if self.is_encrypted { SUFFIX } else { "" });
+        let (_, kind) = KINDS[self.kind as usize];
+        let suffix = if self.is_encrypted { SUFFIX } else { "" };
         write!(f, "{run:x}_{link}{before:x}_{from}_{to}_{earliest_ms}_{latest_ms}_")?;
         write!(f, "{database}.{kind}.zst{suffix}")
     }

@@ -30,6 +30,7 @@ const CHANGED_BYTES_MAX: usize = 64 << 20;
 /// Bytes that are hashed at a time. Each page size divides it.
 const READ_BYTES: usize = 1 << 20;
 
+/// The files of a line do not lead to the wanted version.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct Missing(String);
@@ -39,10 +40,13 @@ pub fn is_outdated(error: &anyhow::Error) -> bool {
     error.is::<Missing>() || PlaceError::is_missing(error)
 }
 
+/// True for an error about a file's content. Another file cannot cure a failure of the storage, of
+/// the keys or of the local disk.
 pub(super) fn is_damage(error: &anyhow::Error) -> bool {
     !(error.is::<PlaceError>() || error.is::<KeyError>() || error.is::<io::Error>())
 }
 
+/// A temporary SQLite file with one version of a database.
 pub struct Rebuilt {
     pub file: NamedTempFile,
     pub version: u64,
@@ -53,56 +57,79 @@ pub struct Rebuilt {
     pub time_ms: u64,
     /// The damaged files that were passed over.
     pub faults: Vec<String>,
+    /// Pages that are newer than those in `file`.
     changed: HashMap<PageNo, Vec<u8>>,
 }
 
 impl Rebuilt {
+    /// Copies the pages of a backup into a new temporary file in `directory`.
     async fn from_backup(backup: &Piece, keys: &Identities, directory: &Path) -> Result<Rebuilt> {
         let mut reader = BackupReader::open_with(&backup.file.place, keys).await?;
         let Header { version, digest, page_size, pages, .. } = *reader.header();
+        // The backup was chosen by its name alone.
         ensure!(version == backup.to, "{} has the version {version}", backup.file.place);
+
         let mut file = tempfile::Builder::new().prefix(".quire-").tempfile_in(directory)?;
         while let Some(pages) = reader.next().await? {
             file.write_all(&pages)?;
         }
-        let (time_ms, faults, changed) = (backup.file.name.latest_ms, Vec::new(), HashMap::new());
-        Ok(Rebuilt { file, version, digest, page_size, pages, time_ms, faults, changed })
+
+        Ok(Rebuilt {
+            file,
+            version,
+            digest,
+            page_size,
+            pages,
+            time_ms: backup.file.name.latest_ms,
+            faults: Vec::new(),
+            changed: HashMap::new(),
+        })
     }
 
     fn offset(&self, page: PageNo) -> u64 {
         u64::from(page - 1) * u64::from(self.page_size)
     }
 
+    /// Applies a record of the segment `file`. The version moves with the last record of a delta.
     pub(super) fn apply(&mut self, record: &Record<'_>, file: &Place) -> Result<()> {
-        let (header, page_size) = (&record.header, self.page_size as usize);
-        let wrong = || anyhow!("{file} does not fit version {}", header.base_version);
-        ensure!(
-            (header.base_version, header.digest_before) == (self.version, self.digest),
-            wrong()
-        );
+        let header = &record.header;
+        let page_size = self.page_size as usize;
+        let misfit = || anyhow!("{file} does not fit version {}", header.base_version);
+
+        // The fence: a segment of another history may have the same versions.
+        let is_next = header.base_version == self.version && header.digest_before == self.digest;
+        ensure!(is_next, misfit());
+
         let mut reader = Reader::new(record.pages);
         while !reader.is_empty() {
-            let change = ChangedPage::decode(&mut reader).map_err(|_| wrong())?;
-            ensure!((1..=header.page_count).contains(&change.number), wrong());
-            let (offset, is_new) = (self.offset(change.number), change.number > self.pages);
+            let change = ChangedPage::decode(&mut reader).map_err(|_| misfit())?;
+            ensure!((1..=header.page_count).contains(&change.number), misfit());
+
+            // A change may have only some bytes, so it needs the page as it was before.
+            let offset = self.offset(change.number);
+            let is_new = change.number > self.pages;
             let page = match self.changed.entry(change.number) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(place) => {
-                    let page = place.insert(vec![0; page_size]);
+                Entry::Occupied(occupied) => occupied.into_mut(),
+                Entry::Vacant(vacant) => {
+                    let page = vacant.insert(vec![0; page_size]);
                     if !is_new && !change.is_whole() {
                         self.file.as_file().read_exact_at(page, offset)?;
                     }
                     page
                 }
             };
+            // A database that has shrunk and grows again must not get its old bytes back.
             if is_new {
                 page.fill(0);
             }
-            change.patch(page).map_err(|_| wrong())?;
+            change.patch(page).map_err(|_| misfit())?;
         }
+
         if record.is_last {
-            (self.version, self.digest) = (self.version + 1, header.digest_after);
-            (self.pages, self.time_ms) = (header.page_count, record.time.ms);
+            self.version += 1;
+            self.digest = header.digest_after;
+            self.pages = header.page_count;
+            self.time_ms = record.time.ms;
         }
         if self.changed.len() * page_size > CHANGED_BYTES_MAX {
             self.flush()?;
@@ -110,72 +137,58 @@ impl Rebuilt {
         Ok(())
     }
 
+    /// Writes the changed pages to the file, in their order.
     pub(super) fn flush(&mut self) -> io::Result<()> {
         let mut changed: Vec<_> = self.changed.drain().collect();
         changed.sort_unstable_by_key(|(number, _)| *number);
-        let file = self.file.as_file();
-        changed.iter().try_for_each(|(number, page)| file.write_all_at(page, self.offset(*number)))
+        for (number, page) in &changed {
+            self.file.as_file().write_all_at(page, self.offset(*number))?;
+        }
+        Ok(())
     }
 
+    /// Applies the commits of a segment, but none after the version `to`.
     async fn replay(&mut self, segment: &Piece, to: u64, keys: &Identities) -> Result<()> {
-        let (file, wanted) = (&segment.file.place, self.version..segment.to.min(to));
-        let mut each = |_: &segment::Head, record: Record<'_>| match record.header.base_version {
-            version if wanted.contains(&version) => self.apply(&record, file),
-            _ => Ok(()),
+        let file = &segment.file.place;
+        // A segment can begin before the backup, and end after the wanted version.
+        let wanted = self.version..segment.to.min(to);
+        let mut apply_if_wanted = |_: &segment::Head, record: Record<'_>| -> Result<()> {
+            if wanted.contains(&record.header.base_version) {
+                self.apply(&record, file)?;
+            }
+            Ok(())
         };
-        segment::read(file, segment.file.bytes, keys, &mut each).await?;
+        segment::read(file, segment.file.bytes, keys, &mut apply_if_wanted).await?;
+
         ensure!(self.version == wanted.end, "{file} lacks version {}", self.version + 1);
         Ok(())
     }
 
-    /// Hashing each changed page would take most of a replay's time. So all are hashed once.
-    fn check(&mut self) -> Result<()> {
+    /// Completes the file, and compares its pages with the leader's digest of this version.
+    /// Hashing each changed page would take most of a replay's time, so all are hashed once, here.
+    fn finish(&mut self) -> Result<()> {
         self.flush()?;
-        let (file, page_size) = (self.file.as_file(), self.page_size as usize);
+        let file = self.file.as_file();
+        let page_size = self.page_size as usize;
         let size = u64::from(self.pages) * page_size as u64;
         file.set_len(size)?;
-        let (mut digest, mut numbers, mut buffer) = (0, 1.., vec![0; READ_BYTES]);
+
+        let mut digest = 0;
+        let mut numbers = 1..;
+        let mut buffer = vec![0; READ_BYTES];
         for offset in (0..size).step_by(READ_BYTES) {
-            let pages = &mut buffer[..(size - offset).min(READ_BYTES as u64) as usize];
+            let length = (size - offset).min(READ_BYTES as u64) as usize;
+            let pages = &mut buffer[..length];
             file.read_exact_at(pages, offset)?;
-            let hashes = pages.chunks(page_size).zip(&mut numbers);
-            digest = hashes.fold(digest, |sum, (page, number)| sum ^ page_hash(number, page));
+            for (page, number) in pages.chunks(page_size).zip(&mut numbers) {
+                digest ^= page_hash(number, page);
+            }
         }
-        ensure!(
-            digest == self.digest,
-            "the pages of version {} do not match its digest",
-            self.version
-        );
+
+        let version = self.version;
+        ensure!(digest == self.digest, "the pages of version {version} do not match its digest");
         Ok(())
     }
-}
-
-/// Names the file that should follow version `after`, or else the first backup.
-async fn name_missing(line: &Line, after: Option<u64>) -> String {
-    let next = line.segments().find(|it| Some(it.file.name.from) > after);
-    let Some(Piece { file, .. }) = next else { return "a file is missing".to_owned() };
-    match read_head(&file.place, file.bytes).await {
-        Ok(head) => format!("the file {}, before {}, is missing", head.previous, file.place),
-        Err(_) => format!("the file before {} is missing", file.place),
-    }
-}
-
-/// Applies `segments` to `backup`. An error about one file comes with that file.
-async fn build<'a>(
-    (backup, segments): (&'a Piece, &[&'a Piece]),
-    version: u64,
-    keys: &Identities,
-    directory: &Path,
-) -> Result<Rebuilt, (Option<&'a Piece>, anyhow::Error)> {
-    let rebuilt = Rebuilt::from_backup(backup, keys, directory).await;
-    let mut rebuilt = rebuilt.map_err(|error| (Some(backup), error))?;
-    for segment in segments {
-        rebuilt.replay(segment, version, keys).await.map_err(|error| (Some(*segment), error))?;
-    }
-    if !segments.is_empty() {
-        rebuilt.check().map_err(|error| (None, error))?;
-    }
-    Ok(rebuilt)
 }
 
 /// Makes a temporary file in `directory` with a version of the line.
@@ -185,35 +198,105 @@ pub async fn rebuild(
     keys: &Identities,
     directory: &Path,
 ) -> Result<Rebuilt> {
-    let (mut line, mut faults) = (line.clone(), Vec::new());
+    // Each attempt that meets a damaged file takes it out of this copy of the line.
+    let mut line = line.clone();
+    let mut faults = Vec::new();
     loop {
-        let backup = line.backups().rev().find(|it| it.to <= version);
-        let (segments, reached) = backup.map(|it| line.chain(it.to, version)).unzip();
-        let Some(plan) = backup.zip(segments.as_deref()).filter(|_| reached == Some(version))
-        else {
-            let left = reached.map_or("no version before it can be reached".to_owned(), |last| {
-                format!("the last version before it that can be reached is {last}")
-            });
-            ensure!(faults.is_empty(), "{}: {left}", faults.join("; "));
-            return Err(Missing(format!("{}: {left}", name_missing(&line, reached).await)).into());
+        // Begin with the newest backup that is not past the version.
+        let Some(backup) = line.backups().rev().find(|backup| backup.to <= version) else {
+            return Err(explain_hole(&line, None, &faults).await);
         };
-        let damaged = match build(plan, version, keys, directory).await {
-            Ok(rebuilt) => return Ok(Rebuilt { faults, ..rebuilt }),
-            Err((Some(piece), error)) if is_damage(&error) => {
-                faults.push(format!("{error:#}"));
-                piece.file.clone()
-            }
-            Err((_, error)) if error.is::<io::Error>() => {
-                return Err(error).context(format!("cannot write in {}", directory.display()));
-            }
-            Err((_, error)) => return Err(error),
-        };
-        line.pieces.retain(|it| !Arc::ptr_eq(&it.file, &damaged));
+        let (segments, reached) = line.chain(backup.to, version);
+        if reached != version {
+            return Err(explain_hole(&line, Some(reached), &faults).await);
+        }
+
+        let BuildError { piece, error } =
+            match build(backup, &segments, version, keys, directory).await {
+                Ok(rebuilt) => return Ok(Rebuilt { faults, ..rebuilt }),
+                Err(failed) => failed,
+            };
+
+        // An older backup or an overlapping segment may have the commits of a damaged file.
+        if let Some(piece) = piece
+            && is_damage(&error)
+        {
+            faults.push(format!("{error:#}"));
+            let damaged = piece.file.clone();
+            line.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &damaged));
+        } else if error.is::<io::Error>() {
+            return Err(error).context(format!("cannot write in {}", directory.display()));
+        } else {
+            return Err(error);
+        }
     }
 }
 
+/// Why [`build`] has failed.
+struct BuildError<'a> {
+    /// The file that was being read. `None` if the last step has failed, which checks the result.
+    piece: Option<&'a Piece>,
+    error: anyhow::Error,
+}
+
+/// Applies `segments` to `backup`, up to `version`.
+async fn build<'a>(
+    backup: &'a Piece,
+    segments: &[&'a Piece],
+    version: u64,
+    keys: &Identities,
+    directory: &Path,
+) -> Result<Rebuilt, BuildError<'a>> {
+    let copied = Rebuilt::from_backup(backup, keys, directory).await;
+    let mut rebuilt = copied.map_err(|error| BuildError { piece: Some(backup), error })?;
+
+    for &segment in segments {
+        let replayed = rebuilt.replay(segment, version, keys).await;
+        replayed.map_err(|error| BuildError { piece: Some(segment), error })?;
+    }
+
+    // The reader of a backup has checked its digest already.
+    if !segments.is_empty() {
+        rebuilt.finish().map_err(|error| BuildError { piece: None, error })?;
+    }
+    Ok(rebuilt)
+}
+
+/// Returns the error for a line that leads only to the version `reached`, or has no early backup.
+/// `faults` are the damaged files that were taken out of the line.
+async fn explain_hole(line: &Line, reached: Option<u64>, faults: &[String]) -> anyhow::Error {
+    let left = match reached {
+        Some(last) => format!("the last version before it that can be reached is {last}"),
+        None => "no version before it can be reached".to_owned(),
+    };
+    if faults.is_empty() {
+        Missing(format!("{}: {left}", name_missing(line, reached).await)).into()
+    } else {
+        // This is no `Missing`, because a new listing would not cure it.
+        anyhow!("{}: {left}", faults.join("; "))
+    }
+}
+
+/// Returns the first segment that begins later than the version `after`, or else the first of all.
+fn segment_after(line: &Line, after: Option<u64>) -> Option<&Piece> {
+    line.segments().find(|segment| after.is_none_or(|after| segment.file.name.from > after))
+}
+
+/// Names the file that should follow the version `after`, or else the first backup.
+async fn name_missing(line: &Line, after: Option<u64>) -> String {
+    let Some(Piece { file, .. }) = segment_after(line, after) else {
+        return "a file is missing".to_owned();
+    };
+    match read_head(&file.place, file.bytes).await {
+        Ok(head) => format!("the file {}, before {}, is missing", head.previous, file.place),
+        Err(_) => format!("the file before {} is missing", file.place),
+    }
+}
+
+/// Reads a file with all checks. If its content cannot be decrypted, this checks only its header.
 async fn check_file(piece: &Piece, keys: &Identities, can_read: bool) -> Result<()> {
-    let (file, size) = (&piece.file.place, piece.file.bytes);
+    let file = &piece.file.place;
+    let size = piece.file.bytes;
     match (piece.is_backup(), can_read) {
         (true, true) => BackupReader::open_with(file, keys).await?.verify().await.map(drop),
         (true, false) => read_header(file, size).await.map(drop),
@@ -230,13 +313,21 @@ pub async fn verify(
     directory: &Path,
 ) -> Result<(Vec<String>, bool)> {
     let can_read = !keys.is_empty() || line.pieces.iter().all(|it| !it.file.name.is_encrypted);
-    let (mut faults, mut sound) = (Vec::new(), Vec::new());
-    let ends = spans(line).into_iter().map(|span| Some(span.last_version));
-    for after in ends.chain(line.backups().next().is_none().then_some(None)) {
-        if line.segments().any(|it| Some(it.file.name.from) > after) {
-            faults.push(name_missing(line, after).await);
+    let mut faults = Vec::new();
+
+    // A file is missing if a segment begins after the end of a span, or if there is no backup.
+    let mut ends: Vec<_> = spans(line).iter().map(|span| Some(span.last_version)).collect();
+    if line.backups().next().is_none() {
+        ends.push(None);
+    }
+    for end in ends {
+        if segment_after(line, end).is_some() {
+            faults.push(name_missing(line, end).await);
         }
     }
+
+    // Check each file alone.
+    let mut sound = Vec::new();
     for piece in &line.pieces {
         match check_file(piece, keys, can_read).await {
             Ok(()) => sound.push(piece.clone()),
@@ -245,13 +336,18 @@ pub async fn verify(
         }
     }
     line.pieces = sound;
-    for span in spans(line).into_iter().filter(|_| can_read) {
+    if !can_read {
+        return Ok((faults, can_read));
+    }
+
+    // Only a replay shows that the sound files fit together.
+    for span in spans(line) {
         let Some(backup) = line.backups().find(|it| it.to == span.first_version) else { continue };
-        let segments = line.chain(span.first_version, span.last_version).0;
-        match build((backup, &segments), span.last_version, keys, directory).await {
+        let (segments, _) = line.chain(span.first_version, span.last_version);
+        match build(backup, &segments, span.last_version, keys, directory).await {
             Ok(_) => {}
-            Err((_, error)) if is_damage(&error) => faults.push(format!("{error:#}")),
-            Err((_, error)) => return Err(error),
+            Err(BuildError { error, .. }) if is_damage(&error) => faults.push(format!("{error:#}")),
+            Err(BuildError { error, .. }) => return Err(error),
         }
     }
     Ok((faults, can_read))

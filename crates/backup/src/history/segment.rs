@@ -1,9 +1,10 @@
 //! The bytes of a segment: a skippable frame with the [`Head`], and compressed frames of records. A
-//! record is a delta with its time, or a part of a large delta.
+//! record is a delta with its time, or a part of a large delta. A [`Batch`] collects the records
+//! of the next segment in memory.
 //!
 //! *Invariant*: [`read`] succeeds only if the deltas lead from the head's `begin` to its `end`.
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
@@ -32,14 +33,15 @@ const LARGEST_MAX: usize = 3;
 /// Time does not go back by less than this. Two leaders' clocks are never equal.
 const SKEW_MAX_MS: u64 = 1000;
 
-/// Places of the number of free pages and of the schema cookie in page 1.
+/// Positions of the number of free pages and of the schema cookie in page 1.
 const FREE_PAGES: std::ops::Range<usize> = 36..40;
 const COOKIE: std::ops::Range<usize> = 40..44;
 
-/// Bits of a record.
+/// Bits of a record: its time is from a stamp, and it completes its delta.
 const IS_KNOWN: u8 = 1;
 const IS_LAST: u8 = 2;
 
+/// The time of a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Time {
     /// Milliseconds since 1970.
@@ -57,6 +59,7 @@ pub struct Position {
     /// Term and sequence of the delta that made the version.
     pub delta: (u64, u64),
     pub page_size: usize,
+    /// SQLite's schema cookie, which changes with each change of the schema.
     pub cookie: [u8; 4],
     pub time: Time,
     /// No later commit, and none of their stamps, is before this index of the log.
@@ -96,6 +99,7 @@ impl PageUse {
     }
 }
 
+/// The start of a segment. It is readable even if the records are encrypted.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Head {
     format: u32,
@@ -103,6 +107,7 @@ pub(super) struct Head {
     pub previous: String,
     pub begin: Position,
     pub end: Position,
+    /// The changes of the schema and the largest other commits.
     pub notable: Vec<Commit>,
 }
 
@@ -112,7 +117,7 @@ pub struct Batch {
     pub end: Position,
     /// Number of changed pages.
     pub pages: u64,
-    /// That of the last version, if the caller has set it for the first one.
+    /// The size of the database at `end`, if the caller has set it for `begin`.
     #[doc(hidden)]
     pub page_use: Option<PageUse>,
     pub(super) earliest_ms: u64,
@@ -124,6 +129,7 @@ pub struct Batch {
 }
 
 impl Batch {
+    /// Returns an empty batch for the commits after `begin`.
     pub fn after(begin: Position) -> Batch {
         Batch {
             begin,
@@ -138,10 +144,12 @@ impl Batch {
         }
     }
 
+    /// True when the batch has no commit.
     pub fn is_empty(&self) -> bool {
         self.begin.version == self.end.version
     }
 
+    /// True when the batch should be written: it is large, or its head is filling up.
     pub fn is_full(&self) -> bool {
         self.records.len() >= BATCH_BYTES || self.schema_changes() >= SCHEMA_CHANGES_MAX / 2
     }
@@ -152,23 +160,29 @@ impl Batch {
 
     /// The fence: true when the delta was made on the last version of this batch.
     pub fn is_followed_by(&self, header: &DeltaHeader) -> bool {
-        let Position { version, digest, delta, .. } = self.end;
-        (header.base_version, header.digest_before) == (version, digest)
-            && (header.parent.term, header.parent.sequence) == delta
+        header.base_version == self.end.version
+            && header.digest_before == self.end.digest
+            && (header.parent.term, header.parent.sequence) == self.end.delta
     }
 
     /// Notes that there was no further commit until this time.
     pub fn pass_time(&mut self, ms: u64) {
+        // A small step back is the skew between two leaders. A large one means that a clock was
+        // set, and a restore must see that the times are ambiguous.
         let before = self.end.time.ms;
-        let ms = if before.saturating_sub(ms) < SKEW_MAX_MS { ms.max(before) } else { ms };
+        let is_clock_set_back = before.saturating_sub(ms) >= SKEW_MAX_MS;
+        let ms = if is_clock_set_back { ms } else { ms.max(before) };
+
         self.end.time = Time { ms, is_known: true };
-        (self.earliest_ms, self.latest_ms) = (self.earliest_ms.min(ms), self.latest_ms.max(ms));
+        self.earliest_ms = self.earliest_ms.min(ms);
+        self.latest_ms = self.latest_ms.max(ms);
     }
 
     /// Adds a whole delta.
     pub fn push(&mut self, header: &DeltaHeader, delta: &[u8], time_ms: Option<u64>) {
         self.note(header, delta, time_ms);
-        put_record(&mut self.records, self.end.time, true, delta);
+        let is_last = true;
+        put_record(&mut self.records, self.end.time, is_last, delta);
     }
 
     /// Adds a delta without its record. `start` is its first part.
@@ -177,26 +191,38 @@ impl Batch {
             Some(ms) => self.pass_time(ms),
             None => self.end.time.is_known = false,
         }
+
+        // Page 1 shows whether the commit has changed the schema, and how many pages it has freed.
         let cookie = self.patch_first_page(start).unwrap_or(self.end.cookie);
         let freed = self.count_freed(header.page_count);
         let version = header.base_version + 1;
-        let pages = header.changed_count.max(freed);
-        let changes_schema = cookie != self.end.cookie;
-        self.list(Commit { version, time_ms: self.end.time.ms, pages, changes_schema });
-        let (digest, delta) = (header.digest_after, (header.id.term, header.id.sequence));
-        self.end = Position { version, digest, delta, cookie, ..self.end };
+        self.list_if_notable(Commit {
+            version,
+            time_ms: self.end.time.ms,
+            pages: header.changed_count.max(freed),
+            changes_schema: cookie != self.end.cookie,
+        });
+
+        self.end.version = version;
+        self.end.digest = header.digest_after;
+        self.end.delta = (header.id.term, header.id.sequence);
+        self.end.cookie = cookie;
         self.pages += u64::from(header.changed_count);
     }
 
     /// Applies a delta to `first_page`. Returns the cookie, if the delta changes that page.
     fn patch_first_page(&mut self, delta: &[u8]) -> Option<[u8; 4]> {
+        // A delta has only the changed bytes, so the old values must be in the page first.
         let free = self.page_use.map_or(0, |it| it.free);
         self.first_page.resize(self.end.page_size, 0);
         self.first_page.get_mut(FREE_PAGES)?.copy_from_slice(&free.to_be_bytes());
         self.first_page.get_mut(COOKIE)?.copy_from_slice(&self.end.cookie);
 
-        let page = ChangedPage::decode(&mut Reader::new(delta.get(DeltaHeader::BYTES..)?)).ok();
-        let page = page.filter(|page| page.number == 1)?;
+        // If the delta changes page 1, that page comes first.
+        let page = ChangedPage::decode(&mut Reader::new(delta.get(DeltaHeader::BYTES..)?)).ok()?;
+        if page.number != 1 {
+            return None;
+        }
         page.patch(&mut self.first_page).ok()?;
         self.first_page[COOKIE].try_into().ok()
     }
@@ -208,18 +234,23 @@ impl Batch {
         self.page_use.map_or(0, |after| before.used().saturating_sub(after.used()))
     }
 
-    fn list(&mut self, commit: Commit) {
-        let changes = self.schema_changes();
-        let has_room = match commit.changes_schema {
-            true => changes < SCHEMA_CHANGES_MAX,
-            false => self.notable.len() - changes < LARGEST_MAX,
-        };
-        if has_room {
-            return self.notable.push(commit);
+    /// Lists a commit for the head, if it changes the schema or is one of the largest.
+    fn list_if_notable(&mut self, commit: Commit) {
+        let schema_changes = self.schema_changes();
+        if commit.changes_schema {
+            if schema_changes < SCHEMA_CHANGES_MAX {
+                self.notable.push(commit);
+            }
+            return;
         }
-        let others = self.notable.iter_mut().filter(|it| !it.changes_schema);
-        if let Some(least) = others.min_by_key(|it| it.pages).filter(|it| it.pages < commit.pages)
-            && !commit.changes_schema
+
+        if self.notable.len() - schema_changes < LARGEST_MAX {
+            self.notable.push(commit);
+            return;
+        }
+        let largest = self.notable.iter_mut().filter(|listed| !listed.changes_schema);
+        if let Some(least) = largest.min_by_key(|listed| listed.pages)
+            && least.pages < commit.pages
         {
             *least = commit;
         }
@@ -227,32 +258,54 @@ impl Batch {
 
     /// Joins consecutive batches. `None` if one head cannot list their changes of the schema.
     pub(super) fn join(all: &[&Batch]) -> Option<Batch> {
+        let schema_changes: usize = all.iter().map(|batch| batch.schema_changes()).sum();
+        if schema_changes > SCHEMA_CHANGES_MAX {
+            return None;
+        }
+
         let mut joined = Batch::after(all.first()?.begin);
         for batch in all {
             joined.end = batch.end;
             joined.earliest_ms = joined.earliest_ms.min(batch.earliest_ms);
             joined.latest_ms = joined.latest_ms.max(batch.latest_ms);
             joined.records.extend_from_slice(&batch.records);
-            batch.notable.iter().for_each(|commit| joined.list(*commit));
+            for commit in &batch.notable {
+                joined.list_if_notable(*commit);
+            }
         }
-        let changes: usize = all.iter().map(|it| it.schema_changes()).sum();
-        (changes <= SCHEMA_CHANGES_MAX).then_some(joined)
+        Some(joined)
     }
 
+    /// Returns the first frame of this batch's segment, which follows the file `previous`.
     pub(super) fn head(&self, previous: &str) -> Result<Vec<u8>> {
-        let (previous, notable) = (previous.to_owned(), self.notable.clone());
-        let head = Head { format: FORMAT, previous, begin: self.begin, end: self.end, notable };
+        let head = Head {
+            format: FORMAT,
+            previous: previous.to_owned(),
+            begin: self.begin,
+            end: self.end,
+            notable: self.notable.clone(),
+        };
         Ok(skippable(&serde_json::to_vec(&head)?, b""))
     }
 }
 
+/// Adds a record to `out`. `is_last` is true for a whole delta, and for a large one's last part.
 pub(super) fn put_record(out: &mut Vec<u8>, time: Time, is_last: bool, bytes: &[u8]) {
+    let mut bits = 0;
+    if time.is_known {
+        bits |= IS_KNOWN;
+    }
+    if is_last {
+        bits |= IS_LAST;
+    }
+
     out.extend_from_slice(&time.ms.to_le_bytes());
-    out.push((u8::from(time.is_known) * IS_KNOWN) | (u8::from(is_last) * IS_LAST));
+    out.push(bits);
     // A log entry is much smaller than the limit.
     let _ = put_bytes_u32(out, bytes);
 }
 
+/// Returns the head at the `start` of a file, and its length in bytes.
 fn decode_head(file: &Place, start: &[u8]) -> Result<(Head, usize)> {
     #[derive(Deserialize)]
     struct Format {
@@ -260,35 +313,50 @@ fn decode_head(file: &Place, start: &[u8]) -> Result<(Head, usize)> {
     }
     let damaged = || anyhow!("{file} is damaged or cut short in its header");
     let (json, length) = read_skippable(start, b"").ok_or_else(damaged)?;
+
+    // The format comes first, because a newer head may have other fields.
     let Format { format } = serde_json::from_slice(json).map_err(|_| damaged())?;
     ensure!(format <= FORMAT, "{file} has format {format}, of a newer version of quire");
-    let head = serde_json::from_slice::<Head>(json).ok();
-    Ok((head.filter(|it| is_page_size(it.end.page_size)).ok_or_else(damaged)?, length))
+
+    let head: Head = serde_json::from_slice(json).map_err(|_| damaged())?;
+    if !is_page_size(head.end.page_size) {
+        return Err(damaged());
+    }
+    Ok((head, length))
 }
 
-/// Needs no private key.
+/// Reads only the head of a segment. That needs no private key.
 pub(super) async fn read_head(file: &Place, size: u64) -> Result<Head> {
     let start = file.read(0..size.min(HEAD_BYTES_MAX)).await?;
-    Ok(decode_head(file, &encryption::plain_start(&start))?.0)
+    let (head, _) = decode_head(file, &encryption::plain_start(&start))?;
+    Ok(head)
 }
 
 /// Changed pages of one delta: all, or those of one part.
 pub(super) struct Record<'a> {
     pub header: DeltaHeader,
     pub time: Time,
+    /// True when this record completes its delta.
     pub is_last: bool,
     pub pages: &'a [u8],
 }
 
-/// `open` is the header of a delta that lacks its last part.
+/// Decodes the next record. `unfinished` is the header of a large delta that lacks its last part.
 fn decode_record<'a>(
     reader: &mut Reader<&'a [u8]>,
-    open: Option<DeltaHeader>,
+    unfinished: Option<DeltaHeader>,
 ) -> Result<Record<'a>, Malformed> {
-    let (ms, bits, mut bytes) = (reader.u64()?, reader.u8()?, Reader::new(reader.bytes_u32()?));
-    let header = open.map_or_else(|| DeltaHeader::decode(&mut bytes), Ok)?;
+    let ms = reader.u64()?;
+    let bits = reader.u8()?;
+    let mut delta = Reader::new(reader.bytes_u32()?);
+
+    // Only the first part of a delta has the header.
+    let header = match unfinished {
+        Some(header) => header,
+        None => DeltaHeader::decode(&mut delta)?,
+    };
     let time = Time { ms, is_known: bits & IS_KNOWN != 0 };
-    Ok(Record { header, time, is_last: bits & IS_LAST != 0, pages: bytes.rest() })
+    Ok(Record { header, time, is_last: bits & IS_LAST != 0, pages: delta.rest() })
 }
 
 /// Reads a whole segment with all checks, and gives each record to `each`.
@@ -300,31 +368,43 @@ pub(super) async fn read(
 ) -> Result<Head> {
     let mut input = Collected::new(encryption::read(file, size, keys).await?);
     input.fill(HEAD_BYTES_MAX as usize).await?;
-    let (head, length) = decode_head(file, &input.bytes)?;
-    drop(input.bytes.split_to(length));
-    let (mut at, mut open) = ((head.begin.version, head.begin.digest), None);
+    let (head, head_length) = decode_head(file, &input.bytes)?;
+    drop(input.bytes.split_to(head_length));
+
+    // The version and the digest that the records so far lead to.
+    let mut version = head.begin.version;
+    let mut digest = head.begin.digest;
+    let mut unfinished = None;
     while input.fill(FRAME_BYTES_MAX).await? || !input.bytes.is_empty() {
-        let damaged = move || anyhow!("{file} is damaged or cut short after version {}", at.0);
+        // The message has the version at the start of the frame.
+        let damaged = move || anyhow!("{file} is damaged or cut short after version {version}");
+
         let length = zstd::zstd_safe::find_frame_compressed_size(&input.bytes);
         let frame = input.bytes.split_to(length.map_err(|_| damaged())?);
-        let records = blocking(move || Ok(zstd::bulk::decompress(&frame, FRAME_BYTES_MAX).ok()));
-        let records = records.await?.ok_or_else(damaged)?;
+        let decompress = move || Ok(zstd::bulk::decompress(&frame, FRAME_BYTES_MAX).ok());
+        let records = blocking(decompress).await?.ok_or_else(damaged)?;
+
         let mut reader = Reader::new(&records[..]);
         while !reader.is_empty() {
-            let record = decode_record(&mut reader, open).map_err(|_| damaged())?;
-            let DeltaHeader { base_version, digest_before, digest_after, .. } = record.header;
-            if (base_version, digest_before) != at {
-                bail!(damaged());
+            let record = decode_record(&mut reader, unfinished).map_err(|_| damaged())?;
+            // The fence: a delta that was made on another version would give wrong pages.
+            if record.header.base_version != version || record.header.digest_before != digest {
+                return Err(damaged());
             }
-            open = Some(record.header).filter(|_| !record.is_last);
-            at = if record.is_last { (base_version + 1, digest_after) } else { at };
+
+            if record.is_last {
+                version += 1;
+                digest = record.header.digest_after;
+                unfinished = None;
+            } else {
+                unfinished = Some(record.header);
+            }
             each(&head, record)?;
         }
     }
-    ensure!(
-        at == (head.end.version, head.end.digest),
-        "{file} is cut short after version {}",
-        at.0
-    );
+
+    // A file that is cut between two frames has passed all other checks.
+    let has_reached_end = version == head.end.version && digest == head.end.digest;
+    ensure!(has_reached_end, "{file} is cut short after version {version}");
     Ok(head)
 }

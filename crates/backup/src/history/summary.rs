@@ -54,19 +54,21 @@ pub struct Span {
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Span { line, database, first_version, last_version, .. } = self;
-        let (first, last) = (show_time(self.first_ms), show_time(self.last_ms));
+        let first = show_time(self.first_ms);
+        let last = show_time(self.last_ms);
         write!(f, "{database} from version {first_version} at {first} ")?;
         write!(f, "to version {last_version} at {last} (line {line})")
     }
 }
 
+/// Returns the ranges of versions that a line can restore. Each begins with a backup.
 pub fn spans(line: &Line) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
     for backup in line.backups() {
         if spans.last().is_some_and(|span| backup.to <= span.last_version) {
             continue;
         }
-        let last_version = line.chain(backup.to, u64::MAX).1;
+        let (_, last_version) = line.chain(backup.to, u64::MAX);
         let inside = line.pieces.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
         spans.push(Span {
             line: line.name.clone(),
@@ -149,48 +151,45 @@ pub fn summarize(lines: &[Line]) -> BoxFuture<'_, Result<Summary>> {
 
 /// Reads the head of each segment.
 #[doc(hidden)]
-pub fn report(lines: &[Line]) -> BoxFuture<'_, Result<Report>> {
-    Box::pin(async move {
-        let mut report =
-            Report { spans: lines.iter().flat_map(spans).collect(), ..Report::default() };
-        let mut pieces = Vec::new();
-        for line in lines {
-            for backup in line.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
-                report.faults.push(format!("{} is cut short: it is empty", backup.file.place));
-            }
-            pieces.extend(line.segments().map(|piece| (line.name.clone(), piece.clone())));
+pub async fn report(lines: &[Line]) -> Result<Report> {
+    let mut report = Report { spans: lines.iter().flat_map(spans).collect(), ..Report::default() };
+    let mut pieces = Vec::new();
+    for line in lines {
+        for backup in line.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
+            report.faults.push(format!("{} is cut short: it is empty", backup.file.place));
         }
+        pieces.extend(line.segments().map(|piece| (line.name.clone(), piece.clone())));
+    }
 
-        let mut heads = stream::iter(pieces).map(notable_in).buffered(REQUESTS_MAX);
-        let mut changes = Vec::<Notable>::new();
-        let mut largest = Vec::<Notable>::new();
-        while let Some(read) = heads.next().await {
-            let (line, commits) = match read {
-                Ok(read) => read,
-                // It was merged or has expired meanwhile.
-                Err(error) if PlaceError::is_missing(&error) => continue,
-                Err(error) if error.is::<PlaceError>() => return Err(error),
-                Err(error) => {
-                    report.faults.push(error.to_string());
-                    report.faults.truncate(FAULTS_MAX);
-                    continue;
-                }
-            };
-            for commit in commits {
-                let list = if commit.changes_schema { &mut changes } else { &mut largest };
-                // Two lines share the commits before their fork.
-                if list.iter().all(|known| known.commit != commit) {
-                    list.push(Notable { commit, line: line.clone(), sql: None, tables: None });
-                }
+    let mut heads = stream::iter(pieces).map(notable_in).buffered(REQUESTS_MAX);
+    let mut changes = Vec::<Notable>::new();
+    let mut largest = Vec::<Notable>::new();
+    while let Some(read) = heads.next().await {
+        let (line, commits) = match read {
+            Ok(read) => read,
+            // It was merged or has expired meanwhile.
+            Err(error) if PlaceError::is_missing(&error) => continue,
+            Err(error) if error.is::<PlaceError>() => return Err(error),
+            Err(error) => {
+                report.faults.push(error.to_string());
+                report.faults.truncate(FAULTS_MAX);
+                continue;
             }
-            changes.sort_by_key(|it| Reverse((it.commit.time_ms, it.commit.version)));
-            changes.truncate(SCHEMA_CHANGES_MAX);
-            largest.sort_by_key(|it| Reverse((it.commit.pages, it.commit.time_ms)));
-            largest.truncate(LARGEST_MAX);
+        };
+        for commit in commits {
+            let list = if commit.changes_schema { &mut changes } else { &mut largest };
+            // Two lines share the commits before their fork.
+            if list.iter().all(|known| known.commit != commit) {
+                list.push(Notable { commit, line: line.clone(), sql: None, tables: None });
+            }
         }
+        changes.sort_by_key(|it| Reverse((it.commit.time_ms, it.commit.version)));
+        changes.truncate(SCHEMA_CHANGES_MAX);
+        largest.sort_by_key(|it| Reverse((it.commit.pages, it.commit.time_ms)));
+        largest.truncate(LARGEST_MAX);
+    }
 
-        report.commits = changes.into_iter().chain(largest).collect();
-        report.commits.sort_by_key(|it| (it.commit.time_ms, it.commit.version));
-        Ok(report)
-    })
+    report.commits = changes.into_iter().chain(largest).collect();
+    report.commits.sort_by_key(|it| (it.commit.time_ms, it.commit.version));
+    Ok(report)
 }

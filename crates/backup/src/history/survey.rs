@@ -41,21 +41,14 @@ fn is_directory_name(name: &str) -> bool {
 
 impl Survey {
     /// With `database`, it has only the lines of the databases that have ever had this name.
-    pub fn read<'a>(
-        archive: &'a Place,
-        database: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<Survey>> {
-        Box::pin(Survey::read_view(archive, database, None))
+    pub async fn read(archive: &Place, database: Option<&str>) -> Result<Survey> {
+        Survey::read_view(archive, database, None).await
     }
 
     /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
-    pub fn read_copy<'a>(
-        &'a self,
-        archive: &'a Place,
-        copy: &'a Arc<Facts>,
-    ) -> BoxFuture<'a, Result<Survey>> {
+    pub async fn read_copy(&self, archive: &Place, copy: &Arc<Facts>) -> Result<Survey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
-        Box::pin(Survey::read_view(archive, None, Some((copy, all))))
+        Survey::read_view(archive, None, Some((copy, all))).await
     }
 
     async fn read_view(

@@ -21,35 +21,21 @@ pub(super) const MERGED: usize = if cfg!(test) { 3 } else { 16 };
 /// Size of the records that a writer keeps for merging. A segment of this size is large enough.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
+/// What one leader writes to one archive without a break. The name of each file has its run.
 #[derive(Clone)]
 pub struct Run {
     pub directory: Place,
+    /// The time at which the run began, and then random bits.
     pub id: u64,
     pub(super) link: Link,
 }
 
 impl Run {
-    /// The id is above all that `listed` has, even with a wrong clock.
+    /// Begins a run in a directory. Its id is above all that `listed` has, even with a wrong clock.
     pub fn begin(listed: &Directory, link: Link, now_ms: u64, random: u64) -> Run {
         let began = now_ms.max(began_ms(listed.last_run()) + 1);
-        let id = began << RANDOM_BITS | random >> (64 - RANDOM_BITS);
+        let id = (began << RANDOM_BITS) | (random >> (64 - RANDOM_BITS));
         Run { directory: listed.place.clone(), id, link }
-    }
-
-    fn name(&self, kind: Kind, database: &str, to: &Recipients) -> Name {
-        let (run, link, database) = (self.id, self.link, database.to_owned());
-        let is_encrypted = !to.is_empty();
-        Name {
-            run,
-            link,
-            from: 0,
-            to: 0,
-            earliest_ms: 0,
-            latest_ms: 0,
-            database,
-            kind,
-            is_encrypted,
-        }
     }
 
     /// Adds a backup of the version that was the newest at `time_ms`. Returns the file's name.
@@ -60,31 +46,43 @@ impl Run {
         pages: Pieces<'a>,
         to: &'a Recipients,
     ) -> BoxFuture<'a, Result<String>> {
-        let mut name = self.name(Kind::Backup, &header.database, to);
-        (name.from, name.to) = (header.version, header.version);
-        (name.earliest_ms, name.latest_ms) = (time_ms, time_ms);
-        let name = name.to_string();
+        let name = Name {
+            run: self.id,
+            link: self.link,
+            from: header.version,
+            to: header.version,
+            earliest_ms: time_ms,
+            latest_ms: time_ms,
+            database: header.database.clone(),
+            kind: Kind::Backup,
+            is_encrypted: !to.is_empty(),
+        };
+        let file = name.to_string();
+
         Box::pin(async move {
-            crate::file::write_to(&self.directory.join(&name), header, pages, to).await?;
-            Ok(name)
+            crate::file::write_to(&self.directory.join(&file), header, pages, to).await?;
+            Ok(file)
         })
     }
 }
 
-/// A segment that may still be merged.
+/// A segment that is written, and stays in memory because it may still be merged.
 struct Kept {
     file: String,
+    /// Name of the file before it.
     previous: String,
     batch: Batch,
     /// Number of merges that it has been through.
     level: u32,
 }
 
+/// Adds the segments of one run. The head of each segment names the file before it.
 pub struct Writer {
     run: Run,
     database: String,
     /// Name of the last file.
     previous: String,
+    /// The newest segments, the oldest first. No other segment stands between them or after them.
     kept: Vec<Kept>,
 }
 
@@ -94,12 +92,15 @@ impl Writer {
         Writer { run, database, previous, kept: Vec::new() }
     }
 
+    /// Returns the database's name, as the next file will have it.
     pub fn database(&self) -> &str {
         &self.database
     }
 
+    /// Gives later files a new name of the database.
     pub fn rename(&mut self, database: String) {
         self.database = database;
+        // A merge would give the new name to older commits too.
         self.kept.clear();
     }
 
@@ -107,7 +108,7 @@ impl Writer {
     /// would bring back commits that have expired.
     #[doc(hidden)]
     pub fn merge_nothing_before(&mut self, start_ms: u64) {
-        let old = self.kept.iter().take_while(|it| it.batch.earliest_ms < start_ms).count();
+        let old = self.kept.iter().take_while(|kept| kept.batch.earliest_ms < start_ms).count();
         self.kept.drain(..old);
     }
 
@@ -117,27 +118,12 @@ impl Writer {
         Ok(size.is_none().then(|| self.previous.clone()))
     }
 
-    async fn write(
-        &self,
-        (kind, previous): (Kind, &str),
-        batch: &Batch,
-        frames: Pieces<'_>,
-        to: &Recipients,
-    ) -> Result<String> {
-        let mut name = self.run.name(kind, &self.database, to);
-        (name.from, name.to) = (batch.begin.version, batch.end.version);
-        (name.earliest_ms, name.latest_ms) = (batch.earliest_ms, batch.latest_ms);
-        let (name, head) = (name.to_string(), batch.head(previous)?);
-        let frames = frames.and_then(compressed).boxed();
-        encryption::write(&self.run.directory.join(&name), head, frames, to).await?;
-        Ok(name)
-    }
-
     /// Adds a segment. One without commits says that the database had none in its time.
     pub fn append<'a>(&'a mut self, batch: Batch, to: &'a Recipients) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let file =
-                self.write((Kind::Segment, &self.previous), &batch, records(&batch), to).await?;
+            let frames = one_frame(&batch);
+            let file = self.write(Kind::Segment, &self.previous, &batch, frames, to).await?;
+
             let previous = std::mem::replace(&mut self.previous, file.clone());
             self.kept.push(Kept { file, previous, batch, level: 0 });
             Ok(())
@@ -150,7 +136,7 @@ impl Writer {
         batch: &'a Batch,
         to: &'a Recipients,
     ) -> BoxFuture<'a, Result<String>> {
-        Box::pin(self.write((Kind::Last, &self.previous), batch, records(batch), to))
+        Box::pin(self.write(Kind::Last, &self.previous, batch, one_frame(batch), to))
     }
 
     /// Adds a segment with the one large delta that `batch` has noted, which has `count` parts.
@@ -160,15 +146,19 @@ impl Writer {
         (count, parts): (usize, Pieces<'a>),
         to: &'a Recipients,
     ) -> BoxFuture<'a, Result<()>> {
+        // Each part is one record in a frame of its own.
         let time = batch.end.time;
         let frames = parts.enumerate().map(move |(number, part)| {
+            let is_last = number + 1 == count;
             let mut record = Vec::new();
-            put_record(&mut record, time, number + 1 == count, &part?);
+            put_record(&mut record, time, is_last, &part?);
             Ok(record.into())
         });
+
         Box::pin(async move {
-            self.previous =
-                self.write((Kind::Segment, &self.previous), batch, frames.boxed(), to).await?;
+            let file = self.write(Kind::Segment, &self.previous, batch, frames.boxed(), to).await?;
+            self.previous = file;
+            // This delta is not in memory, so a merge across it would leave it out.
             self.kept.clear();
             Ok(())
         })
@@ -177,48 +167,91 @@ impl Writer {
     /// Merges the last segments, if they are many. After an error they stay as they are.
     pub fn merge<'a>(&'a mut self, to: &'a Recipients) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
+            // Each early return forgets the kept segments. Their files stay, and are never merged.
             let mut kept = std::mem::take(&mut self.kept);
-            if kept.iter().map(|it| it.batch.records.len()).sum::<usize>() > KEPT_BYTES_MAX {
-                return if kept.len() < MERGED / 2 {
-                    Ok(())
-                } else {
-                    self.join(&kept, to).await.map(drop)
-                };
+
+            // They take too much memory. Merge them for the last time, if that saves enough files.
+            let bytes: usize = kept.iter().map(|kept| kept.batch.records.len()).sum();
+            if bytes > KEPT_BYTES_MAX {
+                if kept.len() >= MERGED / 2 {
+                    self.replace_by_one(&kept, to).await?;
+                }
+                return Ok(());
             }
-            while let Some(from) = kept.len().checked_sub(MERGED)
-                && kept[from].level == kept[kept.len() - 1].level
+
+            // Merge only segments of the same level, so that a commit is written few times. The
+            // result may complete the next level, as a carry does in counting.
+            while let Some(first) = kept.len().checked_sub(MERGED)
+                && kept[first].level == kept[kept.len() - 1].level
             {
-                let Some(joined) = self.join(&kept.split_off(from), to).await? else {
-                    return Ok(());
-                };
-                kept.push(joined);
+                let inputs = kept.split_off(first);
+                let Some(merged) = self.replace_by_one(&inputs, to).await? else { return Ok(()) };
+                kept.push(merged);
             }
+
             self.kept = kept;
             Ok(())
         })
     }
 
-    /// Replaces the last segments by one, if its head has room for them.
-    async fn join(&mut self, inputs: &[Kept], to: &Recipients) -> Result<Option<Kept>> {
-        let batches: Vec<&Batch> = inputs.iter().map(|it| &it.batch).collect();
-        let Some((first, batch)) = inputs.first().zip(Batch::join(&batches)) else {
-            return Ok(None);
-        };
-        let file =
-            self.write((Kind::Segment, &first.previous), &batch, records(&batch), to).await?;
+    /// Replaces the last segments by one. Returns `None` if one head has no room for them.
+    async fn replace_by_one(&mut self, inputs: &[Kept], to: &Recipients) -> Result<Option<Kept>> {
+        let Some(first) = inputs.first() else { return Ok(None) };
+        let batches: Vec<&Batch> = inputs.iter().map(|input| &input.batch).collect();
+        let Some(batch) = Batch::join(&batches) else { return Ok(None) };
+
+        // The new file is read back before an old one goes, so each commit is always in some file.
+        let frames = one_frame(&batch);
+        let file = self.write(Kind::Segment, &first.previous, &batch, frames, to).await?;
         self.previous.clone_from(&file);
-        let old = inputs.iter().filter(|it| it.file != file);
-        let old: Vec<Place> = old.map(|it| self.run.directory.join(&it.file)).collect();
-        try_join_all(old.iter().map(Place::remove).collect::<Vec<_>>()).await?;
+
+        // If the new file has the name of an input, removing that input would lose all of them.
+        let replaced = inputs.iter().filter(|input| input.file != file);
+        let replaced: Vec<Place> =
+            replaced.map(|input| self.run.directory.join(&input.file)).collect();
+        try_join_all(replaced.iter().map(Place::remove).collect::<Vec<_>>()).await?;
+
         Ok(Some(Kept { file, previous: first.previous.clone(), batch, level: first.level + 1 }))
+    }
+
+    /// Writes a segment that follows the file `previous`, and reads it back. Returns its name.
+    async fn write(
+        &self,
+        kind: Kind,
+        previous: &str,
+        batch: &Batch,
+        frames: Pieces<'_>,
+        to: &Recipients,
+    ) -> Result<String> {
+        let name = Name {
+            run: self.run.id,
+            link: self.run.link,
+            from: batch.begin.version,
+            to: batch.end.version,
+            earliest_ms: batch.earliest_ms,
+            latest_ms: batch.latest_ms,
+            database: self.database.clone(),
+            kind,
+            is_encrypted: !to.is_empty(),
+        };
+        let file = name.to_string();
+
+        let head = batch.head(previous)?;
+        let frames = frames.and_then(compress_frame).boxed();
+        encryption::write(&self.run.directory.join(&file), head, frames, to).await?;
+        Ok(file)
     }
 }
 
-fn records(batch: &Batch) -> Pieces<'static> {
-    let records = Some(Bytes::copy_from_slice(&batch.records)).filter(|it| !it.is_empty());
-    stream::iter(records.map(Ok)).boxed()
+/// Returns the records of a batch as one plain frame. A batch without records has no frame.
+fn one_frame(batch: &Batch) -> Pieces<'static> {
+    if batch.records.is_empty() {
+        return stream::empty().boxed();
+    }
+    stream::iter([Ok(Bytes::copy_from_slice(&batch.records))]).boxed()
 }
 
-async fn compressed(records: Bytes) -> Result<Bytes> {
-    Ok(blocking(move || compress(&records)).await?.0.into())
+async fn compress_frame(records: Bytes) -> Result<Bytes> {
+    let (compressed, _) = blocking(move || compress(&records)).await?;
+    Ok(compressed.into())
 }

@@ -94,7 +94,8 @@ fn differs_only_in(before: &str, from: &str, after: &str, to: &str) -> bool {
         let words = sql.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
     };
-    let (before, after) = (words(before), words(after));
+    let before = words(before);
+    let after = words(after);
     let is_same = |(old, new): (&String, &String)| old == new || (old == from && new == to);
     before.len() == after.len() && before.iter().zip(&after).all(is_same)
 }
