@@ -1,8 +1,8 @@
 //! SQL does the same at each door as in SQLite, or is refused with the reason.
 
 mod differential;
-mod doors;
 mod dot_commands;
 mod dumps;
+mod protocols;
 mod scripts;
 mod shell;

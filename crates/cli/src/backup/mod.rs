@@ -4,4 +4,4 @@ pub(crate) mod backups;
 pub mod history;
 pub mod keys;
 pub(crate) mod restore;
-mod statuses;
+pub(crate) mod statuses;

@@ -15,7 +15,7 @@ use crate::api::Api;
 use crate::process::note;
 
 /// The name under which the users and settings are archived.
-pub(super) const SYSTEM: &str = "_quire";
+pub(crate) const SYSTEM: &str = "_quire";
 
 /// The pattern of `quire archive on --all`.
 const ALL: &str = "*";
@@ -25,7 +25,7 @@ const WARNINGS_MAX: usize = 10;
 
 /// The answer to `GET /archives`. A leader of 0.15 sends none of the keys that have a default.
 #[derive(Deserialize)]
-pub(super) struct Archives {
+pub(crate) struct Archives {
     pub archives: Vec<Status>,
     #[serde(default)]
     pub rules: Vec<Rule>,
@@ -33,7 +33,7 @@ pub(super) struct Archives {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Status {
+pub(crate) struct Status {
     pub database: String,
     pub destination: String,
     pub keep_seconds: u64,
@@ -48,7 +48,7 @@ pub(super) struct Status {
 
 /// Without a destination, a rule is an exception.
 #[derive(Deserialize)]
-pub(super) struct Rule {
+pub(crate) struct Rule {
     pub pattern: String,
     pub destination: Option<String>,
     pub keep_seconds: Option<u64>,
@@ -56,39 +56,39 @@ pub(super) struct Rule {
 
 impl Archives {
     /// With `only`, it may lack the archives of other databases, but has those of [`SYSTEM`].
-    pub(super) async fn get(api: &Api, only: Option<&str>) -> Result<Archives> {
+    pub(crate) async fn get(api: &Api, only: Option<&str>) -> Result<Archives> {
         let filter = only.map(|name| format!("?database={name}")).unwrap_or_default();
         Ok(serde_json::from_value(api.get(&format!("/archives{filter}")).await?)?)
     }
 
-    pub(super) fn rule_for_all(&self) -> Option<&Rule> {
+    pub(crate) fn rule_for_all(&self) -> Option<&Rule> {
         self.rules.iter().find(|it| it.pattern == ALL && it.destination.is_some())
     }
 
     /// True when a new database with this name gets an archive.
-    pub(super) fn rule_covers(&self, name: &str) -> bool {
+    pub(crate) fn rule_covers(&self, name: &str) -> bool {
         self.rule_for_all().is_some() && self.exceptions().all(|it| it != name)
     }
 
-    pub(super) fn exceptions(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn exceptions(&self) -> impl Iterator<Item = &str> {
         self.rules.iter().filter(|it| it.destination.is_none()).map(|it| it.pattern.as_str())
     }
 
     /// Returns the destinations of the databases that have or last had this name.
-    pub(super) fn places_of(&self, name: &str) -> impl Iterator<Item = &str> {
+    pub(crate) fn places_of(&self, name: &str) -> impl Iterator<Item = &str> {
         let own = self.archives.iter().filter(|it| it.database == name);
         own.map(|it| it.destination.as_str()).collect::<BTreeSet<_>>().into_iter()
     }
 
     /// Returns the time to wait before asking again. A long list is much work for the leader.
-    pub(super) fn pause(&self) -> Duration {
+    pub(crate) fn pause(&self) -> Duration {
         Duration::from_millis(100 + self.archives.len() as u64)
     }
 }
 
 impl Status {
     /// Returns what an operator should know, other than an error.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(crate) fn warning(&self) -> Option<String> {
         let gap = |ms: &u64| {
             format!("the archive of {} has a gap before {}", self.database, show_time(*ms))
         };
@@ -97,7 +97,7 @@ impl Status {
 }
 
 /// Writes a time as `--keep` takes it.
-pub(super) fn show_keep(seconds: u64) -> String {
+pub(crate) fn show_keep(seconds: u64) -> String {
     if seconds.is_multiple_of(86_400) {
         return format!("{}d", seconds / 86_400);
     }
@@ -105,7 +105,7 @@ pub(super) fn show_keep(seconds: u64) -> String {
 }
 
 /// Fails if an archive fails, and with `is_strict` also if one has a warning.
-pub(super) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
+pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let listed = Archives::get(api, None).await?;
     let row = |it: &Status| -> [Value; 7] {
         let lag =
@@ -145,7 +145,7 @@ pub(super) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
 
 /// After a change of keys: waits until each archive has a backup for them, at most for the time
 /// limit of a request. The keys are set in any case, so the rest is a warning.
-pub(super) async fn wait_for_new_keys(api: &Api) {
+pub(crate) async fn wait_for_new_keys(api: &Api) {
     let deadline = Instant::now() + api.timeout;
     let advice = "`quire archive verify --all --identity KEY` shows what a key can restore";
     loop {

@@ -54,7 +54,7 @@ pub async fn upload(
 pub const UNCHANGED: &str = "; nothing was changed";
 
 /// Start of the error of an upload that may have had its effect.
-pub(super) const UNKNOWN: &str = "it is unknown if";
+pub(crate) const UNKNOWN: &str = "it is unknown if";
 
 /// Time limit for removing a failed import.
 const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);
