@@ -8,6 +8,7 @@
 use std::path::Path;
 
 use serde::Deserialize;
+use strsim::levenshtein;
 use toml::{Table, Value};
 
 use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG, duration};
@@ -281,10 +282,11 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
     let keys = || leaves.iter().map(|(known, _)| known.as_str());
     let nearest = keys()
         .filter(within)
-        .min_by_key(|known| distance(known, key))
+        .min_by_key(|known| levenshtein(known, key))
         .or_else(|| {
-            keys()
-                .min_by_key(|known| distance(known, key).min(1 + distance(last(known), last(key))))
+            keys().min_by_key(|known| {
+                levenshtein(known, key).min(1 + levenshtein(last(known), last(key)))
+            })
         })
         .unwrap_or_default();
     // For a value from a file, `place` ends with the key. The message below names the key itself,
@@ -317,29 +319,6 @@ fn set(table: &mut Table, key: &str, value: Value) {
             }
         }
     }
-}
-
-/// Number of letters to add, drop or change to turn `a` into `b` (Levenshtein).
-fn distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut diagonal = i;
-        let mut left = i + 1;
-        for (j, y) in b.iter().enumerate() {
-            let above = row.get(j + 1).copied().unwrap_or_default();
-            let best = (diagonal + usize::from(x != *y)).min(above + 1).min(left + 1);
-            diagonal = above;
-            if let Some(cell) = row.get_mut(j) {
-                *cell = left;
-            }
-            left = best;
-        }
-        if let Some(cell) = row.last_mut() {
-            *cell = left;
-        }
-    }
-    row.last().copied().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -521,13 +500,5 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("$HOME")).unwrap();
         Config { data_dir: dir.path().join("$HOME/q"), ..Config::default() }.validate().unwrap();
-    }
-
-    #[test]
-    fn distances() {
-        assert_eq!(distance("abc", "abc"), 0);
-        assert_eq!(distance("kitten", "sitting"), 3);
-        assert_eq!(distance("", "abc"), 3);
-        assert_eq!(distance("abc", ""), 3);
     }
 }
