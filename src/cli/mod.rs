@@ -12,12 +12,17 @@
 mod cert;
 mod dqlite;
 mod recover;
+#[cfg(test)]
+mod reference;
 mod salvage;
 mod serve;
+mod subjects;
 
+use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap_complete::Shell;
 
 use crate::access::Accounts;
 use crate::node::NodeError;
@@ -56,22 +61,40 @@ enum Action {
     ExportDqlite(dqlite::ExportArgs),
     /// Say which of the directories of libdqlite's stopped members is the newest
     CompareDqlite(dqlite::CompareArgs),
+    /// Print a script with which a shell completes commands and flags
+    Completions {
+        /// The shell
+        shell: Shell,
+    },
 }
 
 impl From<NodeError> for CommandError {
     fn from(error: NodeError) -> CommandError {
-        match error.is_configuration() {
-            true => CommandError::Usage(error.to_string()),
-            false => CommandError::Operation(error.into()),
+        if error.is_configuration() {
+            CommandError::Usage(error.to_string())
+        } else {
+            CommandError::Operation(error.into())
         }
     }
 }
 
 pub fn main() -> ExitCode {
-    match Cli::try_parse() {
+    let matches = command().try_get_matches();
+    match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => finish(run(cli)),
         Err(error) => refuse(&error),
     }
+}
+
+fn command() -> clap::Command {
+    subjects::order(Cli::command())
+}
+
+fn print_completions(shell: Shell) {
+    // `generate` panics if its output is closed, as by `| head`.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut command(), "quire", &mut script);
+    let _ = std::io::stdout().write_all(&script);
 }
 
 fn run(cli: Cli) -> Result<ExitCode, CommandError> {
@@ -79,6 +102,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     match cli.command {
         // A node's environment may name credentials for the commands that run next to it later.
         Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Config(_)) => {}
+        Action::Completions { .. } => {}
         Action::Client(Command::Up(_)) => logging::start_client(log)?,
         _ => {
             cli.credentials.load()?;
@@ -97,6 +121,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::ImportDqlite(args) => dqlite::import(&args)?,
         Action::ExportDqlite(args) => dqlite::export(&args)?,
         Action::CompareDqlite(args) => dqlite::compare(&args)?,
+        Action::Completions { shell } => print_completions(shell),
     }
     Ok(ExitCode::SUCCESS)
 }
