@@ -5,7 +5,8 @@
 
 use std::sync::Arc;
 
-use axum_core::response::Response;
+use axum::extract::State;
+use axum::response::Response;
 use futures::FutureExt as _;
 
 use super::messages::{Cursor, Pipeline, RequestKind, Single};
@@ -26,7 +27,10 @@ use quire_base::sql::{self, Control};
 const CLOSED: &str =
     r#"{"results":[{"type":"ok","response":{"type":"close"}}],"baton":null,"base_url":null}"#;
 
-pub(in crate::server) async fn pipeline(streams: Arc<Streams>, call: HttpRequest) -> Answer {
+pub(in crate::server) async fn pipeline(
+    State(streams): State<Arc<Streams>>,
+    call: HttpRequest,
+) -> Answer {
     call.admit().await?;
     let pipeline: Arc<Pipeline> = Arc::new(call.read_json().await?);
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
@@ -82,7 +86,10 @@ fn fail_each(
     typed(JSON, format!(r#"{{"results":[{results}],"baton":"{baton}","base_url":null}}"#))
 }
 
-pub(in crate::server) async fn cursor(streams: Arc<Streams>, call: HttpRequest) -> Answer {
+pub(in crate::server) async fn cursor(
+    State(streams): State<Arc<Streams>>,
+    call: HttpRequest,
+) -> Answer {
     call.admit().await?;
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
@@ -96,7 +103,10 @@ pub(in crate::server) async fn cursor(streams: Arc<Streams>, call: HttpRequest) 
 }
 
 /// Serves `v1/execute` and `v1/batch`: one request on a stream of its own.
-pub(in crate::server) async fn single(streams: Arc<Streams>, call: HttpRequest) -> Answer {
+pub(in crate::server) async fn single(
+    State(streams): State<Arc<Streams>>,
+    call: HttpRequest,
+) -> Answer {
     call.admit().await?;
     let single: Arc<Single> = Arc::new(call.read_json().await?);
     let judge = || repeat::of_single(&single);

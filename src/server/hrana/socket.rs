@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
+use axum::extract::State;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
@@ -76,7 +77,10 @@ enum MessageKind {
 }
 
 /// Upgrades the connection. The caller shows its token in its first message.
-pub(in crate::server) async fn upgrade(streams: Arc<Streams>, call: HttpRequest) -> Answer {
+pub(in crate::server) async fn upgrade(
+    State(streams): State<Arc<Streams>>,
+    call: HttpRequest,
+) -> Answer {
     call.database()?;
     let (response, upgraded) = transport::accept(&call)?;
     let serve = {

@@ -3,7 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `routes` | the table of routes, and their handlers |
-//! | `router` | finds the handler of a request |
+//! | `router` | makes a router of axum from that table |
 //! | `request` | one request: its caller, its body, and the way to the leader |
 //! | `options` | options of a URL: flags, and those that must not be ignored |
 //! | `origins` | requests of web pages |
@@ -47,22 +47,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use axum_core::body::Body;
-use axum_core::response::IntoResponse as _;
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
+use hyper::http::{Method, StatusCode};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::sync::{mpsc, watch};
+use tower_service::Service as _;
 
 use crate::metrics::{Histogram, series};
 use quire_base::limits;
 
 use super::context::ConnectionContext;
-use super::hrana::Streams;
 use super::net::accepted::{Accepted, Counted, Origin};
 use super::net::sockets::{CLOSED_FOR_ANOTHER, WatchedStream};
-use request::{HttpConnection, Services, UnreadBody};
-use router::Router;
+use request::{Arrival, HttpConnection, Services, UnreadBody};
+use router::RanSql;
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -72,9 +73,11 @@ const REQUESTS_MAX: u32 = 128;
 
 pub(super) struct Http {
     services: Arc<Services>,
-    router: Router,
-    /// Durations of requests that run SQL, and of all others.
-    durations: [Histogram; 2],
+    router: axum::Router,
+    /// The same routes, for web pages that the operator has listed.
+    router_for_pages: axum::Router,
+    sql_durations: Histogram,
+    other_durations: Histogram,
 }
 
 impl Http {
@@ -83,12 +86,19 @@ impl Http {
         stopping: watch::Receiver<bool>,
     ) -> Arc<Http> {
         let durations = &context.member.metrics().request_duration_seconds;
-        let durations =
-            ["sql", "other"].map(|kind| series(durations, &[("door", "http"), ("kind", kind)]));
-        let router = Router::new(routes::routes(), Streams::new(&context.member));
-        let (forwarder, generations) = Default::default();
-        let services = Arc::new(Services { context, stopping, forwarder, generations });
-        Arc::new(Http { services, router, durations })
+        let durations_of = |kind| series(durations, &[("door", "http"), ("kind", kind)]);
+        let sql_durations = durations_of("sql");
+        let other_durations = durations_of("other");
+
+        let router = router::build(routes::routes(), &context);
+        let router_for_pages = router.clone().layer(origins::cors());
+        let services = Arc::new(Services {
+            context,
+            stopping,
+            forwarder: Default::default(),
+            generations: Default::default(),
+        });
+        Arc::new(Http { services, router, router_for_pages, sql_durations, other_durations })
     }
 
     /// Serves one connection until it ends.
@@ -96,9 +106,13 @@ impl Http {
         let Accepted { stream, permit, caller, origin } = accepted;
         let _counted = Counted::connection(&self.services.context.member, "http");
         permit.state().keep(origin == Origin::Member);
-        let (services, (next, mut upgraded)) = (self.services.clone(), mpsc::channel(1));
+
+        let services = self.services.clone();
+        let (next, mut upgraded) = mpsc::channel(1);
         let connection = Arc::new(HttpConnection { services, permit, caller, origin, next });
         Box::pin(self.serve_requests(stream, connection)).await?;
+
+        // A request may have turned the connection into a WebSocket.
         upgraded.try_recv().ok()?.await;
         Some(())
     }
@@ -108,7 +122,8 @@ impl Http {
         stream: WatchedStream,
         connection: Arc<HttpConnection>,
     ) -> Option<()> {
-        let (context, state) = (&self.services.context, connection.permit.state());
+        let context = &self.services.context;
+        let state = connection.permit.state();
         let has_asked = AtomicBool::new(false);
         let service = service_fn(|request| {
             has_asked.store(true, Ordering::Relaxed);
@@ -117,6 +132,7 @@ impl Http {
         let builder = builder(connection.origin);
         let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
         let mut serving = std::pin::pin!(serving);
+
         let is_too_slow = async {
             tokio::time::sleep(limits::HTTP_FIRST_REQUEST_MAX).await;
             !has_asked.load(Ordering::Relaxed)
@@ -125,6 +141,7 @@ impl Http {
         let mut stopping = self.services.stopping.clone();
         let stop = tokio::spawn(async move { drop(stopping.wait_for(|stop| *stop).await) });
         let stop = tokio_util::task::AbortOnDropHandle::new(stop);
+
         tokio::select! {
             biased;
             served = &mut serving => return served.ok(),
@@ -144,23 +161,39 @@ impl Http {
         self: Arc<Http>,
         connection: Arc<HttpConnection>,
         mut request: hyper::Request<hyper::body::Incoming>,
-    ) -> Result<axum_core::response::Response, Infallible> {
-        let clock = &self.services.context.member.env().clock;
+    ) -> Result<Response, Infallible> {
+        let context = &self.services.context;
+        let clock = &context.member.env().clock;
         let began = clock.monotonic();
-        if let Err(problem) = routes::skip_empty_parts(request.uri_mut()) {
+        if let Err(problem) = router::skip_empty_parts(request.uri_mut()) {
             return Ok(problem.into_response());
         }
-        let is_sql = routes::runs_sql(request.uri().path());
-        let (head, body) = request.into_parts();
-        let (version, body) = (head.version, UnreadBody::new(Body::new(body)));
-        let is_probe = connection.origin == Origin::Member && head.uri.path() == "/livez";
-        let mut response = self.router.answer(connection, head, body.clone()).await;
-        if is_probe {
-            response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
+
+        // The body does not pass the router, so that it can still be read after any refusal.
+        let (mut head, body) = request.into_parts();
+        let version = head.version;
+        let body = UnreadBody::new(Body::new(body));
+        head.extensions.insert(Arrival { connection, body: body.clone() });
+
+        let response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
+        body.discard(&context.access, version).await;
+
+        let has_run_sql = response.extensions().get::<RanSql>().is_some();
+        let durations = if has_run_sql { &self.sql_durations } else { &self.other_durations };
+        durations.observe(clock.monotonic().saturating_sub(began).as_secs_f64());
+        Ok(response)
+    }
+
+    async fn route(&self, request: hyper::Request<Body>) -> Result<Response, Infallible> {
+        if !origins::is_listed(&self.services.context, request.headers()) {
+            return self.router.clone().call(request).await;
         }
-        body.discard(&self.services.context.access, version).await;
-        let took = clock.monotonic().saturating_sub(began);
-        self.durations[usize::from(!is_sql)].observe(took.as_secs_f64());
+
+        let is_preflight = request.method() == Method::OPTIONS;
+        let mut response = self.router_for_pages.clone().call(request).await?;
+        if is_preflight {
+            *response.status_mut() = StatusCode::NO_CONTENT;
+        }
         Ok(response)
     }
 }

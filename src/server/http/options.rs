@@ -3,7 +3,9 @@
 //!
 //! *Invariant*: an unknown option is refused only if ignoring it would change or lose data.
 
-use hyper::http::{Method, Uri};
+use std::borrow::Cow;
+
+use hyper::http::Uri;
 
 use super::problem::Problem;
 
@@ -48,24 +50,66 @@ const LEASE: Rule = (
 );
 const DATABASE: Rule = (&["database", "db"], "name the database in the path: /db/NAME/");
 
-/// Options of a read of a log.
-const READ_OPTIONS: &[&str] =
-    &["kind", "after", "lastEventId", "limit", "query", "type", "tag", "source_type", "source_id"];
+/// The options of a route.
+pub(super) struct Options {
+    known: &'static [&'static str],
+    /// What other options must not resemble.
+    rules: &'static [Rule],
+}
+
+pub(super) const OF_READ: Options = Options { known: &[], rules: &[] };
+pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL] };
+pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY] };
+pub(super) const OF_SQL_ON_MAIN: Options = Options { known: &[], rules: &[TRIAL, KEY, DATABASE] };
+pub(super) const OF_USER: Options = Options { known: &[], rules: &[TRIAL, USER] };
+pub(super) const OF_TOKEN: Options = Options { known: &[], rules: &[TRIAL, TOKEN] };
+pub(super) const OF_ARCHIVES: Options =
+    Options { known: &["keep_history"], rules: &[TRIAL, DATABASE, ARCHIVED] };
+
+pub(super) const OF_CHANGE_RECORDING: Options = Options { known: &[], rules: &[TRIAL, KEPT] };
+pub(super) const OF_CHANGE_STREAM: Options =
+    Options { known: &["after", "lastEventId"], rules: &[POSITION] };
+
+pub(super) const OF_LOG_READ: Options = Options {
+    known: &[
+        "kind",
+        "after",
+        "lastEventId",
+        "limit",
+        "query",
+        "type",
+        "tag",
+        "source_type",
+        "source_id",
+    ],
+    rules: &[POSITION, FILTER],
+};
+pub(super) const OF_LOG_WRITE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, APPEND] };
+pub(super) const OF_CHECKPOINT_READ: Options =
+    Options { known: &["part", "log", "kind"], rules: &[CHECKPOINT] };
+pub(super) const OF_CHECKPOINT_WRITE: Options =
+    Options { known: OF_CHECKPOINT_READ.known, rules: &[TRIAL, EVENT_KEY, CHECKPOINT] };
+pub(super) const OF_LEASE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, LEASE] };
+
+/// A word shorter than this must match exactly.
+const TYPO_LETTERS_MIN: usize = 4;
 
 /// Returns each name with its value, which may be empty.
-pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (&str, &str)> {
-    uri.query().unwrap_or_default().split('&').map(|it| it.split_once('=').unwrap_or((it, "")))
+pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
 }
 
 /// Reads the option `key`. A missing option means no, and one without a value means yes. An
 /// unclear option is refused: it never counts as yes.
 pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     let refuse = |why: &str| Problem::bad("BAD_REQUEST", format!("the option {key} {why}"));
+    // `key=` is what a variable without a value leaves, but the parser reads it like `key`.
+    let stands_alone = || uri.query().is_some_and(|query| query.split('&').any(|it| it == key));
+
     let mut found = None;
-    for (_, value) in all(uri).filter(|(name, _)| *name == key) {
+    for (_, value) in all(uri).filter(|(name, _)| name == key) {
         let is_on = match value.to_ascii_lowercase().as_str() {
-            // `key=` is what a variable without a value leaves.
-            "" if uri.query().is_some_and(|all| all.split('&').any(|it| it == key)) => true,
+            "" if stands_alone() => true,
             "true" | "1" | "yes" | "on" => true,
             "false" | "0" | "no" | "off" => false,
             _ => return Err(refuse("must be true or false")),
@@ -77,56 +121,31 @@ pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     Ok(found.unwrap_or(false))
 }
 
-/// Fails if the request has an option that its route would ignore to the client's harm.
-pub(super) fn check(method: &Method, uri: &Uri) -> Result<(), Problem> {
-    let Some(query) = uri.query() else { return Ok(()) };
-    let path: Vec<&str> = uri.path().split('/').skip(1).collect();
-    let (known, rules): (&[&str], &[Rule]) = match (method.as_str(), &path[..]) {
-        ("GET", ["db", _, "changes"]) => (&["after", "lastEventId"], &[POSITION]),
-        ("GET", ["db", _, "logs", _]) => (READ_OPTIONS, &[POSITION, FILTER]),
-        ("GET", ["db", _, "checkpoints", _]) => (&["part", "log", "kind"], &[CHECKPOINT]),
-        ("GET" | "HEAD", _) => return Ok(()),
-        ("PUT", ["db", _, "changes"]) => (&[], &[TRIAL, KEPT]),
-        (_, ["archives"]) => (&["keep_history"], &[TRIAL, DATABASE, ARCHIVED]),
-        (_, ["db", _, "logs", _]) => (&[], &[TRIAL, EVENT_KEY, APPEND]),
-        (_, ["db", _, "checkpoints", _]) => {
-            (&["part", "log", "kind"], &[TRIAL, EVENT_KEY, CHECKPOINT])
+impl Options {
+    /// Fails if the URL has an option that the route would ignore to the client's harm.
+    pub(super) fn check(&self, uri: &Uri) -> Result<(), Problem> {
+        for (name, _) in all(uri).filter(|(name, _)| !self.known.contains(&name.as_ref())) {
+            let mut letters = name.to_ascii_lowercase();
+            letters.retain(|letter| letter.is_ascii_alphanumeric());
+
+            let is_meant = |words: &[&str]| words.iter().any(|word| resembles(&letters, word));
+            if let Some((_, advice)) = self.rules.iter().find(|(words, _)| is_meant(words)) {
+                let name = name.escape_debug();
+                let why =
+                    format!("this request has no option {name}, and nothing was done: {advice}");
+                return Err(Problem::bad("BAD_REQUEST", why));
+            }
         }
-        (_, ["db", _, "leases", _]) => (&[], &[TRIAL, EVENT_KEY, LEASE]),
-        ("PUT", ["users", _]) => (&[], &[TRIAL, USER]),
-        ("POST", ["users", _, "tokens"]) => (&[], &[TRIAL, TOKEN]),
-        ("POST", ["v1" | "v2" | "v3", _]) => (&[], &[TRIAL, KEY, DATABASE]),
-        ("POST", ["db", ..]) => (&[], &[TRIAL, KEY]),
-        _ => (&[], &[TRIAL]),
-    };
-    let names = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |(name, _)| name));
-    for name in names.filter(|name| !known.contains(name)) {
-        let letters = name.bytes().filter(u8::is_ascii_alphanumeric);
-        let letters: Vec<u8> = letters.map(|letter| letter.to_ascii_lowercase()).collect();
-        let is_meant = |word: &&str| resembles(&letters, word.as_bytes());
-        if let Some((_, advice)) = rules.iter().find(|(words, _)| words.iter().any(is_meant)) {
-            let why = format!("this request has no option {name}, and nothing was done: {advice}");
-            return Err(Problem::bad("BAD_REQUEST", why));
-        }
+        Ok(())
     }
-    Ok(())
 }
 
-/// True if `name` begins with `word`, or differs from it by one typing error. A short word must
-/// match exactly.
-fn resembles(name: &[u8], word: &[u8]) -> bool {
-    if word.len() < 4 {
+/// True if `name` begins with `word`, or differs from it by one typing error.
+fn resembles(name: &str, word: &str) -> bool {
+    if word.len() < TYPO_LETTERS_MIN {
         return name == word;
     }
-    let same = name.iter().zip(word).take_while(|(left, right)| left == right).count();
-    match (&name[same..], &word[same..]) {
-        (_, []) | ([], [_]) => true,
-        (name @ [first, rest @ ..], word @ [wanted, wanted_rest @ ..]) => {
-            let is_swapped = rest.first() == Some(wanted)
-                && wanted_rest.first() == Some(first)
-                && rest.get(1..) == wanted_rest.get(1..);
-            is_swapped || rest == wanted_rest || rest == word || name == wanted_rest
-        }
-        _ => false,
-    }
+    // The comparison of lengths spares a long name the search.
+    let has_typo = || name.len().abs_diff(word.len()) <= 1 && strsim::osa_distance(name, word) <= 1;
+    name.starts_with(word) || has_typo()
 }

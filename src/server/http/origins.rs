@@ -5,22 +5,22 @@
 //! a request changes nothing.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
-use axum_core::body::Body;
-use axum_core::response::Response;
-use hyper::http::header::{
-    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
-    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS, HOST,
-    ORIGIN, VARY,
-};
+use hyper::http::header::{HOST, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use hyper::http::{HeaderValue, StatusCode};
+use hyper::http::{HeaderMap, HeaderName, Method};
+use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::server::context::ConnectionContext;
 use quire_base::address;
 
-const EXPOSED: &str = "Quire-Position, Quire-Version, Quire-Digest, Quire-Error, Retry-After";
+const EXPOSED: [&str; 5] =
+    ["quire-position", "quire-version", "quire-digest", "quire-error", "retry-after"];
+
+/// How long a browser may remember that a page is allowed.
+const PREFLIGHT_KEPT: Duration = Duration::from_secs(600);
 
 /// Returns the host and port to which the client has sent the request.
 fn authority(head: &Parts) -> Option<Authority> {
@@ -41,14 +41,14 @@ pub(super) fn foreign_host(context: &ConnectionContext, head: &Parts) -> Option<
     (!is_known).then_some(host)
 }
 
-/// Returns the request's origin, if the operator has listed it.
-pub(super) fn listed(context: &ConnectionContext, head: &Parts) -> Option<HeaderValue> {
-    let origin = head.headers.get(ORIGIN)?;
+/// True when the operator has listed the request's origin.
+pub(super) fn is_listed(context: &ConnectionContext, headers: &HeaderMap) -> bool {
+    let Some(origin) = headers.get(ORIGIN) else { return false };
     let admits = |listed: &String| {
         listed.as_bytes().eq_ignore_ascii_case(origin.as_bytes())
             || listed == "*" && !context.access.rules().is_open()
     };
-    context.member.config().cors_origins.iter().any(admits).then(|| origin.clone())
+    context.member.config().cors_origins.iter().any(admits)
 }
 
 /// Says why a web page may not make this request.
@@ -63,28 +63,19 @@ pub(super) fn refusal(context: &ConnectionContext, head: &Parts) -> Option<&'sta
     let is_own = page
         .zip(authority(head))
         .is_some_and(|((_, page), node)| node == page && is_own_name(context, node.host()));
-    (!is_own && listed(context, head).is_none()).then_some(
+    (!is_own && !is_listed(context, &head.headers)).then_some(
         "this node takes no requests from this web page: add its Origin to cors_origins (\"*\" \
          needs access control), or for the console its name to extra_names",
     )
 }
 
-/// Answers a browser that asks whether a listed page may send a request.
-pub(super) fn preflight(head: &Parts) -> Response {
-    let mut response = Response::new(Body::empty());
-    *response.status_mut() = StatusCode::NO_CONTENT;
-    let (headers, text) = (response.headers_mut(), HeaderValue::from_static);
-    headers.insert(ACCESS_CONTROL_ALLOW_METHODS, text("GET, HEAD, POST, PUT, DELETE"));
-    headers.insert(ACCESS_CONTROL_MAX_AGE, text("600"));
-    let asked = head.headers.get(ACCESS_CONTROL_REQUEST_HEADERS);
-    headers.extend(asked.map(|asked| (ACCESS_CONTROL_ALLOW_HEADERS, asked.clone())));
-    response
-}
-
-/// Lets the page at `origin` read the answer.
-pub(super) fn allow(origin: HeaderValue, response: &mut Response) {
-    let (headers, text) = (response.headers_mut(), HeaderValue::from_static);
-    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-    headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, text(EXPOSED));
-    headers.append(VARY, text("Origin"));
+/// Lets a page read the answers. Use it only for a request with a [listed](is_listed) origin.
+pub(super) fn cors() -> CorsLayer {
+    CorsLayer::new()
+        .allow_origin(AllowOrigin::mirror_request())
+        .allow_headers(AllowHeaders::mirror_request())
+        .allow_methods([Method::GET, Method::HEAD, Method::POST, Method::PUT, Method::DELETE])
+        .expose_headers(EXPOSED.map(HeaderName::from_static))
+        .max_age(PREFLIGHT_KEPT)
+        .vary([ORIGIN])
 }

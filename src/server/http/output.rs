@@ -7,7 +7,7 @@
 use std::io;
 use std::time::Duration;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;

@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: status 503 means that nothing was executed. Status 504 means that it is unknown.
 
-use axum_core::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Response};
 use hyper::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::http::{HeaderValue, StatusCode};
 use rusqlite::ffi;
@@ -180,10 +180,7 @@ impl IntoResponse for Problem {
 }
 
 /// Makes an answer with status 200.
-pub(crate) fn typed(
-    content_type: &'static str,
-    body: impl Into<axum_core::body::Body>,
-) -> Response {
+pub(crate) fn typed(content_type: &'static str, body: impl Into<axum::body::Body>) -> Response {
     let mut response = Response::new(body.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response

@@ -12,7 +12,8 @@ use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use axum_core::body::Body;
+use axum::body::Body;
+use axum::extract::{FromRef, FromRequest, FromRequestParts as _, RawPathParams, Request};
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
@@ -21,7 +22,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use hyper::http::header::{AUTHORIZATION, CONTENT_ENCODING};
 use hyper::http::request::Parts;
-use hyper::http::{StatusCode, Version, header::AsHeaderName};
+use hyper::http::{Method, StatusCode, Version, header::AsHeaderName};
 use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
@@ -42,8 +43,9 @@ use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
 use super::attempt::RunningAttempt;
 use super::forward::Forwarder;
 use super::generations::Generations;
+use super::options::{self, Options};
+use super::origins;
 use super::problem::Problem;
-use super::{options, origins};
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 const CALLER_HEADER: &str = "quire-caller";
@@ -92,7 +94,38 @@ pub(crate) struct HttpConnection {
 #[derive(Clone)]
 pub(crate) struct UnreadBody(Arc<Mutex<Option<Body>>>);
 
-/// A request. Clones share it.
+/// What the node adds to a request before the router gets it.
+#[derive(Clone)]
+pub(super) struct Arrival {
+    pub connection: Arc<HttpConnection>,
+    pub body: UnreadBody,
+}
+
+/// What the row of a route says about its requests.
+#[derive(Clone, Copy)]
+pub(crate) struct Traits {
+    pub(super) resend: Resend,
+    pub(super) runs_sql: bool,
+    pub(super) options: &'static Options,
+}
+
+impl Default for Traits {
+    fn default() -> Traits {
+        Traits { resend: Resend::AsHandlerSays, runs_sql: false, options: &options::OF_CHANGE }
+    }
+}
+
+/// Whether a follower may send a request again, after the leader's answer was lost.
+#[derive(Clone, Copy)]
+pub(super) enum Resend {
+    Always,
+    /// If it has the header `Idempotency-Key`. Otherwise as the handler says.
+    WithKey,
+    /// Never, unless the handler finds that the request's SQL allows it.
+    AsHandlerSays,
+}
+
+/// A request of an identified caller. Clones share it.
 #[derive(Clone)]
 pub(crate) struct HttpRequest(Arc<RequestParts>);
 
@@ -100,8 +133,9 @@ pub(crate) struct RequestParts {
     connection: Arc<HttpConnection>,
     pub head: Parts,
     pub client: Client,
-    /// The variable part of the route's path, if it has one.
-    pub name: Option<String>,
+    /// The variable `{name}` of the route's path, if it has one.
+    name: Option<String>,
+    resend: Resend,
     pub is_forwarded: bool,
     unread: UnreadBody,
     body: OnceLock<Bytes>,
@@ -143,25 +177,50 @@ impl UnreadBody {
     }
 }
 
+impl<S: Send + Sync> FromRequest<S> for HttpRequest
+where
+    Traits: FromRef<S>,
+{
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<HttpRequest, Problem> {
+        let (mut head, _) = request.into_parts();
+        let Some(arrival) = head.extensions.remove::<Arrival>() else {
+            return Err(Problem::unavailable("UNAVAILABLE", "the request has no connection"));
+        };
+        let Ok(variables) = RawPathParams::from_request_parts(&mut head, state).await else {
+            return Err(Problem::bad("BAD_REQUEST", "the path is not UTF-8"));
+        };
+
+        let name = variables.iter().find(|(key, _)| *key == "name").map(|(_, it)| it.to_owned());
+        HttpRequest::new(arrival, head, name, Traits::from_ref(state)).await
+    }
+}
+
 impl HttpRequest {
     /// Checks the head of a request, and identifies its caller.
-    pub(super) async fn new(
-        connection: Arc<HttpConnection>,
+    async fn new(
+        arrival: Arrival,
         head: Parts,
         name: Option<String>,
-        unread: UnreadBody,
+        traits: Traits,
     ) -> Result<HttpRequest, Problem> {
+        // Only a member may name the caller. It has made the checks before it forwarded the request.
+        let connection = &arrival.connection;
         let forwarded =
             head.headers.get(CALLER_HEADER).filter(|_| connection.origin == Origin::Member);
         let is_forwarded = forwarded.is_some();
         let caller: Caller = match forwarded {
             Some(caller) => serde_json::from_slice(caller.as_bytes()).map_err(malformed)?,
             None => {
-                check_head(&connection, &head)?;
-                options::check(&head.method, &head.uri)?;
-                identify(&connection, &head).await?
+                check_head(connection, &head)?;
+                if head.method != Method::HEAD {
+                    traits.options.check(&head.uri)?;
+                }
+                identify(connection, &head).await?
             }
         };
+
         let origin = match connection.origin {
             // A member passes requests on. Those of its control socket have a trusted caller.
             Origin::Member if caller.is_trusted() => Origin::Control,
@@ -170,29 +229,27 @@ impl HttpRequest {
         };
         let context = connection.services.context.clone();
         let client = Client { context, caller, origin, protocol: Protocol::Http };
-        Ok(HttpRequest::of(connection, head, client, (name, is_forwarded), unread))
+        let parts = RequestParts::new(arrival, head, client, name);
+        Ok(HttpRequest(Arc::new(RequestParts { resend: traits.resend, is_forwarded, ..parts })))
     }
+}
 
-    fn of(
-        connection: Arc<HttpConnection>,
-        head: Parts,
-        client: Client,
-        (name, is_forwarded): (Option<String>, bool),
-        unread: UnreadBody,
-    ) -> HttpRequest {
-        HttpRequest(Arc::new(RequestParts {
-            unread,
-            connection,
+impl RequestParts {
+    fn new(arrival: Arrival, head: Parts, client: Client, name: Option<String>) -> RequestParts {
+        RequestParts {
+            unread: arrival.body,
+            connection: arrival.connection,
             head,
             client,
             name,
-            is_forwarded,
+            resend: Resend::AsHandlerSays,
+            is_forwarded: false,
             body: OnceLock::new(),
             held: Mutex::default(),
             permit: OnceLock::new(),
             record: Mutex::default(),
             attempt: Mutex::default(),
-        }))
+        }
     }
 }
 
@@ -319,7 +376,7 @@ impl RequestParts {
     }
 
     /// Returns a value of the URL's query. A key without a value has the empty text.
-    pub(crate) fn option(&self, key: &str) -> Option<&str> {
+    pub(crate) fn option(&self, key: &str) -> Option<Cow<'_, str>> {
         options::all(&self.head.uri).find_map(|(name, value)| (name == key).then_some(value))
     }
 

@@ -1,158 +1,179 @@
-//! Finds the handler of a request by its path and its method.
+//! Turns the table of routes into a router of axum.
 //!
-//! *Invariant*: only a [`public`] handler runs before the caller is identified.
+//! *Invariant*: only this file reads the path of a request. All else that depends on the route
+//! stands in the route's row, and reaches the handler as [`Traits`].
 
 use std::sync::Arc;
 
-use axum_core::body::Body;
-use axum_core::response::{IntoResponse as _, Response};
-use futures::future::BoxFuture;
-use hyper::body::Body as _;
-use hyper::http::header::{ALLOW, CONTENT_LENGTH};
+use axum::extract::{FromRef, FromRequestParts, Path, Request};
+use axum::handler::Handler;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::{MethodFilter, MethodRouter};
 use hyper::http::request::Parts;
-use hyper::http::{HeaderValue, Method, StatusCode, Uri};
-use percent_encoding::percent_decode_str;
+use hyper::http::{StatusCode, Uri};
+use serde::de::DeserializeOwned;
 
 use crate::server::context::ConnectionContext;
 use crate::server::hrana::Streams;
 
-use super::origins;
-use super::problem::{Answer, Problem};
-use super::request::{HttpConnection, HttpRequest, UnreadBody};
+use super::options::{self, Options};
+use super::problem::Problem;
+use super::request::{Resend, Traits};
 
 /// A path, such as `/db/{name}`, with its methods.
 pub(super) type Route = (String, Vec<Operation>);
 
-pub(super) struct Operation(Method, Handler);
-
-enum Handler {
-    Public(fn(&ConnectionContext, &Uri) -> Answer),
-    Identified(Box<Serve>),
+/// One method of a path.
+pub(super) struct Operation {
+    traits: Traits,
+    /// Adds the handler to the other methods of its path.
+    add: Box<dyn FnOnce(MethodRouter, RouteState) -> MethodRouter>,
 }
 
-type Serve = dyn Fn(&Arc<Streams>, HttpRequest) -> BoxFuture<'static, Answer> + Send + Sync;
-
-pub(super) trait Answering: Future<Output = Answer> + Send + 'static {}
-
-impl<F: Future<Output = Answer> + Send + 'static> Answering for F {}
-
-fn on<F: Answering>(method: Method, serve: fn(HttpRequest) -> F) -> Operation {
-    Operation(method, Handler::Identified(Box::new(move |_, call| Box::pin(serve(call)))))
-}
-
-pub(super) fn get<F: Answering>(serve: fn(HttpRequest) -> F) -> Operation {
-    on(Method::GET, serve)
-}
-
-pub(super) fn put<F: Answering>(serve: fn(HttpRequest) -> F) -> Operation {
-    on(Method::PUT, serve)
-}
-
-pub(super) fn post<F: Answering>(serve: fn(HttpRequest) -> F) -> Operation {
-    on(Method::POST, serve)
-}
-
-pub(super) fn delete<F: Answering>(serve: fn(HttpRequest) -> F) -> Operation {
-    on(Method::DELETE, serve)
-}
-
-/// An operation that needs the streams of Hrana.
-pub(super) fn hrana<F: Answering>(
-    method: Method,
-    serve: fn(Arc<Streams>, HttpRequest) -> F,
-) -> Operation {
-    let serve: Box<Serve> = Box::new(move |streams, call| Box::pin(serve(streams.clone(), call)));
-    Operation(method, Handler::Identified(serve))
-}
-
-/// A GET for every caller, under any host name.
-pub(super) fn public(serve: fn(&ConnectionContext, &Uri) -> Answer) -> Operation {
-    Operation(Method::GET, Handler::Public(serve))
-}
-
-pub(super) struct Router {
-    paths: matchit::Router<Vec<Operation>>,
+/// What a handler can extract, beside its request.
+#[derive(Clone)]
+pub(super) struct RouteState {
+    traits: Traits,
+    context: Arc<ConnectionContext>,
     streams: Arc<Streams>,
 }
 
-impl Router {
-    pub(super) fn new(routes: Vec<Route>, streams: Arc<Streams>) -> Router {
-        let mut paths = matchit::Router::new();
-        for (path, operations) in routes {
-            paths.insert(path, operations).expect("the table of routes has each path once");
-        }
-        Router { paths, streams }
+/// Marks the response of an operation that runs SQL, for the metric of durations.
+#[derive(Clone, Copy)]
+pub(super) struct RanSql;
+
+pub(super) fn get<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+    Operation::new(MethodFilter::GET, handler).only_reads().options(&options::OF_READ)
+}
+
+pub(super) fn put<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+    Operation::new(MethodFilter::PUT, handler)
+}
+
+pub(super) fn post<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+    Operation::new(MethodFilter::POST, handler)
+}
+
+pub(super) fn delete<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+    Operation::new(MethodFilter::DELETE, handler)
+}
+
+impl Operation {
+    fn new<T: 'static>(method: MethodFilter, handler: impl Handler<T, RouteState>) -> Operation {
+        let add = move |methods: MethodRouter, state: RouteState| {
+            methods.on(method, move |request: Request| serve(handler, request, state))
+        };
+        Operation { traits: Traits::default(), add: Box::new(add) }
     }
 
-    /// Answers a request. HEAD gets the answer of GET without its body.
-    pub(super) async fn answer(
-        &self,
-        connection: Arc<HttpConnection>,
-        head: Parts,
-        body: UnreadBody,
-    ) -> Response {
-        let is_head = head.method == Method::HEAD;
-        let origin = origins::listed(&connection.services.context, &head);
-        let mut response = match origin.is_some() && head.method == Method::OPTIONS {
-            true => origins::preflight(&head),
-            false => self.serve(connection, head, body).await.into_response(),
-        };
-        origin.into_iter().for_each(|origin| origins::allow(origin, &mut response));
-        if is_head {
-            let body = std::mem::replace(response.body_mut(), Body::empty());
-            if let Some(bytes) = body.size_hint().exact() {
-                response.headers_mut().entry(CONTENT_LENGTH).or_insert(bytes.into());
-            }
-        }
-        response
+    /// The request changes nothing, so a follower may always send it again.
+    pub(super) fn only_reads(mut self) -> Operation {
+        self.traits.resend = Resend::Always;
+        self
     }
 
-    async fn serve(
-        &self,
-        connection: Arc<HttpConnection>,
-        head: Parts,
-        body: UnreadBody,
-    ) -> Answer {
-        let found = self.paths.at(head.uri.path()).map_err(|_| no_route(&head.uri))?;
-        let method = if head.method == Method::HEAD { &Method::GET } else { &head.method };
-        let serve = match found.value.iter().find(|it| it.0 == method).map(|it| &it.1) {
-            Some(Handler::Identified(serve)) => serve,
-            Some(Handler::Public(serve)) => return serve(&connection.services.context, &head.uri),
-            None => return Ok(wrong_method(found.value)),
-        };
-        let name = first_variable(found.params)?;
-        serve(&self.streams, HttpRequest::new(connection, head, name, body).await?).await
+    /// The handler honours `Idempotency-Key`, so a follower may send a request with one again.
+    pub(super) fn takes_key(mut self) -> Operation {
+        self.traits.resend = Resend::WithKey;
+        self
+    }
+
+    pub(super) fn runs_sql(mut self) -> Operation {
+        self.traits.runs_sql = true;
+        self
+    }
+
+    pub(super) fn options(mut self, options: &'static Options) -> Operation {
+        self.traits.options = options;
+        self
     }
 }
 
-/// Checks all variable parts of a path, and returns the first one that is no number of a replica.
-fn first_variable(variables: matchit::Params<'_, '_>) -> Result<Option<String>, Problem> {
-    let mut first = None;
-    for (_, encoded) in variables.iter().filter(|(key, _)| matches!(*key, "name" | "id")) {
-        let text = percent_decode_str(encoded).decode_utf8();
-        let text = text.map_err(|_| Problem::bad("BAD_REQUEST", "the path is not UTF-8"))?;
-        first.get_or_insert_with(|| text.into_owned());
-    }
-    Ok(first)
-}
-
-fn wrong_method(operations: &[Operation]) -> Response {
-    let why = "this path does not take this method: see /openapi.json";
-    let mut response =
-        Problem::new(StatusCode::METHOD_NOT_ALLOWED, "NO_ROUTE", why).into_response();
-    let methods: Vec<&str> = operations.iter().map(|it| it.0.as_str()).collect();
-    if let Ok(allowed) = HeaderValue::try_from(methods.join(",").replace("GET", "GET,HEAD")) {
-        response.headers_mut().insert(ALLOW, allowed);
+async fn serve<T>(
+    handler: impl Handler<T, RouteState>,
+    request: Request,
+    state: RouteState,
+) -> Response {
+    let runs_sql = state.traits.runs_sql;
+    let mut response = handler.call(request, state).await;
+    if runs_sql {
+        response.extensions_mut().insert(RanSql);
     }
     response
 }
 
-fn no_route(uri: &Uri) -> Problem {
+impl FromRef<RouteState> for Traits {
+    fn from_ref(state: &RouteState) -> Traits {
+        state.traits
+    }
+}
+
+impl FromRef<RouteState> for Arc<ConnectionContext> {
+    fn from_ref(state: &RouteState) -> Arc<ConnectionContext> {
+        state.context.clone()
+    }
+}
+
+impl FromRef<RouteState> for Arc<Streams> {
+    fn from_ref(state: &RouteState) -> Arc<Streams> {
+        state.streams.clone()
+    }
+}
+
+/// Like axum's `Path`, but it refuses with a [`Problem`], as all routes do.
+pub(super) struct Variables<T>(pub T);
+
+impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Variables<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self, Problem> {
+        match Path::from_request_parts(head, state).await {
+            Ok(Path(variables)) => Ok(Variables(variables)),
+            Err(_) => Err(Problem::bad("BAD_REQUEST", "the path is not UTF-8")),
+        }
+    }
+}
+
+pub(super) fn build(routes: Vec<Route>, context: &Arc<ConnectionContext>) -> axum::Router {
+    let streams = Streams::new(&context.member);
+    let mut router = axum::Router::new();
+    for (path, operations) in routes {
+        let mut methods = MethodRouter::new();
+        for Operation { traits, add } in operations {
+            let state = RouteState { traits, context: context.clone(), streams: streams.clone() };
+            methods = add(methods, state);
+        }
+        router = router.route(&path, methods);
+    }
+    router.fallback(no_route).method_not_allowed_fallback(wrong_method).with_state(())
+}
+
+async fn wrong_method() -> Response {
+    let why = "this path does not take this method: see /openapi.json";
+    Problem::new(StatusCode::METHOD_NOT_ALLOWED, "NO_ROUTE", why).into_response()
+}
+
+async fn no_route(uri: Uri) -> Response {
     let why = match uri.path() {
         // A client has resolved `v2/pipeline` against a URL without a slash at its end.
         "/db/v1/execute" | "/db/v1/batch" | "/db/v2/pipeline" | "/db/v3/pipeline"
         | "/db/v3/cursor" => "the URL must end with a slash: /db/NAME/",
         _ => "this is Quire, and it has no such path: see /openapi.json",
     };
-    Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", why)
+    Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", why).into_response()
+}
+
+/// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.
+pub(super) fn skip_empty_parts(uri: &mut Uri) -> Result<(), Problem> {
+    let path = uri.path();
+    if !path.contains("//") && (path == "/" || !path.ends_with('/')) {
+        return Ok(());
+    }
+
+    let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+    let plain = format!("/{}?{}", parts.join("/"), uri.query().unwrap_or_default());
+    let mut whole = uri.clone().into_parts();
+    whole.path_and_query = plain.parse().ok();
+    *uri = Uri::from_parts(whole).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+    Ok(())
 }

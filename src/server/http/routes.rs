@@ -1,4 +1,10 @@
 //! The table of routes. `openapi.json` describes the same routes, and a test compares the two.
+//!
+//! A row says whether a follower may send the request again, and which options of a URL the route
+//! has. A handler begins with the role that it needs. Its argument [`HttpRequest`] identifies the
+//! caller, so a handler without that argument serves every caller, under any host name.
+//!
+//! [`HttpRequest`]: super::request::HttpRequest
 
 mod admin;
 mod archives;
@@ -12,129 +18,168 @@ mod query;
 mod replicas;
 mod state;
 
-use hyper::http::{Method, Uri};
-
 use crate::server::hrana;
 
-use super::problem::Problem;
-use super::router::{Operation, Route, delete, get, hrana, post, public, put};
+use super::options::{self, Options};
+use super::router::{Operation, Route, delete, get, post, put};
+
+const DATABASE: &str = "/db/{name}";
+
+type Rows = Vec<(&'static str, Vec<Operation>)>;
 
 pub(super) fn routes() -> Vec<Route> {
-    let mut all: Vec<Route> = own().into_iter().map(|(path, it)| (path.to_owned(), it)).collect();
-    for base in ["", "/db/{name}"] {
-        all.extend(of_libsql().into_iter().map(|(path, it)| (format!("{base}{path}"), it)));
+    let groups = [
+        ("", of_node()),
+        ("", of_cluster()),
+        ("", of_users()),
+        ("", of_libsql(&options::OF_SQL_ON_MAIN, &options::OF_CHANGE)),
+        (DATABASE, of_database()),
+        (DATABASE, of_events()),
+        (DATABASE, of_libsql(&options::OF_SQL, &options::OF_SQL)),
+    ];
+
+    let mut routes = Vec::new();
+    for (base, rows) in groups {
+        for (path, operations) in rows {
+            routes.push((format!("{base}{path}"), operations));
+        }
     }
-    all
+    routes
 }
 
-/// The routes of libSQL's and Turso's clients. Without `/db/{name}`, they mean the database `main`.
-fn of_libsql() -> Vec<(&'static str, Vec<Operation>)> {
-    use replicas::libsql;
+fn of_node() -> Rows {
     vec![
-        ("/v1/execute", vec![hrana(Method::POST, hrana::single)]),
-        ("/v1/batch", vec![hrana(Method::POST, hrana::single)]),
-        ("/v2", vec![public(state::live)]),
-        ("/v3", vec![public(state::live)]),
-        ("/v2/pipeline", vec![hrana(Method::POST, hrana::pipeline)]),
-        ("/v3/pipeline", vec![hrana(Method::POST, hrana::pipeline)]),
-        ("/v3/cursor", vec![hrana(Method::POST, hrana::cursor)]),
-        ("/info", vec![get(libsql::info)]),
-        ("/export/{generation}", vec![get(libsql::export)]),
-        ("/sync/{generation}/{from}/{to}", vec![get(libsql::sync), post(libsql::push)]),
-        ("/pull-updates", vec![post(replicas::pull::pull)]),
+        ("/", vec![get(hrana::upgrade)]),
+        ("/livez", vec![get(state::live)]),
+        ("/readyz", vec![get(state::ready)]),
+        ("/openapi.json", vec![get(state::openapi)]),
+        ("/version", vec![get(state::version)]),
+        ("/metrics", vec![get(state::metrics)]),
+        ("/slow", vec![get(state::slow)]),
+        ("/console", vec![get(console::page)]),
+        ("/console/{file}", vec![get(console::file)]),
     ]
 }
 
-fn own() -> Vec<(&'static str, Vec<Operation>)> {
-    let socket = || hrana(Method::GET, hrana::upgrade);
+fn of_cluster() -> Rows {
     vec![
-        ("/", vec![socket()]),
-        ("/livez", vec![public(state::live)]),
-        ("/readyz", vec![public(state::ready)]),
-        ("/openapi.json", vec![public(state::openapi)]),
-        ("/version", vec![get(state::version)]),
         ("/cluster", vec![get(state::cluster)]),
         ("/cluster/name", vec![get(naming::describe), put(naming::set)]),
         ("/cluster/loss", vec![delete(admin::clear_losses)]),
-        ("/metrics", vec![get(state::metrics)]),
-        ("/slow", vec![get(state::slow)]),
         ("/db", vec![get(admin::list_databases)]),
-        ("/db/{name}", vec![socket(), put(admin::create_database), delete(admin::drop_database)]),
-        ("/db/{name}/query", vec![post(query::query)]),
-        (
-            "/db/{name}/changes",
-            vec![get(changes::consume), put(changes::turn_on), delete(changes::turn_off)],
-        ),
-        ("/db/{name}/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
-        ("/db/{name}/logs", vec![get(events::serve)]),
-        ("/db/{name}/logs/{id}", vec![get(events::serve), put(events::serve), post(events::serve)]),
-        (
-            "/db/{name}/checkpoints/{id}",
-            vec![get(events::serve), put(events::serve), delete(events::serve)],
-        ),
-        ("/db/{name}/leases", vec![get(events::serve)]),
-        (
-            "/db/{name}/leases/{id}",
-            vec![post(events::serve), put(events::serve), delete(events::serve)],
-        ),
-        ("/db/{name}/file", vec![get(files::get_file), put(files::put_file)]),
-        ("/db/{name}/backup", vec![get(files::get_backup), put(files::put_backup)]),
-        (
-            "/db/{name}/replicas",
-            vec![put(replicas::admit_readers), delete(replicas::refuse_readers)],
-        ),
-        (
-            "/db/{name}/archive",
-            vec![
-                get(archives::describe),
-                put(archives::turn_on),
-                post(archives::flush),
-                delete(archives::turn_off),
-            ],
-        ),
         (
             "/archives",
             vec![
                 get(archives::list),
-                put(archives::turn_all_on),
-                post(archives::flush_all),
-                delete(archives::turn_all_off),
+                put(archives::turn_all_on).options(&options::OF_ARCHIVES),
+                post(archives::flush_all).options(&options::OF_ARCHIVES),
+                delete(archives::turn_all_off).options(&options::OF_ARCHIVES),
             ],
         ),
         ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),
         ("/schedules", vec![get(admin::list_schedules)]),
-        ("/caller", vec![get(admin::describe_caller)]),
-        ("/console", vec![public(console::page)]),
-        ("/console/{file}", vec![public(console::file)]),
-        ("/users", vec![get(admin::list_users)]),
-        ("/users/{name}", vec![put(admin::put_user), delete(admin::remove_user)]),
-        ("/users/{name}/tokens", vec![post(admin::add_token)]),
-        ("/tokens/{id}", vec![delete(admin::remove_token)]),
-        ("/accounts", vec![get(admin::export_accounts), put(admin::import_accounts)]),
-        ("/access", vec![put(admin::set_access)]),
         ("/invitations", vec![post(admin::invite)]),
         ("/members/{id}/certificate", vec![put(admin::rename_certificate)]),
     ]
 }
 
-pub(super) fn runs_sql(path: &str) -> bool {
-    let below_database = || path.strip_prefix("/db/")?.split('/').nth(1);
-    ["/pipeline", "/query", "/cursor", "/execute", "/batch"].iter().any(|end| path.ends_with(end))
-        || matches!(below_database(), Some("logs" | "checkpoints" | "leases"))
+fn of_users() -> Rows {
+    vec![
+        ("/caller", vec![get(admin::describe_caller)]),
+        ("/users", vec![get(admin::list_users)]),
+        (
+            "/users/{name}",
+            vec![put(admin::put_user).options(&options::OF_USER), delete(admin::remove_user)],
+        ),
+        ("/users/{name}/tokens", vec![post(admin::add_token).options(&options::OF_TOKEN)]),
+        ("/tokens/{id}", vec![delete(admin::remove_token)]),
+        ("/accounts", vec![get(admin::export_accounts), put(admin::import_accounts)]),
+        ("/access", vec![put(admin::set_access)]),
+    ]
 }
 
-/// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.
-pub(super) fn skip_empty_parts(uri: &mut Uri) -> Result<(), Problem> {
-    let path = uri.path();
-    if !path.contains("//") && (path == "/" || !path.ends_with('/')) {
-        return Ok(());
-    }
-    let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-    let plain = format!("/{}?{}", parts.join("/"), uri.query().unwrap_or_default());
-    let mut whole = uri.clone().into_parts();
-    whole.path_and_query = plain.parse().ok();
-    *uri = Uri::from_parts(whole).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
-    Ok(())
+/// These follow `/db/{name}`.
+fn of_database() -> Rows {
+    vec![
+        ("", vec![get(hrana::upgrade), put(admin::create_database), delete(admin::drop_database)]),
+        ("/query", vec![post(query::query).runs_sql().takes_key().options(&options::OF_SQL)]),
+        (
+            "/changes",
+            vec![
+                get(changes::consume).options(&options::OF_CHANGE_STREAM),
+                put(changes::turn_on).options(&options::OF_CHANGE_RECORDING),
+                delete(changes::turn_off),
+            ],
+        ),
+        ("/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
+        ("/file", vec![get(files::get_file), put(files::put_file)]),
+        ("/backup", vec![get(files::get_backup), put(files::put_backup)]),
+        ("/replicas", vec![put(replicas::admit_readers), delete(replicas::refuse_readers)]),
+        (
+            "/archive",
+            vec![
+                get(archives::describe),
+                put(archives::turn_on),
+                post(archives::flush).options(&options::OF_SQL),
+                delete(archives::turn_off),
+            ],
+        ),
+    ]
+}
+
+/// These follow `/db/{name}`.
+fn of_events() -> Rows {
+    use options::{OF_CHECKPOINT_READ, OF_CHECKPOINT_WRITE, OF_LEASE, OF_LOG_READ, OF_LOG_WRITE};
+    vec![
+        ("/logs", vec![get(events::list_logs).runs_sql()]),
+        (
+            "/logs/{id}",
+            vec![
+                get(events::read_log).runs_sql().options(&OF_LOG_READ),
+                put(events::create_log).runs_sql().options(&OF_LOG_WRITE),
+                post(events::append).runs_sql().takes_key().options(&OF_LOG_WRITE),
+            ],
+        ),
+        (
+            "/checkpoints/{id}",
+            vec![
+                get(events::load_checkpoint).runs_sql().options(&OF_CHECKPOINT_READ),
+                put(events::save_checkpoint).runs_sql().takes_key().options(&OF_CHECKPOINT_WRITE),
+                delete(events::remove_checkpoint).runs_sql().options(&OF_CHECKPOINT_WRITE),
+            ],
+        ),
+        ("/leases", vec![get(events::list_leases).runs_sql()]),
+        (
+            "/leases/{id}",
+            vec![
+                post(events::take_lease).runs_sql().takes_key().options(&OF_LEASE),
+                put(events::renew_lease).runs_sql().options(&OF_LEASE),
+                delete(events::release_lease).runs_sql().options(&OF_LEASE),
+            ],
+        ),
+    ]
+}
+
+/// The routes of libSQL's and Turso's clients. Without `/db/{name}`, they mean the database `main`.
+/// Whether a request with SQL may be sent again depends on that SQL.
+fn of_libsql(of_sql: &'static Options, of_replica: &'static Options) -> Rows {
+    use replicas::{libsql, pull};
+    vec![
+        ("/v1/execute", vec![post(hrana::single).runs_sql().options(of_sql)]),
+        ("/v1/batch", vec![post(hrana::single).runs_sql().options(of_sql)]),
+        ("/v2", vec![get(state::ok)]),
+        ("/v3", vec![get(state::ok)]),
+        ("/v2/pipeline", vec![post(hrana::pipeline).runs_sql().options(of_sql)]),
+        ("/v3/pipeline", vec![post(hrana::pipeline).runs_sql().options(of_sql)]),
+        ("/v3/cursor", vec![post(hrana::cursor).runs_sql().options(of_sql)]),
+        ("/info", vec![get(libsql::info)]),
+        ("/export/{generation}", vec![get(libsql::export)]),
+        (
+            "/sync/{generation}/{from}/{to}",
+            vec![get(libsql::sync), post(libsql::push).options(of_replica)],
+        ),
+        ("/pull-updates", vec![post(pull::pull).only_reads().options(of_replica)]),
+    ]
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ async fn only_listed_pages_and_the_console_get_in() -> Result<()> {
         let reply = shop.send("POST /db/main/query", sql).await?;
         assert_eq!(reply.status, status);
         assert_eq!(reply.headers["access-control-allow-origin"], SHOP);
-        assert_eq!(reply.headers["vary"], "Origin");
+        assert_eq!(reply.headers["vary"], "origin");
     }
     Socket::open(&shop, "main", None).await?;
     page("http://localhost:7", "localhost:7").rows("main", "SELECT 1").await?;

@@ -329,6 +329,12 @@ fn insert(log: &LogTable, event: &NewEvent, later: u64) -> Statement {
 }
 
 fn answer(last: &Event) -> String {
-    let version = json::number_or_null(last.source.as_ref().and_then(|source| source.version));
-    format!(r#"{{"position":"{}","version":{version}}}"#, Position::of(last))
+    #[derive(serde::Serialize)]
+    struct Appended {
+        position: String,
+        version: Option<u64>,
+    }
+
+    let version = last.source.as_ref().and_then(|source| source.version);
+    json::to_text(&Appended { position: Position::of(last).to_string(), version })
 }

@@ -7,8 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::refusal::Refusal;
@@ -74,8 +74,12 @@ pub(super) fn is_json_type(media_type: &str) -> bool {
     essence.ends_with("/json") || essence.ends_with("+json")
 }
 
+pub(super) fn to_text(answer: &impl Serialize) -> String {
+    serde_json::to_string(answer).unwrap_or_default()
+}
+
 /// Returns `text` as a JSON string.
-pub(super) fn quote(text: &str) -> String {
+fn quote(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_default()
 }
 
@@ -97,7 +101,7 @@ pub(super) fn from_base64(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
-pub(super) fn number_or_null(number: Option<u64>) -> String {
+fn number_or_null(number: Option<u64>) -> String {
     number.map_or_else(|| "null".to_owned(), |number| number.to_string())
 }
 

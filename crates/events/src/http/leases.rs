@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::json::{self, quote};
+use super::json;
 use super::logs;
 use super::refusal::Refusal;
 use crate::db::{Database, DbError, WriteId};
@@ -16,6 +16,24 @@ use crate::lease::{self, Fence, LeaseInfo, LeaseOptions, TTL_MAX};
 struct LeaseBody {
     fence: Option<String>,
     ttl_seconds: Option<f64>,
+}
+
+#[derive(Serialize)]
+struct Taken {
+    fence: String,
+    number: u64,
+}
+
+#[derive(Serialize)]
+struct List {
+    leases: Vec<Listed>,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    name: String,
+    number: u64,
+    expires_in_seconds: u128,
 }
 
 impl LeaseBody {
@@ -94,16 +112,16 @@ async fn take(
     let Some(fence) = lease::take(db, id, name, owner, None, ttl).await? else {
         return Err(Refusal::new(409, "LEASE_HELD", format!("the lease {name} has an owner")));
     };
-    Ok(format!(r#"{{"fence":{},"number":{}}}"#, quote(&fence.to_string()), fence.number()))
+    Ok(json::to_text(&Taken { fence: fence.to_string(), number: fence.number() }))
 }
 
 pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
     logs::require_tables(db).await?;
-    let leases = lease::list(db).await?;
-    let json = |lease: &LeaseInfo| {
-        let (name, number) = (quote(&lease.name), lease.fence);
-        let seconds = lease.expires_in.as_millis().div_ceil(1000);
-        format!(r#"{{"name":{name},"number":{number},"expires_in_seconds":{seconds}}}"#)
+    let listed = |lease: LeaseInfo| Listed {
+        name: lease.name,
+        number: lease.fence,
+        expires_in_seconds: lease.expires_in.as_millis().div_ceil(1000),
     };
-    Ok(format!(r#"{{"leases":[{}]}}"#, leases.iter().map(json).collect::<Vec<_>>().join(",")))
+    let leases = lease::list(db).await?.into_iter().map(listed).collect();
+    Ok(json::to_text(&List { leases }))
 }

@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
-use super::json::quote;
+use serde::Serialize;
+
+use super::json;
 use super::refusal::{NO_LOG, Refusal};
 use crate::db::{Database, DbError, ReadLevel, Statement, WriteId};
 use crate::feed::{self, Kind, LogInfo, SqlFeed};
@@ -60,11 +62,21 @@ pub(super) async fn require_tables(db: &dyn Database) -> Result<(), Refusal> {
 }
 
 pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
-    let logs = feed::list(db).await?;
-    let json = |log: &LogInfo| {
-        format!(r#"{{"kind":"{}","name":{},"head":{}}}"#, log.kind, quote(&log.name), log.head)
-    };
-    Ok(format!(r#"{{"logs":[{}]}}"#, logs.iter().map(json).collect::<Vec<_>>().join(",")))
+    #[derive(Serialize)]
+    struct Listed {
+        kind: String,
+        name: String,
+        head: u64,
+    }
+    #[derive(Serialize)]
+    struct Answer {
+        logs: Vec<Listed>,
+    }
+
+    let listed =
+        |log: LogInfo| Listed { kind: log.kind.to_string(), name: log.name, head: log.head };
+    let logs = feed::list(db).await?.into_iter().map(listed).collect();
+    Ok(json::to_text(&Answer { logs }))
 }
 
 /// Creates a log, and the tables if they are missing. Returns true if the log is new.

@@ -9,8 +9,6 @@
 //! | `append`, `read` | appends; pages and followers |
 //! | `checkpoints`, `leases` | their routes |
 //!
-//! No public function is generic or `async`, so the node's crate compiles none of this code.
-//!
 //! *Invariant*: a write with the caller's id is one batch, which contains no time and no random
 //! bytes. So a repeat is the same batch, and gets the same answer.
 
@@ -25,24 +23,23 @@ mod url;
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
-
 use crate::db::{Database, WriteId};
 use crate::feed::Kind;
+use crate::limits::{self, NAME_BYTES_MAX};
 use append::Append;
 use checkpoints::{Place, Save};
 use leases::Change;
 use read::Read;
-use url::{Options, split_path};
+use url::Options;
 
 pub use json::event_json;
 pub use read::Follower;
 pub use refusal::Refusal;
 
 /// A request that is parsed and checked.
-pub struct Call(Route);
+pub struct Call(Request);
 
-enum Route {
+enum Request {
     ListLogs,
     CreateLog(String),
     Append(Append),
@@ -54,90 +51,130 @@ enum Route {
     ChangeLease(Change),
 }
 
+/// Each constructor checks a request. `query` is the part of its URL after `?`.
 impl Call {
-    /// Parses a request. `path` begins with `/db/NAME/`. `options` is the URL's part after `?`.
-    pub fn parse(method: &str, path: &str, options: &str, body: &[u8]) -> Result<Call, Refusal> {
-        let ((what, name), options) = (split_path(path)?, Options(options));
-        Ok(Call(match (method, what, name) {
-            ("GET" | "HEAD", "logs", None) => Route::ListLogs,
-            ("GET" | "HEAD", "logs", Some(log)) => Route::Read(Read::parse(log, options, None)?),
-            (_, "logs", _) if options.kind()? != Kind::Log => {
-                return Err(Refusal::bad("HTTP writes only logs of the kind log"));
-            }
-            ("PUT", "logs", Some(log)) => Route::CreateLog(log),
-            ("POST", "logs", Some(log)) => Route::Append(Append::parse(log, body)?),
-            ("GET" | "HEAD", "checkpoints", Some(name)) => {
-                Route::LoadCheckpoint(Place::parse(name, options)?)
-            }
-            ("GET" | "HEAD", "leases", None) => Route::ListLeases,
-            (_, _, Some(name)) if crate::checkpoint::is_reserved(&name) => {
-                let why = format!("the name {name} belongs to quire-events: choose another");
-                return Err(Refusal::bad(why));
-            }
-            ("PUT", "checkpoints", Some(name)) => {
-                Route::SaveCheckpoint(Save::parse(Place::parse(name, options)?, body)?)
-            }
-            ("DELETE", "checkpoints", Some(name)) => {
-                Route::RemoveCheckpoint(Place::parse(name, options)?)
-            }
-            ("POST", "leases", Some(name)) => Route::ChangeLease(Change::take(name, body)?),
-            ("PUT", "leases", Some(name)) => Route::ChangeLease(Change::renew(&name, body)?),
-            ("DELETE", "leases", Some(name)) => Route::ChangeLease(Change::release(&name, body)?),
-            _ => return Err(Refusal::new(404, "NO_ROUTE", "there is no such route")),
-        }))
+    /// `GET logs`.
+    pub fn list_logs() -> Call {
+        Call(Request::ListLogs)
+    }
+
+    /// `GET logs/NAME`.
+    pub fn read_log(log: &str, query: &str) -> Result<Call, Refusal> {
+        Ok(Call(Request::Read(Read::parse(checked(log)?, Options(query), None)?)))
+    }
+
+    /// `PUT logs/NAME`.
+    pub fn create_log(log: &str, query: &str) -> Result<Call, Refusal> {
+        Ok(Call(Request::CreateLog(writable_log(log, query)?)))
+    }
+
+    /// `POST logs/NAME`.
+    pub fn append(log: &str, query: &str, body: &[u8]) -> Result<Call, Refusal> {
+        Ok(Call(Request::Append(Append::parse(writable_log(log, query)?, body)?)))
+    }
+
+    /// `GET checkpoints/NAME`.
+    pub fn load_checkpoint(name: &str, query: &str) -> Result<Call, Refusal> {
+        Ok(Call(Request::LoadCheckpoint(Place::parse(checked(name)?, Options(query))?)))
+    }
+
+    /// `PUT checkpoints/NAME`.
+    pub fn save_checkpoint(name: &str, query: &str, body: &[u8]) -> Result<Call, Refusal> {
+        let place = Place::parse(unreserved(name)?, Options(query))?;
+        Ok(Call(Request::SaveCheckpoint(Save::parse(place, body)?)))
+    }
+
+    /// `DELETE checkpoints/NAME`.
+    pub fn remove_checkpoint(name: &str, query: &str) -> Result<Call, Refusal> {
+        Ok(Call(Request::RemoveCheckpoint(Place::parse(unreserved(name)?, Options(query))?)))
+    }
+
+    /// `GET leases`.
+    pub fn list_leases() -> Call {
+        Call(Request::ListLeases)
+    }
+
+    /// `POST leases/NAME`.
+    pub fn take_lease(name: &str, body: &[u8]) -> Result<Call, Refusal> {
+        Ok(Call(Request::ChangeLease(Change::take(unreserved(name)?, body)?)))
+    }
+
+    /// `PUT leases/NAME`.
+    pub fn renew_lease(name: &str, body: &[u8]) -> Result<Call, Refusal> {
+        Ok(Call(Request::ChangeLease(Change::renew(&unreserved(name)?, body)?)))
+    }
+
+    /// `DELETE leases/NAME`.
+    pub fn release_lease(name: &str, body: &[u8]) -> Result<Call, Refusal> {
+        Ok(Call(Request::ChangeLease(Change::release(&unreserved(name)?, body)?)))
     }
 
     /// Carries the request out, and writes at most once with `id`. Returns the status and the JSON.
-    pub fn answer(
+    pub async fn answer(
         self,
         db: Arc<dyn Database>,
         id: WriteId,
-    ) -> BoxFuture<'static, Result<(u16, String), Refusal>> {
-        Box::pin(async move {
-            let json = match self.0 {
-                Route::ListLogs => logs::list(&*db).await?,
-                Route::CreateLog(log) => {
-                    let is_new = logs::create(&*db, &log).await?;
-                    let status = if is_new { 201 } else { 200 };
-                    return Ok((status, format!(r#"{{"created":{is_new}}}"#)));
-                }
-                Route::Append(append) => append.run(&*db, &id).await?,
-                Route::Read(read) => read.page(db).await?,
-                Route::LoadCheckpoint(place) => place.load(db).await?,
-                Route::SaveCheckpoint(save) => save.run(db, &id).await?,
-                Route::RemoveCheckpoint(place) => place.remove(&*db, &id).await?,
-                Route::ListLeases => leases::list(&*db).await?,
-                Route::ChangeLease(change) => change.run(&*db, &id).await?,
-            };
-            Ok((200, json))
-        })
+    ) -> Result<(u16, String), Refusal> {
+        let json = match self.0 {
+            Request::ListLogs => logs::list(&*db).await?,
+            Request::CreateLog(log) => {
+                let is_new = logs::create(&*db, &log).await?;
+                let status = if is_new { 201 } else { 200 };
+                return Ok((status, serde_json::json!({ "created": is_new }).to_string()));
+            }
+            Request::Append(append) => append.run(&*db, &id).await?,
+            Request::Read(read) => read.page(db).await?,
+            Request::LoadCheckpoint(place) => place.load(db).await?,
+            Request::SaveCheckpoint(save) => save.run(db, &id).await?,
+            Request::RemoveCheckpoint(place) => place.remove(&*db, &id).await?,
+            Request::ListLeases => leases::list(&*db).await?,
+            Request::ChangeLease(change) => change.run(&*db, &id).await?,
+        };
+        Ok((200, json))
     }
+}
+
+fn checked(name: &str) -> Result<String, Refusal> {
+    limits::check_name("the name", name, NAME_BYTES_MAX).map_err(Refusal::bad)?;
+    Ok(name.to_owned())
+}
+
+fn writable_log(name: &str, query: &str) -> Result<String, Refusal> {
+    let name = checked(name)?;
+    if Options(query).kind()? != Kind::Log {
+        return Err(Refusal::bad("HTTP writes only logs of the kind log"));
+    }
+    Ok(name)
+}
+
+/// Refuses the names of the checkpoints and leases that this crate keeps for itself.
+fn unreserved(name: &str) -> Result<String, Refusal> {
+    let name = checked(name)?;
+    if crate::checkpoint::is_reserved(&name) {
+        return Err(Refusal::bad(format!(
+            "the name {name} belongs to quire-events: choose another"
+        )));
+    }
+    Ok(name)
 }
 
 /// Appends as `POST /db/DB/logs/NAME` does, and returns the JSON of the answer. Needs a cluster or
 /// an SQLite file.
-pub fn append<'a>(
+pub async fn append(
     db: Arc<dyn Database>,
-    log: &'a str,
-    body: &'a [u8],
+    log: &str,
+    body: &[u8],
     id: WriteId,
-) -> BoxFuture<'a, Result<String, Refusal>> {
-    Box::pin(async move {
-        let append = Append::parse(log.to_owned(), body)?;
-        append.run(&*db, &id).await
-    })
+) -> Result<String, Refusal> {
+    Append::parse(log.to_owned(), body)?.run(&*db, &id).await
 }
 
-/// Begins to follow the log of `path`. `last_id` is the header `Last-Event-ID`.
-pub fn follow<'a>(
+/// Begins to follow a log. `last_id` is the header `Last-Event-ID`.
+pub async fn follow(
     db: Arc<dyn Database>,
-    path: &'a str,
-    options: &'a str,
-    last_id: Option<&'a str>,
-) -> BoxFuture<'a, Result<Follower, Refusal>> {
-    Box::pin(async move {
-        let log = split_path(path)?.1.unwrap_or_default();
-        let read = Read::parse(log, Options(options), last_id)?;
-        read.follow(db).await
-    })
+    log: &str,
+    query: &str,
+    last_id: Option<&str>,
+) -> Result<Follower, Refusal> {
+    Read::parse(checked(log)?, Options(query), last_id)?.follow(db).await
 }

@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use futures::future::BoxFuture;
-
 use super::json::{self, event_json};
 use super::logs;
 use super::refusal::Refusal;
@@ -109,28 +107,26 @@ pub struct Follower {
 
 impl Follower {
     /// Reads one page, and returns the text to send. The text is empty if nothing is new.
-    pub fn read(&mut self) -> BoxFuture<'_, Result<String, Refusal>> {
-        Box::pin(async move {
-            let page = self.feed.read(self.sent, &self.any_of, PAGE_EVENTS_MAX).await?;
-            let mut text = String::new();
-            if self.head.replace(page.head).is_none() {
-                text += "retry: 500\n";
-                text += &self.named("ready");
-            }
-            for event in page.events {
-                self.sent = Position::of(&event);
-                text += &format!("id: {}\ndata: {}\n\n", self.sent, event_json(&event));
-            }
-            if page.next.number() > self.sent.number() {
-                self.sent = page.next;
-                text += &self.named("progress");
-            }
-            if self.is_at_head() && !self.has_caught_up {
-                self.has_caught_up = true;
-                text += &self.named("caught-up");
-            }
-            Ok(text)
-        })
+    pub async fn read(&mut self) -> Result<String, Refusal> {
+        let page = self.feed.read(self.sent, &self.any_of, PAGE_EVENTS_MAX).await?;
+        let mut text = String::new();
+        if self.head.replace(page.head).is_none() {
+            text += "retry: 500\n";
+            text += &self.named("ready");
+        }
+        for event in page.events {
+            self.sent = Position::of(&event);
+            text += &format!("id: {}\ndata: {}\n\n", self.sent, event_json(&event));
+        }
+        if page.next.number() > self.sent.number() {
+            self.sent = page.next;
+            text += &self.named("progress");
+        }
+        if self.is_at_head() && !self.has_caught_up {
+            self.has_caught_up = true;
+            text += &self.named("caught-up");
+        }
+        Ok(text)
     }
 
     /// Returns true if the last read has reached the end of the log.

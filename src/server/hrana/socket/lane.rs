@@ -8,7 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum_core::body::Body;
+use axum::body::Body;
+use axum::extract;
 use futures::StreamExt as _;
 use futures::channel::mpsc;
 use http_body_util::BodyExt as _;
@@ -281,7 +282,9 @@ impl Lane {
         requests: &[&StreamRequest],
     ) -> Result<(Option<Outcome>, Held), Fault> {
         let body = json!({ "baton": self.baton()?, "requests": requests });
-        let answer = pipeline(self.streams.clone(), self.call.post("v3/pipeline", &body)).await;
+        let answer =
+            pipeline(extract::State(self.streams.clone()), self.call.post("v3/pipeline", &body))
+                .await;
         let mut body = Collected::of(answer, &self.account).await?;
         while body.read_on().await? {}
         let Results { baton, results } = parse(&body.unread)?;
@@ -305,7 +308,8 @@ impl Lane {
         out: &mut Output,
     ) -> Result<(), Fault> {
         let body = json!({ "baton": self.baton()?, "batch": request.batch });
-        let answer = cursor(self.streams.clone(), self.call.post("v3/cursor", &body)).await;
+        let answer =
+            cursor(extract::State(self.streams.clone()), self.call.post("v3/cursor", &body)).await;
         let mut entries = Collected::of(answer, &self.account).await?;
         let Results { baton, .. } = parse(entries.line().await?.unwrap_or_default())?;
         (self.state, self.entries) = (baton.map_or(State::Blank, State::Baton), Some(entries));
@@ -339,7 +343,8 @@ impl Lane {
             return None;
         };
         let body = json!({ "baton": baton, "requests": [{ "type": "close" }] });
-        let close = pipeline(self.streams.clone(), self.call.post("v3/pipeline", &body));
+        let close =
+            pipeline(extract::State(self.streams.clone()), self.call.post("v3/pipeline", &body));
         // After a failure, the stream expires.
         Some(async { drop(close.await) })
     }

@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum_core::body::Body;
-use axum_core::response::Response;
+use axum::body::Body;
+use axum::response::Response;
 use base64::Engine as _;
 use bytes::Bytes;
 use futures::channel::mpsc;

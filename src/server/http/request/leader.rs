@@ -7,13 +7,13 @@
 
 use std::sync::Arc;
 
-use axum_core::body::Body;
-use axum_core::response::{IntoResponse as _, Response};
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Body as _;
 use hyper::http::header::{ACCEPT, CONTENT_TYPE};
-use hyper::http::{HeaderValue, Method, Request};
+use hyper::http::{HeaderValue, Request};
 use tokio::time::Instant;
 
 use crate::server::http::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
@@ -27,7 +27,7 @@ use crate::server::http::repeat::Repeat;
 use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 
-use super::{CALLER_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Services};
+use super::{CALLER_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Resend, Services};
 
 /// Number of first attempts that leaders may decline. The next one goes without a request id.
 const DECLINED_MAX: usize = 2;
@@ -172,16 +172,11 @@ impl HttpRequest {
 
     /// Returns `None` if only the request's SQL can tell whether the request may be sent again.
     fn repeat_of_route(&self) -> Option<Repeat> {
-        if self.head.method == Method::GET || self.head.uri.path().ends_with("/pull-updates") {
-            return Some(Repeat::Freely);
+        match self.resend {
+            Resend::Always => Some(Repeat::Freely),
+            Resend::WithKey if self.head.headers.contains_key(KEY_HEADER) => Some(Repeat::WithKey),
+            Resend::WithKey | Resend::AsHandlerSays => None,
         }
-        let path: Vec<&str> = self.head.uri.path().split('/').skip(1).collect();
-        let takes_keys = matches!(
-            (self.head.method.as_str(), &path[..]),
-            ("POST", ["db", _, "query"] | ["db", _, "logs" | "leases", _])
-                | ("PUT", ["db", _, "checkpoints", _])
-        );
-        (takes_keys && self.head.headers.contains_key(KEY_HEADER)).then_some(Repeat::WithKey)
     }
 
     // ---- the leader's side of a request id

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use axum_core::body::Body;
+use axum::body::Body;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::http::{Method, Request};
@@ -13,7 +13,7 @@ use crate::server::http::problem::Problem;
 use crate::server::net::sockets::{CLOSED_FOR_ANOTHER, ConnectionPermit};
 use quire_base::memory::Held;
 
-use super::{HttpRequest, UnreadBody};
+use super::{Arrival, HttpRequest, RequestParts, UnreadBody};
 
 impl HttpRequest {
     /// Has the connection's task run `work` once the answer has upgraded the connection.
@@ -51,8 +51,9 @@ impl HttpRequest {
     }
 
     fn derive(&self, client: Client, request: Request<Body>) -> HttpRequest {
-        let ((head, body), named) = (request.into_parts(), (self.name.clone(), false));
-        HttpRequest::of(self.connection.clone(), head, client, named, UnreadBody::new(body))
+        let (head, body) = request.into_parts();
+        let arrival = Arrival { connection: self.connection.clone(), body: UnreadBody::new(body) };
+        HttpRequest(Arc::new(RequestParts::new(arrival, head, client, self.name.clone())))
     }
 
     pub(crate) fn is_same(&self, other: &HttpRequest) -> bool {

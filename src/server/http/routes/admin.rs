@@ -12,6 +12,7 @@ use crate::member::{Failure, losses};
 use crate::server::admin::{Operation, databases};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
+use crate::server::http::router::Variables;
 use quire_base::{DatabaseName, Permission, ReadLevel};
 use quire_client::ScheduleStatus;
 
@@ -31,12 +32,6 @@ where
         Ok(json(&if result.is_null() { json!({}) } else { result }))
     })
     .await
-}
-
-/// Admits an admin. Returns the variable part of the path.
-async fn admit(call: &HttpRequest) -> Result<&str, Problem> {
-    call.client.require(Need::ADMIN).await?;
-    Ok(call.name.as_deref().unwrap_or_default())
 }
 
 pub(super) async fn list_databases(call: HttpRequest) -> Answer {
@@ -67,7 +62,7 @@ pub(super) async fn describe_caller(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn list_schedules(call: HttpRequest) -> Answer {
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     call.at_leader(|| async {
         let all = schedule::read(call.member(), ReadLevel::Linearizable).await?;
         let describe = |ScheduleStatus { schedule, succeeded_ms, error, .. }| {
@@ -117,7 +112,7 @@ pub(super) async fn drop_database(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn list_users(call: HttpRequest) -> Answer {
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     call.at_leader(|| async {
         let rules = call.context().access.rules();
         let access = if rules.is_open() { "open" } else { "users" };
@@ -127,12 +122,12 @@ pub(super) async fn list_users(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn export_accounts(call: HttpRequest) -> Answer {
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     act(&call, "export the users".to_owned(), || call.context().access.export_accounts()).await
 }
 
 pub(super) async fn import_accounts(call: HttpRequest) -> Answer {
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     let (accounts, access): (Accounts, _) = (call.read_json().await?, &call.context().access);
     let is_on = accounts.turns_access_on();
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
@@ -144,34 +139,34 @@ pub(super) async fn import_accounts(call: HttpRequest) -> Answer {
     act(&call, format!("import {} users{and}", accounts.users.len()), import).await
 }
 
-pub(super) async fn put_user(call: HttpRequest) -> Answer {
-    let name = admit(&call).await?;
+pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
     let change: UserChange = call.read_json().await?;
     let roles = change.roles.as_ref().map(|roles| format!(" with the roles {roles:?}"));
     let line = format!("add or change the user {name}{}", roles.unwrap_or_default());
-    act(&call, line, || call.context().access.put_user(name, &change)).await
+    act(&call, line, || call.context().access.put_user(&name, &change)).await
 }
 
-pub(super) async fn remove_user(call: HttpRequest) -> Answer {
-    let name = admit(&call).await?;
-    act(&call, format!("remove the user {name}"), || call.context().access.remove_user(name)).await
+pub(super) async fn remove_user(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
+    act(&call, format!("remove the user {name}"), || call.context().access.remove_user(&name)).await
 }
 
-pub(super) async fn add_token(call: HttpRequest) -> Answer {
-    let name = admit(&call).await?;
+pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
     let scope: TokenScope = call.read_json().await?;
     let access = &call.context().access;
     let add = || async {
-        let token = access.add_token(name, &scope).await?;
-        Ok(json!({ "token": token, "warning": scope.warning(&access.rules(), name) }))
+        let token = access.add_token(&name, &scope).await?;
+        Ok(json!({ "token": token, "warning": scope.warning(&access.rules(), &name) }))
     };
     act(&call, format!("make a token for the user {name}"), add).await
 }
 
-pub(super) async fn remove_token(call: HttpRequest) -> Answer {
-    let id = admit(&call).await?;
+pub(super) async fn remove_token(Variables(id): Variables<String>, call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
     // An operator may paste the whole token. Only its id may reach the log.
-    let id = id.split('_').nth(1).unwrap_or(id);
+    let id = id.split('_').nth(1).unwrap_or(&id);
     act(&call, format!("remove the token {id}"), || call.context().access.remove_token(id)).await
 }
 
@@ -182,7 +177,7 @@ pub(super) async fn set_access(call: HttpRequest) -> Answer {
         Open,
         Users,
     }
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     let is_on = matches!(call.read_json().await?, Setting::Users);
     let access = &call.context().access;
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
@@ -191,25 +186,28 @@ pub(super) async fn set_access(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn invite(call: HttpRequest) -> Answer {
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     let invite = || async { Ok(json!({ "invitation": call.context().access.invite().await? })) };
     act(&call, "invite a node".to_owned(), invite).await
 }
 
-pub(super) async fn rename_certificate(call: HttpRequest) -> Answer {
+pub(super) async fn rename_certificate(
+    Variables(id): Variables<String>,
+    call: HttpRequest,
+) -> Answer {
     #[derive(Deserialize)]
     struct Named {
         name: String,
     }
-    let id = admit(&call).await?.parse();
-    let id = id.map_err(|_| Problem::bad("BAD_REQUEST", "a node's id is a number"))?;
+    call.client.require(Need::ADMIN).await?;
+    let id = id.parse().map_err(|_| Problem::bad("BAD_REQUEST", "a node's id is a number"))?;
     let Named { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
     act(&call, line, || call.context().access.rename_certificate(id, &name)).await
 }
 
 pub(super) async fn clear_losses(call: HttpRequest) -> Answer {
-    admit(&call).await?;
+    call.client.require(Need::ADMIN).await?;
     let clear = || async { Ok(json!({ "cleared": losses::clear(call.member()).await? })) };
     act(&call, "clear the record of lost writes".to_owned(), clear).await
 }

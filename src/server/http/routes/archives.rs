@@ -15,9 +15,10 @@ use quire_base::{DatabaseName, Permission};
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    let (member, only) = (call.member(), call.option("database"));
+    let member = call.member();
+    let only = call.option("database");
     call.at_leader(|| async {
-        let statuses = requests::statuses(member, only).await?;
+        let statuses = requests::statuses(member, only.as_deref()).await?;
         let mut rules = Vec::new();
         for (pattern, target) in archives::rules(member).await?.0 {
             let (destination, keep_seconds) =

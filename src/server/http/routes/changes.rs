@@ -154,7 +154,9 @@ async fn open_stream(call: &HttpRequest) -> Answer {
     let end = Position::new(call, session.database_id(), recording, newest);
     let at = |offset| Position { offset, ..end };
     // Replacements of EventSource that cannot set a header send the option `lastEventId`.
-    let given = [call.header("last-event-id"), call.option("lastEventId"), call.option("after")];
+    let last_id = call.option("lastEventId");
+    let after = call.option("after");
+    let given = [call.header("last-event-id"), last_id.as_deref(), after.as_deref()];
     let given = given.into_iter().flatten().find(|text| !text.is_empty());
     let sent = match given {
         None | Some("now") => end,

@@ -2,11 +2,15 @@
 //!
 //! *Invariant*: the files hold no data. The page gets all data from the routes that any client uses.
 
-use axum_core::response::Response;
+use std::sync::Arc;
+
+use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
+use axum::response::Response;
 use hyper::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
-use hyper::http::{HeaderValue, StatusCode, Uri};
+use hyper::http::{HeaderValue, StatusCode};
 
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, Problem, typed};
@@ -35,19 +39,19 @@ const FILES: [(&str, &str); 12] = files![
     "style.css"
 ];
 
-pub(super) fn page(context: &ConnectionContext, _: &Uri) -> Answer {
+pub(super) async fn page(State(context): State<Arc<ConnectionContext>>) -> Answer {
     // The page must know whether to ask for a token before its first request.
     let access = if context.access.rules().is_open() { "open" } else { "users" };
     let page = include_str!("console/index.html").replace("{access}", access);
     Ok(guarded(typed("text/html; charset=utf-8", page)))
 }
 
-pub(super) fn file(_: &ConnectionContext, uri: &Uri) -> Answer {
-    let wanted = uri.path().rsplit('/').next();
+pub(super) async fn file(path: Result<Path<String>, PathRejection>) -> Answer {
     let missing =
         || Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", "the console has no such file");
-    let (name, text) =
-        FILES.into_iter().find(|(name, _)| Some(*name) == wanted).ok_or_else(missing)?;
+    let Path(wanted) = path.map_err(|_| missing())?;
+    let (name, text) = FILES.into_iter().find(|(name, _)| *name == wanted).ok_or_else(missing)?;
+
     let content_type = match name.rsplit('.').next() {
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",

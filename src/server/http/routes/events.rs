@@ -8,10 +8,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum_core::response::IntoResponse as _;
+use axum::response::IntoResponse as _;
 use bytes::Bytes;
 use hyper::http::StatusCode;
 use quire_events::http::{self, Call, Follower, Refusal};
+use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::Need;
@@ -24,6 +25,7 @@ use crate::server::http::once::Key;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{Answer, JSON, Problem, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
+use crate::server::http::router::Variables;
 use quire_base::memory::Held;
 use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel};
 
@@ -35,40 +37,123 @@ const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
 /// Time limit of such a check.
 const LEADER_CHECK_MAX: Duration = Duration::from_millis(1200);
 
-/// Serves all these routes. Each further handler would make the node's build slower.
-pub(super) async fn serve(call: HttpRequest) -> Answer {
-    let only_reads = call.head.method.is_safe();
-    // Of the paths that have a second name, only that of a log has `logs` in this place.
-    let mut parts = call.head.uri.path().split('/').skip(3);
-    if only_reads && parts.next() == Some("logs") && parts.next().is_some() && wants_events(&call) {
-        return for_event_source(&call, Box::pin(open_stream(&call)).await);
+/// The name of a log, a checkpoint or a lease.
+#[derive(Deserialize)]
+pub(super) struct Id {
+    id: String,
+}
+
+/// Checks a request. It gets the URL's query, and the body.
+trait Parse: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 'static {}
+
+impl<F: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 'static> Parse for F {}
+
+pub(super) async fn list_logs(call: HttpRequest) -> Answer {
+    serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_logs())).await
+}
+
+pub(super) async fn read_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+    if wants_events(&call) {
+        return for_event_source(&call, Box::pin(open_stream(&call, &id)).await);
     }
+    serve(call, Permission::Read, move |query: &str, _: &[u8]| Call::read_log(&id, query)).await
+}
+
+pub(super) async fn create_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+    serve(call, Permission::Write, move |query: &str, _: &[u8]| Call::create_log(&id, query)).await
+}
+
+pub(super) async fn append(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+    let parse = move |query: &str, body: &[u8]| Call::append(&id, query, body);
+    serve(call, Permission::Write, parse).await
+}
+
+pub(super) async fn load_checkpoint(
+    Variables(Id { id }): Variables<Id>,
+    call: HttpRequest,
+) -> Answer {
+    let parse = move |query: &str, _: &[u8]| Call::load_checkpoint(&id, query);
+    serve(call, Permission::Read, parse).await
+}
+
+pub(super) async fn save_checkpoint(
+    Variables(Id { id }): Variables<Id>,
+    call: HttpRequest,
+) -> Answer {
+    let parse = move |query: &str, body: &[u8]| Call::save_checkpoint(&id, query, body);
+    serve(call, Permission::Write, parse).await
+}
+
+pub(super) async fn remove_checkpoint(
+    Variables(Id { id }): Variables<Id>,
+    call: HttpRequest,
+) -> Answer {
+    let parse = move |query: &str, _: &[u8]| Call::remove_checkpoint(&id, query);
+    serve(call, Permission::Write, parse).await
+}
+
+pub(super) async fn list_leases(call: HttpRequest) -> Answer {
+    serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_leases())).await
+}
+
+pub(super) async fn take_lease(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+    serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::take_lease(&id, body)).await
+}
+
+pub(super) async fn renew_lease(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+    serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::renew_lease(&id, body)).await
+}
+
+pub(super) async fn release_lease(
+    Variables(Id { id }): Variables<Id>,
+    call: HttpRequest,
+) -> Answer {
+    serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::release_lease(&id, body)).await
+}
+
+/// Admits a caller with `role`, reads the body, and has the right member answer.
+async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> Answer {
     let name = call.database()?;
-    let role = if only_reads { Permission::Read } else { Permission::Write };
     call.client.require(Need::On(name.as_str(), role)).await?;
     call.take_permit()?;
-    if call.is_local() && !only_reads {
+    if call.is_local() && role != Permission::Read {
         return Err(Problem::bad("SQLITE_READONLY", "@local only reads: leave it out of the URL"));
     }
-    let (key, body) = (Key::of(&call)?, call.read_body().await?);
+
+    let key = Key::of(&call)?;
+    let body = call.read_body().await?;
     let body = call.check_json(&*call.unmark(body).await?)?;
-    let here = || Box::pin(answer(&call, &name, key.as_ref(), body.clone()));
+    let here = || async {
+        let parsed = parse_request(&call, body.clone(), parse.clone()).await?;
+        Box::pin(answer(&call, &name, key.as_ref(), parsed)).await
+    };
     if call.is_local() { here().await } else { call.at_leader(here).await }
 }
 
-async fn answer(call: &HttpRequest, name: &DatabaseName, key: Option<&Key>, body: Bytes) -> Answer {
-    let (is_quick, request) = (body.len() <= QUICK_JSON_BYTES_MAX, call.clone());
-    let parse = move || {
-        let (method, uri) = (request.head.method.as_str(), &request.head.uri);
-        Call::parse(method, uri.path(), uri.query().unwrap_or_default(), &body)
+/// A large body is parsed on another thread, so that it holds up no socket.
+async fn parse_request(
+    call: &HttpRequest,
+    body: Bytes,
+    parse: impl Parse,
+) -> Result<Call, Problem> {
+    let is_quick = body.len() <= QUICK_JSON_BYTES_MAX;
+    let request = call.clone();
+    let parse = move || parse(request.head.uri.query().unwrap_or_default(), &body);
+
+    let parsed = if is_quick {
+        parse()
+    } else {
+        call.member().env().executor.blocking(parse).await.ok_or_else(Problem::not_leader)?
     };
-    let parsed = match is_quick {
-        true => parse(),
-        false => {
-            call.member().env().executor.blocking(parse).await.ok_or_else(Problem::not_leader)?
-        }
-    };
-    let parsed = parsed.map_err(|refusal| problem(&refusal))?;
+    parsed.map_err(|refusal| problem(&refusal))
+}
+
+async fn answer(
+    call: &HttpRequest,
+    name: &DatabaseName,
+    key: Option<&Key>,
+    parsed: Call,
+) -> Answer {
     let db = SessionDatabase::open(call, name, call.session_options(), key).await?;
     let (status, mut json) = match parsed.answer(db.clone(), db.write_id()).await {
         Ok(answer) => answer,
@@ -98,7 +183,7 @@ fn refuse(db: &SessionDatabase, refusal: &Refusal) -> Answer {
     Ok(response)
 }
 
-async fn open_stream(call: &HttpRequest) -> Answer {
+async fn open_stream(call: &HttpRequest, log: &str) -> Answer {
     let name = call.admit().await?;
     call.client.check_admitted()?;
     // The client may come from a member that was ahead of this one.
@@ -108,8 +193,9 @@ async fn open_stream(call: &HttpRequest) -> Answer {
     let options = SessionOptions { replica, level, ..SessionOptions::default() };
     let db = SessionDatabase::open(call, &name, options, None).await?;
     let database = db.state.lock().await.json.session.database_id();
-    let (uri, last_id) = (&call.head.uri, call.header("last-event-id"));
-    let opened = http::follow(db.clone(), uri.path(), uri.query().unwrap_or_default(), last_id);
+
+    let query = call.head.uri.query().unwrap_or_default();
+    let opened = http::follow(db.clone(), log, query, call.header("last-event-id"));
     let mut follower = match opened.await {
         Ok(follower) => follower,
         Err(refusal) => return refuse(&db, &refusal),

@@ -2,8 +2,11 @@
 //!
 //! *Invariant*: without `?leader`, every answer is this node's own, and comes even without a leader.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use axum::Extension;
+use axum::extract::State;
 use hyper::http::{StatusCode, Uri};
 use serde_json::json;
 
@@ -13,7 +16,9 @@ use crate::member::Concern;
 use crate::metrics::{Gauge, Series, series};
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, JSON, json, typed};
-use crate::server::http::request::HttpRequest;
+use crate::server::http::request::{Arrival, HttpRequest};
+use crate::server::http::{forward, options};
+use crate::server::net::accepted::Origin;
 use quire_base::{ReadLevel, address};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -23,18 +28,27 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 /// Number of databases that have a series of their own. The others share the label `other`.
 const DATABASE_SERIES_MAX: usize = 100;
 
-pub(super) fn live(_: &ConnectionContext, _: &Uri) -> Answer {
+pub(super) async fn ok() -> Answer {
     Ok(typed("text/plain", "ok\n"))
 }
 
+/// Answers a probe. A member that asks also learns that this node honours its request ids.
+pub(super) async fn live(Extension(arrival): Extension<Arrival>) -> Answer {
+    let mut response = ok().await?;
+    if arrival.connection.origin == Origin::Member {
+        response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
+    }
+    Ok(response)
+}
+
 /// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
-pub(super) fn ready(context: &ConnectionContext, uri: &Uri) -> Answer {
-    let must_lead = crate::server::http::options::flag(uri, "leader")?;
+pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Uri) -> Answer {
+    let must_lead = options::flag(&uri, "leader")?;
     let follows = || {
         (must_lead && context.member.leading_term().is_err())
             .then(|| "this node does not lead".into())
     };
-    let Some(why) = why_not_ready(context).or_else(follows) else { return live(context, uri) };
+    let Some(why) = why_not_ready(&context).or_else(follows) else { return ok().await };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     Ok(response)
@@ -49,7 +63,7 @@ fn why_not_ready(context: &ConnectionContext) -> Option<String> {
     status.why.or(status.wrong).or_else(no_leader).or_else(no_rules)
 }
 
-pub(super) fn openapi(_: &ConnectionContext, _: &Uri) -> Answer {
+pub(super) async fn openapi() -> Answer {
     Ok(typed(JSON, include_str!("../openapi.json")))
 }
 

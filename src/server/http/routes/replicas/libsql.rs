@@ -6,7 +6,10 @@
 
 use std::sync::Arc;
 
+use axum::extract::Path;
+use axum::extract::rejection::PathRejection;
 use hyper::http::StatusCode;
+use serde::Deserialize;
 use serde_json::json;
 
 use crate::server::http::generations::{Generation, Lack, Part};
@@ -23,13 +26,19 @@ const BYTES: &str = "application/octet-stream";
 /// Place of the schema cookie in page 1.
 const COOKIE: std::ops::Range<usize> = 40..44;
 
-/// Reads the numbers after the word `after` of the path.
-fn numbers<const N: usize>(call: &HttpRequest, after: &str) -> Result<[u32; N], Problem> {
-    let parts = call.head.uri.path().rsplit('/').take_while(|part| *part != after);
-    let numbers: Option<Vec<u32>> = parts.map(|part| part.parse().ok()).collect();
-    let mut numbers: [u32; N] = numbers.and_then(|it| it.try_into().ok()).ok_or_else(unknown)?;
-    numbers.reverse();
-    Ok(numbers)
+/// The variables of `export`.
+#[derive(Clone, Copy, Deserialize)]
+pub(in crate::server::http) struct Exported {
+    generation: u32,
+}
+
+/// The variables of `sync`. The answer has whole transactions, so it ignores where the range ends.
+#[derive(Clone, Copy, Deserialize)]
+pub(in crate::server::http) struct Wanted {
+    generation: u32,
+    from: u32,
+    #[serde(rename = "to")]
+    _to: u32,
 }
 
 fn unknown() -> Problem {
@@ -78,12 +87,16 @@ pub(in crate::server::http) async fn info(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(in crate::server::http) async fn export(call: HttpRequest) -> Answer {
+pub(in crate::server::http) async fn export(
+    path: Result<Path<Exported>, PathRejection>,
+    call: HttpRequest,
+) -> Answer {
     call.admit().await?;
+    let Path(Exported { generation }) = path.map_err(|_| unknown())?;
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
-        let (role, [wanted]) = (role_for_pages(&call, &name).await?, numbers(&call, "export")?);
-        let (source, _) = locate(&call, &name, Some(wanted)).await?;
+        let role = role_for_pages(&call, &name).await?;
+        let (source, _) = locate(&call, &name, Some(generation)).await?;
         check_page_size(&source)?;
         let pages = Pages::All(source.page_count);
         source.audit(&pages);
@@ -99,9 +112,13 @@ pub(in crate::server::http) async fn export(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(in crate::server::http) async fn sync(call: HttpRequest) -> Answer {
+pub(in crate::server::http) async fn sync(
+    path: Result<Path<Wanted>, PathRejection>,
+    call: HttpRequest,
+) -> Answer {
     call.admit().await?;
-    call.at_leader(|| Box::pin(send_frames(call.clone()))).await
+    let Path(wanted) = path.map_err(|_| unknown())?;
+    call.at_leader(|| Box::pin(send_frames(call.clone(), wanted))).await
 }
 
 /// The answer to one request of a sync.
@@ -168,11 +185,11 @@ fn page_numbers(parts: &[Arc<Part>], page_count: u32) -> Vec<PageNo> {
     numbers
 }
 
-async fn send_frames(call: HttpRequest) -> Answer {
+async fn send_frames(call: HttpRequest, wanted: Wanted) -> Answer {
     let name = catch_up(&call).await?;
     let role = role_for_pages(&call, &name).await?;
-    let [number, next, _] = numbers(&call, "sync")?;
-    let has = next.checked_sub(1).ok_or_else(unknown)?;
+    let number = wanted.generation;
+    let has = wanted.from.checked_sub(1).ok_or_else(unknown)?;
     let (source, parts, end) = match plan(&call, &name, number, has).await? {
         Plan::Frames { source, parts, end } => (source, parts, end),
         Plan::GoOn { current } => {
