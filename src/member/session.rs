@@ -5,6 +5,9 @@
 //! transaction is open. It keeps that connection afterwards if the client has set state on it (a
 //! temp table, `PRAGMA foreign_keys = ..`).
 //!
+//! `Session::run` chooses among them. It goes on in `reader.rs`, in `Session::run_in_slot`, or in
+//! `own.rs`. For a concurrent transaction, begin with `replay.rs`.
+//!
 //! An answer waits until the pending versions that its statements read or made are applied
 //! (`PendingVersions`). If such a version is dropped instead, an error replaces the answer.
 //!
@@ -37,7 +40,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::sqlite::connection::Counters;
-use crate::sqlite::{Cancel, Ran, Request, RowSink, Surplus, Value};
+use crate::sqlite::{Cancel, Connection, Ran, Request, RowSink, Surplus, Value};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::{Freshness, Permission, limits};
@@ -49,7 +52,7 @@ use super::{Failure, Member};
 use client_transaction::{ClientTransaction, Ending};
 use contention::Contention;
 pub(crate) use contention::Outlook;
-use foreign_keys::SessionKeys;
+use foreign_keys::ForeignKeyState;
 use no_rows::NoRows;
 use once::OnceTransaction;
 use pending::PendingVersions;
@@ -74,6 +77,7 @@ enum Route {
     Own,
 }
 
+/// Result of trying a statement on one kind of connection.
 enum Attempt<S> {
     Answer(Answer<S>),
     /// The statement has not run: SQLite says that it needs another connection.
@@ -85,6 +89,13 @@ enum Attempt<S> {
 struct Own {
     borrowed: Borrowed,
     slot: Option<SlotGuard>,
+}
+
+impl Own {
+    #[inline]
+    fn connection(&self) -> &Connection {
+        &self.borrowed.connection
+    }
 }
 
 /// Connection of a query that has more rows.
@@ -105,14 +116,15 @@ pub struct Session {
     counters: Counters,
     own: Option<Own>,
     /// Set while the own connection has state that outlives a transaction.
-    keeps: bool,
-    keys: SessionKeys,
+    has_client_state: bool,
+    foreign_keys: ForeignKeyState,
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
     client_transaction: ClientTransaction,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
+    /// State of concurrent transactions.
     contention: Contention,
     /// Set after a slow statement in the open transaction. Its replay and its COMMIT may be slow
     /// too, so they run on a thread for SQL.
@@ -150,8 +162,8 @@ impl Session {
             account,
             counters: Counters::default(),
             own: None,
-            keeps: false,
-            keys: SessionKeys::default(),
+            has_client_state: false,
+            foreign_keys: ForeignKeyState::default(),
             is_single_request: false,
             busy_timeout,
             client_transaction: ClientTransaction::default(),
@@ -174,15 +186,18 @@ impl Session {
     /// slot. If it has the slot, its transaction is rolled back.
     pub fn set_permission(&mut self, permission: Permission) {
         self.permission = permission;
-        let writes = |own: &Own| own.slot.is_some() || own.borrowed.connection.is_writing();
+
+        let writes = |own: &Own| own.slot.is_some() || own.connection().is_writing();
         if permission == Permission::Read && self.own.as_ref().is_some_and(writes) {
             self.expire("its user may no longer write");
         }
-        if let Some(own) = &self.own {
+
+        if let Some(connection) = self.own_connection() {
             if permission == Permission::Read {
-                own.borrowed.connection.end_transcript();
+                // A transcript leads to a replay, and a replay takes the slot.
+                connection.end_transcript();
             }
-            own.borrowed.connection.lend(&self.account, permission);
+            connection.lend(&self.account, permission);
         }
     }
 
@@ -218,19 +233,30 @@ impl Session {
 
     /// Announces the statements of a request that the caller runs one by one.
     pub(crate) fn set_outlook(&mut self, outlook: Outlook) {
-        self.contention.outlook = outlook;
+        self.contention.set_outlook(outlook);
     }
 
     pub(crate) fn permission(&self) -> Permission {
         self.permission
     }
 
+    #[inline]
+    fn own_connection(&self) -> Option<&Connection> {
+        self.own.as_ref().map(Own::connection)
+    }
+
+    /// Returns the write slot, if the session holds it with its own connection.
+    fn own_slot(&self) -> Option<&SlotGuard> {
+        self.own.as_ref()?.slot.as_ref()
+    }
+
+    /// True when SQLite has an open transaction for this session.
     pub fn in_transaction(&self) -> bool {
-        self.own.as_ref().is_some_and(|own| !own.borrowed.connection.is_autocommit())
+        self.own_connection().is_some_and(|connection| !connection.is_autocommit())
     }
 
     pub fn holds_write_slot(&self) -> bool {
-        self.own.as_ref().is_some_and(|own| own.slot.is_some())
+        self.own_slot().is_some()
     }
 
     /// Returns true if the caller may retry `sql` after a failure that executed nothing. That is
@@ -257,7 +283,7 @@ impl Session {
     /// statement ended.
     pub async fn blocks_others_too_long(&mut self, idle: Duration) {
         let options = self.member.options();
-        match self.own.as_ref().and_then(|own| own.slot.as_ref()) {
+        match self.own_slot() {
             Some(slot) if self.in_transaction() && !self.is_exempt => {
                 let max = idle.saturating_add(options.idle_writer_max);
                 slot.until_waited(max.min(options.transaction_max)).await;
@@ -276,8 +302,7 @@ impl Session {
 
     /// Returns the time that other sessions have waited for this transaction.
     pub fn waited(&self) -> Duration {
-        let slot = self.own.as_ref().and_then(|own| own.slot.as_ref());
-        slot.map_or(Duration::ZERO, SlotGuard::waited)
+        self.own_slot().map_or(Duration::ZERO, SlotGuard::waited)
     }
 
     /// Rolls the open transaction back. The client gets errors until it ends the transaction, too.
@@ -286,6 +311,7 @@ impl Session {
         if !self.in_transaction() {
             return false;
         }
+
         tracing::warn!(database = %self.database.store().name(),
             "a transaction was rolled back because {why}");
         self.client_transaction.end(why);
@@ -308,18 +334,20 @@ impl Session {
         params: Vec<Value>,
         cancel: &Cancel,
     ) -> Result<Ran, Failure> {
-        let (mut pending, outside) =
-            (PendingVersions::default(), self.client_transaction.is_none());
+        let had_no_transaction = self.client_transaction.is_none();
+        let mut pending = PendingVersions::default();
         let result = match self.check_request(sql) {
             Ok(()) => self.exec_all(sql, params, cancel, &mut pending).await,
             Err(failure) => Err(failure),
         };
+
         match self.finish(result, pending).await {
             Ok(ran) => Ok(self.with_counters(ran)),
-            Err(failure) => Err(self.after_failure(Ending::of(sql, outside), failure)),
+            Err(failure) => Err(self.after_failure(Ending::of(sql, had_no_transaction), failure)),
         }
     }
 
+    /// Runs `sql`, which is one statement or a script of several.
     async fn exec_all(
         &mut self,
         sql: &str,
@@ -330,17 +358,21 @@ impl Session {
         if sql::is_blank(sql) && !params.is_empty() {
             return Err(Failure::BindParameters);
         }
+
         if let Ok(single) = only_statement(sql) {
             let sink = NoRows::of(single);
             let work = Work::new(single, params, Surplus::Refused, self.request, cancel, sink);
             return self.run(work, pending).await.map(|answer| answer.ran());
         }
+
+        // A transaction that begins and commits within the script takes the slot at once.
         self.set_outlook(Outlook::of(sql::pieces(sql).map(|piece| piece.text)));
         let ran = self.exec_script(sql, params, cancel, pending).await;
         self.set_outlook(Outlook::default());
         ran
     }
 
+    /// Runs the statements of a script in order, and stops at the first error.
     async fn exec_script(
         &mut self,
         sql: &str,
@@ -352,12 +384,15 @@ impl Session {
         let mut pieces = sql::pieces(sql).peekable();
         let mut params = params.into_iter();
         while let Some(piece) = pieces.next() {
-            let surplus = if pieces.peek().is_some() { Surplus::Kept } else { Surplus::Refused };
-            let taken =
-                if surplus == Surplus::Kept { sql::parameters(piece.text) } else { usize::MAX };
+            // The last statement gets all remaining values, so that it can refuse a surplus.
+            let is_last = pieces.peek().is_none();
+            let surplus = if is_last { Surplus::Refused } else { Surplus::Kept };
+            let taken = if is_last { usize::MAX } else { sql::parameters(piece.text) };
             let given = params.by_ref().take(taken).collect();
-            let work =
-                Work::new(piece.text, given, surplus, self.request, cancel, NoRows::of(piece.text));
+            let sink = NoRows::of(piece.text);
+            let work = Work::new(piece.text, given, surplus, self.request, cancel, sink);
+
+            // A long script must not hold the slot beyond the time limit of its transaction.
             if self.is_overdue() {
                 self.expire(WAITED_TOO_LONG);
             }
@@ -374,19 +409,22 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, Failure> {
-        let outside = self.client_transaction.is_none();
+        let had_no_transaction = self.client_transaction.is_none();
         let checked = self.check_query(sql);
         let request = self.request;
         let work = checked.map(|statement| {
             let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
-            work.is_whole = self.is_single_request && outside && work.verb.counts_changes();
-            work.foreign_keys_uncertain = self.keys.are_in_doubt;
+            work.is_whole =
+                self.is_single_request && had_no_transaction && work.verb.counts_changes();
+            work.foreign_keys_uncertain = self.foreign_keys.are_uncertain();
             work
         });
+
         let answer = self.answer(work).await;
-        answer.map_err(|failure| self.after_failure(Ending::of(sql, outside), failure))
+        answer.map_err(|failure| self.after_failure(Ending::of(sql, had_no_transaction), failure))
     }
 
+    /// Runs `work`, unless its checks have failed, and finishes the request in either case.
     async fn answer<S: RowSink + Send + 'static>(
         &mut self,
         work: Result<Box<Work<S>>, Failure>,
@@ -425,15 +463,18 @@ impl Session {
     ) -> Result<T, Failure> {
         // A request id is valid for one request only.
         self.request = None;
-        if let Some(own) = &self.own {
+
+        if let Some(connection) = self.own_connection() {
             // A statement that was only prepared can see pending versions, too.
-            pending.add(PendingVersions::of(&own.borrowed.connection));
+            pending.add(PendingVersions::of(connection));
         }
-        let store = self.database.store();
-        let applied = match pending.is_empty() {
-            true => Ok(()),
-            false => Box::pin(pending.wait_applied(&self.member, store, self.level)).await,
+        // An error waits as well, because it can reveal data that is not committed.
+        let applied = if pending.is_empty() {
+            Ok(())
+        } else {
+            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await
         };
+
         self.abandon_unless_applied(&applied);
         self.follow_transaction(result.is_err());
         applied.and(result).map_err(|failure| pending.for_client(failure))
@@ -458,8 +499,10 @@ impl Session {
         self.contention.note_statement(work.verb);
         self.leave_old_epoch()?;
         if !self.client_transaction.admit(&work.sql)? {
+            // This is the ROLLBACK of a transaction that the node has rolled back already.
             return Ok(Answer::Done(Ran::default(), work.sink));
         }
+
         let mut route = if self.own.is_some() {
             Route::Own
         } else {
@@ -470,6 +513,7 @@ impl Session {
                 Kind::ProbablyRead => Route::Reader,
             }
         };
+
         loop {
             let next = match route {
                 Route::Reader => self.run_on_reader(work, pending).await?,
@@ -479,25 +523,35 @@ impl Session {
                 }
                 // These two futures are large. The boxes keep the future of a short read small.
                 Route::Slot => Box::pin(self.run_in_slot(work, pending)).await?,
-                Route::Own => return Box::pin(self.run_following_keys(work, pending)).await,
+                Route::Own => {
+                    return Box::pin(self.run_following_foreign_keys(work, pending)).await;
+                }
             };
             match next {
                 Attempt::Answer(answer) => return Ok(answer),
-                Attempt::Elsewhere(to, back) => (route, work) = (to, back),
+                Attempt::Elsewhere(other_route, returned_work) => {
+                    route = other_route;
+                    work = returned_work;
+                }
             }
         }
     }
 
+    /// Runs a write as a transaction of its own, on the connection of the write slot.
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Attempt<S>, Failure> {
+        // The window comes first, so that no session waits for a quorum while it holds the slot.
         self.wait_for_window(&work.cancel).await?;
         let slot = self.wait_for_slot(&work.cancel).await?;
         let lent = slot.connection(&self.account, self.permission);
         let (epoch, connection) = lent.ok_or(Failure::NotLeader)?;
         connection.set_last_insert_rowid(self.counters.last_insert_rowid);
+
+        // Try the statement on this thread. If it is not short, run it again on a thread for SQL.
+        // Either way, the slot is free again before the answer waits for its quorum.
         let quick = match self.inline_permit(&work) {
             Some(_permit) if work.is_small() => {
                 let began = self.member.env().clock.monotonic();
@@ -514,18 +568,21 @@ impl Session {
                 (work, done)
             }
             None => {
-                let (clock, cancel) = (self.member.env().clock.clone(), work.cancel.clone());
+                let clock = self.member.env().clock.clone();
+                let cancel = work.cancel.clone();
                 let write = move || {
                     let began = clock.monotonic();
                     let done = work.write(&connection);
                     slot.keep_warm(epoch, connection);
-                    (done, (work, clock.monotonic().saturating_sub(began)))
+                    let took = clock.monotonic().saturating_sub(began);
+                    (done, (work, took))
                 };
                 let (done, (work, took)) = self.offload_write(&cancel, write).await?;
                 self.note_short(took, || work.shape());
                 (work, done)
             }
         };
+
         self.database.wake_proposer();
         if done.needs_own_connection {
             return Ok(Attempt::Elsewhere(Route::Own, work));
@@ -575,6 +632,7 @@ impl Session {
         }
     }
 
+    /// Gives `ran` the session's `last_insert_rowid()` and `changes()`.
     fn with_counters(&self, ran: Ran) -> Ran {
         let Counters { last_insert_rowid, changes, .. } = self.counters;
         Ran { last_insert_rowid, changes, ..ran }
@@ -602,6 +660,7 @@ impl<S> Answer<S> {
     }
 }
 
+/// Returns the statement in `sql`. Fails if there is none, or more than one.
 fn only_statement(sql: &str) -> Result<&str, Failure> {
     let start = sql::skip_blank(sql);
     if start.is_empty() {
@@ -610,6 +669,7 @@ fn only_statement(sql: &str) -> Result<&str, Failure> {
     if let Some(bytes) = sql::single_bytes(start) {
         return Ok(start.get(..bytes).unwrap_or(start));
     }
+
     let mut pieces = sql::pieces(start);
     match (pieces.next(), pieces.next()) {
         (Some(piece), None) => Ok(piece.text),

@@ -4,6 +4,10 @@
 //! One thread at a time uses a connection. A connection is not a session: `member` decides which
 //! connection a session uses.
 //!
+//! This file has the path of one statement: `run`, `step_numbered`, `prepare` and `step`. The
+//! modules below it add one job each, such as request ids (`once`) or the recording of a
+//! transaction (`transcript`).
+//!
 //! *Invariant*: before a call returns, its statement is stepped to its end or reset. The exception
 //! is a query from [`Connection::open_query`]. So a lock outlives a call only while a transaction
 //! or such a query is open.
@@ -11,7 +15,7 @@
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64};
+use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
 use rusqlite::limits::Limit;
@@ -28,6 +32,7 @@ use quire_store::pages::PagesError;
 mod answer_hash;
 mod batch;
 mod changes;
+mod commit_veto;
 mod counters;
 mod cursor;
 mod erasure;
@@ -52,16 +57,18 @@ use super::guard::{Guard, Notes, defines_reserved};
 use super::heap::{self, Heap};
 use super::inputs::Inputs;
 use super::link::{Link, Published, Seen, View};
-use super::query::{OpenQuery, Prepared, Statement, StatementCache};
-use super::stop::{Cancel, STEPS_BETWEEN_CHECKS, Stop, TimeLimit};
+use super::query::{Prepared, Statement, StatementCache};
+use super::stop::{Cancel, Stop, TimeLimit};
 use super::temp::TempSpace;
 use super::{pragma, tokens, vfs};
 use changes::Recorder;
+use commit_veto::CommitVeto;
 use counters::SeededCounters;
+use cursor::Cursor;
 use error::{rewound, timed_out, with_cause};
 use rows::{RefusalNotingSink, step_all, tell_columns};
 use targets::Numbering;
-use transcript::Transcript;
+use transcript::Transcriber;
 
 pub use batch::BatchStatement;
 pub use changes::CHANGES_TABLES;
@@ -70,7 +77,7 @@ pub use imported::AllRows;
 pub(crate) use once::{ATTEMPTS_TABLE, ID_TABLES};
 pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
-pub(crate) use replay::{Company, Replayed};
+pub(crate) use replay::{OtherWriters, Replayed};
 pub use rows::{Column, Columns, Delivery, RowSink};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,7 +109,7 @@ pub struct ConnectionOptions {
 pub struct Connection {
     /// The open query. Declared before `raw`, so that its statement is finalized before the SQLite
     /// connection is closed.
-    query: RefCell<Option<QueryProgress>>,
+    cursor: RefCell<Option<Cursor>>,
     /// Declared before `raw` for the same reason.
     statements: RefCell<StatementCache>,
     raw: rusqlite::Connection,
@@ -110,7 +117,7 @@ pub struct Connection {
     recorder: Recorder,
     /// Declared after `raw` for the same reason.
     numbering: Numbering,
-    transcript: RefCell<Option<Box<Transcript>>>,
+    transcriber: Transcriber,
     heap: Heap,
     /// Account that is charged for the connection's memory while no client uses the connection.
     idle: Option<Arc<Account>>,
@@ -122,8 +129,7 @@ pub struct Connection {
     counters: Arc<SeededCounters>,
     /// Counters after the last statement. `None` if that statement was read-only or did not run.
     ran: Cell<Option<Ran>>,
-    /// Set while a failed statement is reset, so that the reset does not commit.
-    refuses_commit: Arc<AtomicBool>,
+    commit_veto: CommitVeto,
     /// SQLite's `PRAGMA schema_version` that the cached statements were prepared on.
     schema_version: AtomicI64,
     /// A schema version, and true if that schema has the conflict rule FAIL.
@@ -132,15 +138,6 @@ pub struct Connection {
     zeroes_freed: Cell<bool>,
     /// Set while the client may believe that foreign keys are off.
     foreign_keys_uncertain: Cell<bool>,
-}
-
-struct QueryProgress {
-    query: OpenQuery,
-    /// True when the sink has received the columns.
-    has_columns: bool,
-    rows: u64,
-    /// Deadline of all slices together: see `Stop::deadline`.
-    until: Duration,
 }
 
 impl Connection {
@@ -235,29 +232,37 @@ impl Connection {
         result
     }
 
+    /// Takes a client's statement from the cache, or compiles it. Fails if the client may not run
+    /// it.
     fn prepare(&self, sql: &str) -> Result<Prepared, SqlError> {
         let sql = self.before_statement(sql)?;
-        let kept = self.statements.borrow_mut().take(&sql);
-        let prepared = match kept {
-            Some(kept) => kept,
-            None => {
-                // Preparing may load the schema and the statistics of ANALYZE. If the budget of
-                // steps interrupted that, SQLite would silently keep incomplete statistics.
-                let prepare =
-                    |sql: &str| self.stop.uncounted(|| Statement::prepare(&self.raw, sql));
-                let statement = prepare(&sql)?;
-                let is_valid = |sql: &str| match prepare(sql) {
-                    Err(error) if error.code == ffi::SQLITE_ERROR => Ok(false),
-                    prepared => prepared.map(|_| true),
-                };
-                let needed = self.guard.needed(&sql, statement.is_readonly(), is_valid)?;
-                Prepared::new(&sql, statement, needed)
-            }
+        let cached = self.statements.borrow_mut().take(&sql);
+        let prepared = match cached {
+            Some(cached) => cached,
+            None => self.compile(&sql)?,
         };
+
+        // The cache serves all users of the connection, so each use needs this check.
         if !self.guard.allows(prepared.needed) {
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
         Ok(prepared)
+    }
+
+    /// Lets SQLite prepare `sql`, and finds out which permission the statement needs.
+    fn compile(&self, sql: &str) -> Result<Prepared, SqlError> {
+        // Preparing may load the schema and the statistics of ANALYZE. If the budget of steps
+        // interrupted that, SQLite would silently keep incomplete statistics.
+        let prepare = |sql: &str| self.stop.uncounted(|| Statement::prepare(&self.raw, sql));
+        let statement = prepare(sql)?;
+
+        let is_valid = |sql: &str| match prepare(sql) {
+            Ok(_) => Ok(true),
+            Err(error) if error.code == ffi::SQLITE_ERROR => Ok(false),
+            Err(error) => Err(error),
+        };
+        let needed = self.guard.needed(sql, statement.is_readonly(), is_valid)?;
+        Ok(Prepared::new(sql, statement, needed))
     }
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.
@@ -267,6 +272,8 @@ impl Connection {
         self.link.begin_statement();
         self.guard.begin();
         self.ran.set(None);
+
+        // After a rewind, SQLite may remember a schema that was never committed.
         if !self.link.stands() {
             return Err(rewound());
         }
@@ -274,6 +281,7 @@ impl Connection {
             self.numbering.note_no_transaction();
         }
         self.follow_schema(sql)?;
+
         if Verb::of(sql) == Verb::Select {
             return Ok(Cow::Borrowed(sql));
         }
@@ -286,15 +294,19 @@ impl Connection {
         if matches!(Verb::of(sql), Verb::Insert | Verb::Update | Verb::Delete) {
             return Ok(Cow::Borrowed(sql));
         }
+
         if let Some(word) = sql::concurrent_word(sql) {
-            // The session knows the word. DEFERRED keeps a second kind, such as IMMEDIATE, an error.
+            // The session knows the word. DEFERRED keeps a second kind, such as IMMEDIATE, an
+            // error.
             let rest = &sql[tokens::offset(sql, word) + word.len()..];
             return Ok(Cow::Owned(format!("BEGIN DEFERRED{rest}")));
         }
+
         if defines_reserved(sql) && self.guard.permission() != Permission::Node {
             self.guard.note_denied("a definition with a reserved name (_quire_...)");
             return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
         }
+
         if let Some(instead) = self.switch_foreign_keys(sql)? {
             return Ok(Cow::Borrowed(instead));
         }
@@ -318,6 +330,7 @@ impl Connection {
         if self.link.stands() { Ok(()) } else { Err(rewound()) }
     }
 
+    /// Prepares `sql` without running it, and returns what SQLite knows about it.
     pub fn describe(&self, sql: &str) -> Result<Described, SqlError> {
         let described = self.with_prepared(sql, |statement| {
             Ok(Described {
@@ -328,6 +341,7 @@ impl Connection {
                 needs_own_connection: self.guard.notes().needs_own_connection,
             })
         });
+
         described.or_else(|error| {
             let notes = self.guard.notes();
             let needs_own_connection = notes.needs_own_connection;
@@ -343,8 +357,8 @@ impl Connection {
 
     /// Gives the columns of a statement to `sink`, without running the statement.
     pub fn describe_columns(&self, sql: &str, sink: &mut dyn RowSink) -> Result<(), SqlError> {
-        let told = self.with_prepared(sql, |statement| tell_columns(statement, sink));
-        told.map(drop).map_err(|error| self.explain(error))
+        let described = self.with_prepared(sql, |statement| tell_columns(statement, sink));
+        described.map(drop).map_err(|error| self.explain(error))
     }
 
     pub fn set_last_insert_rowid(&self, rowid: i64) {
@@ -402,15 +416,22 @@ impl Connection {
         let ran = self.stop.quickly(work);
         // This fails only for a negative limit.
         let _ = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, usual);
+
         match ran {
             Err(error) if error.primary() == ffi::SQLITE_TOOBIG => None,
-            Err(error) if error.primary() == ffi::SQLITE_INTERRUPT => cancel
-                .is_cancelled()
-                .then(|| Err(SqlError::new(ffi::SQLITE_INTERRUPT, INTERRUPTED))),
+            Err(error) if error.primary() == ffi::SQLITE_INTERRUPT => {
+                // A statement that its client has cancelled must not run again.
+                if cancel.is_cancelled() {
+                    Some(Err(SqlError::new(ffi::SQLITE_INTERRUPT, INTERRUPTED)))
+                } else {
+                    None
+                }
+            }
             ran => Some(ran),
         }
     }
 
+    /// Runs one statement, and cleans up if it has ended the transaction.
     fn prepare_and_step(
         &self,
         sql: &str,
@@ -424,7 +445,7 @@ impl Connection {
         ran.map_err(|error| self.explain(error))
     }
 
-    /// Ends the transcript with its transaction.
+    /// If no transaction is open, drops the transcript and the notes about rowids of the last one.
     pub(crate) fn follow_transaction(&self) {
         if self.is_autocommit() {
             self.end_transcript();
@@ -432,7 +453,8 @@ impl Connection {
         }
     }
 
-    /// Gives a statement its rowids and its place in the transcript, as far as it needs them.
+    /// Runs a statement. First gives it reserved rowids and a place in the transcript, as far as it
+    /// needs them.
     fn step_numbered(
         &self,
         sql: &str,
@@ -441,19 +463,24 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         let mut numbered = self.number(sql, params)?;
-        if self.transcribe(sql, params, surplus, &mut numbered) {
-            let sql = numbered.as_ref().map_or(sql, |it| &it.sql);
-            let ran =
-                self.listen(sink, |sink| self.step_text(sql, params, surplus, sink).map(Some));
-            return ran.map(Option::unwrap_or_default);
-        }
-        match numbered {
-            Some(it) => Inputs::new(Some(it.first_rowid))
-                .supply(|| self.step_text(&it.sql, params, surplus, sink)),
-            None => self.step_text(sql, params, surplus, sink),
+        let is_recorded = self.transcriber.add_step(sql, params, surplus, numbered.as_mut());
+        let sql = numbered.as_ref().map_or(sql, |numbered| &numbered.sql);
+
+        if is_recorded {
+            // The transcript supplies the rowids, with the statement's other inputs.
+            let step =
+                |sink: &mut dyn RowSink| self.step_text(sql, params, surplus, sink).map(Some);
+            let ran = self.transcriber.run_step(sink, &self.ran, step)?;
+            Ok(ran.unwrap_or_default())
+        } else if let Some(numbered) = &numbered {
+            let mut inputs = Inputs::new(Some(numbered.first_rowid));
+            inputs.supply(|| self.step_text(sql, params, surplus, sink))
+        } else {
+            self.step_text(sql, params, surplus, sink)
         }
     }
 
+    /// Prepares and steps exactly this text.
     fn step_text(
         &self,
         sql: &str,
@@ -462,12 +489,15 @@ impl Connection {
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         let step = |statement: &mut Statement| self.step(sql, statement, params, surplus, sink);
-        match sql::control(sql) {
-            Some(_) => heap::unlimited(|| self.with_prepared(sql, step)),
-            None => self.with_prepared(sql, step),
+        if sql::control(sql).is_some() {
+            // A client that has used up its memory must still be able to end its transaction.
+            heap::unlimited(|| self.with_prepared(sql, step))
+        } else {
+            self.with_prepared(sql, step)
         }
     }
 
+    /// Binds the parameters of a prepared statement, and steps it to its end.
     fn step(
         &self,
         sql: &str,
@@ -480,6 +510,8 @@ impl Connection {
         if surplus == Surplus::Refused && params.len() > parameters {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
         }
+
+        // Concurrent transactions need to know what the holder of the slot does: see `order.rs`.
         self.report_statement(sql, params)?;
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
         if let Some(reporter) = &self.numbering.reporter
@@ -491,9 +523,11 @@ impl Connection {
                 reporter.note_statement(None, &[]);
             }
         }
+
         Ok(Ran { parameters: parameters.min(params.len()), ..ran? })
     }
 
+    /// Steps a statement that has its parameters. A write gets the safeguards that it needs.
     fn step_bound(
         &self,
         sql: &str,
@@ -505,13 +539,17 @@ impl Connection {
             let (columns, rows) = self.unless_committed(step_all(statement, sink))?;
             return Ok(Ran { columns, rows, ..Ran::default() });
         }
+
         if !Verb::of(sql).counts_changes() && Verb::of(sql) != Verb::Begin {
             self.numbering.note_schema_change();
         }
         self.protect_keys(sql)?;
-        self.refusing_doubted_actions(sql, || match self.records(sql) {
-            true => self.step_recorded(sql, statement, sink),
-            false => self.step_writing(sql, statement, sink),
+        self.refusing_uncertain_actions(sql, || {
+            if self.records(sql) {
+                self.step_recorded(sql, statement, sink)
+            } else {
+                self.step_writing(sql, statement, sink)
+            }
         })
     }
 
@@ -543,6 +581,7 @@ impl Connection {
         Ok(self.unjudged(|| self.raw.execute_batch(sql))?)
     }
 
+    /// Runs `work` without the guard's checks, and without the client's limit of memory.
     fn unjudged<T>(&self, work: impl FnOnce() -> T) -> T {
         self.enter();
         self.guard.set_internal(true);
@@ -551,6 +590,7 @@ impl Connection {
         done
     }
 
+    /// Rolls the open transaction back, if there is one. If that fails, the transaction stays open.
     pub fn roll_back(&self) {
         if !self.raw.is_autocommit()
             && let Err(error) = self.internally("ROLLBACK")
@@ -569,15 +609,18 @@ impl Connection {
         {
             error.message = exhausted.to_string();
         }
+
         if let Some(cause @ (PagesError::Refused(_) | PagesError::SnapshotTooOld)) =
             error.cause.as_deref()
         {
             error.message = cause.to_string();
         }
+
         if let Some(what) = self.guard.notes().denied {
             // SQLite reports a refused function with a different code and text than a refused
             // action. The client gets the same code for both.
-            (error.code, error.message) = (ffi::SQLITE_AUTH, format!("not authorized: {what}"));
+            error.code = ffi::SQLITE_AUTH;
+            error.message = format!("not authorized: {what}");
         }
         error
     }

@@ -2,8 +2,9 @@
 //! request of the client. The reasons are a time limit, an interrupt, a full disk and a change of
 //! leadership. The client gets an error, but programs often continue after errors.
 //!
-//! *Invariant*: after the node ended a transaction, no statement runs until the client ends it. After
-//! a failed COMMIT, each further COMMIT fails too, until the client rolls back or begins again.
+//! *Invariant*: after the node ended a transaction, no statement runs until the client ends it.
+//! After a failed COMMIT, each further COMMIT fails too, until the client rolls back or begins
+//! again.
 
 use rusqlite::ffi;
 
@@ -28,6 +29,8 @@ pub(crate) enum ClientTransaction {
     CommitInDoubt,
 }
 
+/// State of the client after a COMMIT that has certainly failed.
+///
 /// Some drivers repeat a failed COMMIT, and would take SQLite's "no transaction is active" for
 /// success. Others, such as Go's pool, forget the transaction and send no ROLLBACK.
 #[derive(Debug, Default)]
@@ -45,7 +48,8 @@ impl FailedCommit {
         ClientTransaction::CommitFailed(FailedCommit { why, ..FailedCommit::default() })
     }
 
-    /// Takes each statement but ROLLBACK.
+    /// Refuses a statement that could make the client believe in its lost transaction. A ROLLBACK
+    /// goes to [`ClientTransaction::admit_rollback`] instead.
     fn admit(&mut self, statement: &str) -> Result<(), Failure> {
         match sql::control(statement) {
             Some(Control::Begin) => Ok(()),
@@ -65,6 +69,7 @@ impl FailedCommit {
         }
     }
 
+    /// Says what has become of the transaction, and of the statements after it.
     fn message(&self) -> String {
         let ended = ended_because(&self.why);
         if !self.has_written {
@@ -98,20 +103,24 @@ impl ClientTransaction {
             ClientTransaction::Ended { savepoint, why } => {
                 let message = ended_because(why);
                 if !commits(statement, savepoint.as_deref()) {
+                    // The statement would commit by itself, without the earlier ones.
                     return Err(needs_rollback(&message));
                 }
+
                 *self = FailedCommit::because(std::mem::take(why));
                 Err(Failure::TransactionEnded(message))
             }
             ClientTransaction::CommitFailed(failed) => failed.admit(statement).map(|()| true),
             ClientTransaction::CommitInDoubt if commits(statement, None) => {
+                // No later answer may claim to know the outcome.
                 Err(Failure::LeadershipLost)
             }
             ClientTransaction::CommitInDoubt => Ok(true),
         }
     }
 
-    /// A ROLLBACK that succeeds tells the client that nothing since its BEGIN is stored.
+    /// Like [`ClientTransaction::admit`], for a ROLLBACK. A ROLLBACK that succeeds tells the client
+    /// that nothing since its BEGIN is stored. So it fails if that is not true.
     fn admit_rollback(self) -> Result<bool, Failure> {
         match self {
             ClientTransaction::CommitFailed(failed) if failed.has_written => {
@@ -124,11 +133,14 @@ impl ClientTransaction {
         }
     }
 
-    /// Updates the state after a statement. `open` is true if SQLite has an open transaction now.
-    pub(crate) fn follow(&mut self, statement: &str, open: bool, error: Option<&SqlError>) {
+    /// Updates the state after a statement. `is_open` is true if SQLite has an open transaction
+    /// now.
+    pub(crate) fn follow(&mut self, statement: &str, is_open: bool, error: Option<&SqlError>) {
         match self {
+            // Only the client's COMMIT or ROLLBACK leaves this state: see `admit`.
             ClientTransaction::Ended { .. } => {}
-            ClientTransaction::Open { .. } if open => {}
+            ClientTransaction::Open { .. } if is_open => {}
+            // The statement has ended the transaction: as the client has asked, or by an error.
             ClientTransaction::Open { .. } => match (sql::control(statement), error) {
                 (Some(Control::Rollback), _) | (Some(Control::Commit | Control::Release), None) => {
                     *self = ClientTransaction::None;
@@ -136,9 +148,10 @@ impl ClientTransaction {
                 (_, Some(error)) => self.end(&format!("a statement in it failed ({error})")),
                 (_, None) => self.end("a statement in it failed"),
             },
-            _ if open => {
+            // The statement has begun a transaction.
+            _ if is_open => {
                 let is_savepoint = sql::control(statement) == Some(Control::Savepoint);
-                let savepoint = is_savepoint.then(|| sql::savepoint(statement)).flatten();
+                let savepoint = if is_savepoint { sql::savepoint(statement) } else { None };
                 *self = ClientTransaction::Open { savepoint };
             }
             _ => {}
@@ -165,6 +178,7 @@ impl ClientTransaction {
         *self = FailedCommit::because(why);
     }
 
+    /// Notes that the node ends the open transaction, if there is one.
     pub(crate) fn end(&mut self, why: &str) {
         if let ClientTransaction::Open { savepoint } = self {
             *self = ClientTransaction::Ended { savepoint: savepoint.take(), why: why.to_owned() };
@@ -228,13 +242,18 @@ pub(super) enum Ending {
 }
 
 impl Ending {
-    /// `outside` is true if the client had no transaction before `sql`.
-    pub(super) fn of(sql: &str, outside: bool) -> Ending {
-        if outside && only_statement(sql).is_ok() {
+    /// `had_no_transaction` is true if the client had no transaction before `sql`.
+    pub(super) fn of(sql: &str, had_no_transaction: bool) -> Ending {
+        if had_no_transaction && only_statement(sql).is_ok() {
             return Ending::Alone;
         }
-        let controls = sql::pieces(sql).filter_map(|piece| sql::control(piece.text));
-        match controls.filter(|it| !matches!(it, Control::Savepoint | Control::Release)).last() {
+
+        // The last BEGIN, COMMIT or ROLLBACK of the request decides.
+        let last = sql::pieces(sql)
+            .filter_map(|piece| sql::control(piece.text))
+            .filter(|control| !matches!(control, Control::Savepoint | Control::Release))
+            .last();
+        match last {
             Some(Control::Commit) => Ending::Commit,
             Some(Control::Rollback) => Ending::Rollback,
             _ => Ending::None,
@@ -251,7 +270,12 @@ impl Session {
         if self.own.as_ref().is_some_and(is_old) {
             self.drop_own();
         }
-        if self.has_lost_state() { Err(self.explain_departure(Failure::NotLeader)) } else { Ok(()) }
+
+        // A client must not go on as if it still had its settings and temporary tables.
+        if self.has_lost_state() {
+            return Err(self.explain_departure(Failure::NotLeader));
+        }
+        Ok(())
     }
 
     /// Refuses all statements until the client sends ROLLBACK. Call this after a failed COMMIT, if
@@ -260,15 +284,16 @@ impl Session {
         self.inherit_lost_transaction("its COMMIT failed");
     }
 
-    /// If the last COMMIT has failed, refuses all statements until the client sends BEGIN or ROLLBACK.
+    /// If the last COMMIT has failed, refuses all statements until the client sends BEGIN or
+    /// ROLLBACK.
     pub(crate) fn hold_failed_commit(&mut self) {
         if let ClientTransaction::CommitFailed(failed) = &mut self.client_transaction {
             failed.seems_open = true;
         }
     }
 
-    /// Takes the failure of a COMMIT. If its code says that SQLite may have rolled back, returns it
-    /// as the end of the transaction, like the same failure of any other statement.
+    /// Turns the failure of a COMMIT into the end of the transaction, if its code says that SQLite
+    /// may have rolled back. The same failure of any other statement is reported in that way, too.
     pub(crate) fn as_ended_transaction(&self, failure: Failure) -> Failure {
         match &self.client_transaction {
             ClientTransaction::CommitFailed(failed) if may_end_transaction(&failure) => {
@@ -283,14 +308,19 @@ impl Session {
         self.client_transaction = ClientTransaction::Ended { savepoint: None, why: why.to_owned() };
     }
 
+    /// Rolls SQLite's transaction back, and releases the slot. The caller notes in
+    /// [`ClientTransaction`] why the transaction has ended.
     pub(super) fn roll_back(&mut self) {
         if !self.in_transaction() {
             return;
         }
-        if let Some(own) = &self.own {
-            own.borrowed.connection.roll_back();
+
+        if let Some(connection) = self.own_connection() {
+            connection.roll_back();
         }
-        (self.once, self.is_exempt) = (None, false);
+        self.once = None;
+        self.is_exempt = false;
+
         if self.in_transaction() {
             // If SQLite could not roll back, closing the connection does it.
             self.drop_own();
@@ -305,13 +335,17 @@ impl Session {
         match ending {
             Ending::None => {}
             Ending::Commit => self.client_transaction.fail_commit(&failure),
+            // A failed COMMIT is remembered until the client rolls back or begins again.
             Ending::Alone if self.client_transaction.has_failed_commit() => {}
             Ending::Alone | Ending::Rollback => self.client_transaction = ClientTransaction::None,
         }
+
         if ending != Ending::None {
+            // The client assumes that it has no transaction now, so none may stay open.
             self.roll_back();
             return failure;
         }
+
         if !may_end_transaction(&failure) {
             return failure;
         }

@@ -1,14 +1,23 @@
-//! Decides when a session's transaction holds the write slot from its start, although the client
-//! has not asked for that. Such a transaction cannot conflict.
+//! Decides how a session's transaction begins: as a plain one, as a concurrent one, or with the
+//! write slot although the client has not asked for that. The last is a *fallback*. A transaction
+//! that holds the slot from its start cannot conflict.
 //!
 //! *Invariant*: no session has more than [`CONFLICTS_MAX`] conflicts in a row, so none starves. A
 //! transaction that begins and commits within one request has none.
 
+use std::sync::Arc;
+
+use rusqlite::ffi;
+
+use crate::sqlite::connection::OtherWriters;
+use crate::sqlite::{Counting, SqlError};
+use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 
-use crate::sqlite::Counting;
+use super::super::database::Database;
+use super::route::begins_writing;
 
-/// Conflicts of a session's concurrent transactions in a row.
+/// After this many conflicts of concurrent transactions in a row, the next BEGIN takes the slot.
 const CONFLICTS_MAX: u8 = 2;
 
 /// Why a transaction that was to be concurrent holds the slot before its COMMIT.
@@ -16,7 +25,7 @@ const CONFLICTS_MAX: u8 = 2;
 pub(super) enum Fallback {
     /// The session's last attempts have failed.
     Retry,
-    /// One request holds all of it.
+    /// One request holds both its BEGIN and its COMMIT.
     WholeRequest,
     /// Most concurrent transactions of the database conflict.
     Conflicts,
@@ -35,8 +44,8 @@ impl Fallback {
     }
 }
 
-/// The ends of transactions that a request still has to run. A request that only reads has none,
-/// because it cannot conflict.
+/// Counts the COMMIT and RELEASE statements that a request still has to run. They are not counted
+/// in a request that only reads, because such a request cannot conflict.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Outlook {
     commits: usize,
@@ -44,6 +53,7 @@ pub(crate) struct Outlook {
 }
 
 impl Outlook {
+    /// Looks through all statements of a request, before the first one runs.
     pub(crate) fn of<'a>(statements: impl IntoIterator<Item = &'a str>) -> Outlook {
         let mut outlook = Outlook::default();
         let mut may_write = false;
@@ -55,28 +65,47 @@ impl Outlook {
                 _ => may_write = may_write || !sql::is_read_only(statement),
             }
         }
+
         if may_write { outlook } else { Outlook::default() }
     }
 }
 
+/// How a transaction runs that has begun without the write slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// It takes the slot at its first write.
+    Plain,
+    /// It writes to private pages, and takes the slot at COMMIT.
+    Concurrent,
+    /// It was to be concurrent, but runs as a plain one: see [`Fallback::Conflicts`].
+    Demoted,
+}
+
+/// A session's state of concurrent transactions: that of the open one, and the conflicts before it.
 #[derive(Default)]
 pub(super) struct Contention {
-    /// Set from a concurrent transaction's BEGIN until its last answer.
-    pub counting: Option<Counting>,
-    /// Set if the last transaction that began has taken the slot for this reason.
-    pub fallback: Option<Fallback>,
-    /// Set if the client has begun it with the word CONCURRENT.
-    pub is_explicit: bool,
-    /// Turns of the write slot before it began.
-    pub turns_before: u64,
-    pub outlook: Outlook,
+    /// Keeps the database's rowid counters alive, from a concurrent transaction's BEGIN until its
+    /// last answer.
+    counting: Option<Counting>,
+    /// Why the last transaction that began was to take the slot at once, if it was.
+    fallback: Option<Fallback>,
+    /// Set if the client has begun that transaction with the word CONCURRENT.
+    is_explicit: bool,
+    /// Number of holders that had given the write slot back when that transaction began.
+    turns_before: u64,
+    outlook: Outlook,
     /// Conflicts of concurrent transactions in a row.
     conflicts: u8,
+    /// Set if the next BEGIN takes the slot, so that a retry cannot fail in the same way.
     must_retry_with_slot: bool,
 }
 
 impl Contention {
-    /// Takes each statement before it runs.
+    pub(super) fn set_outlook(&mut self, outlook: Outlook) {
+        self.outlook = outlook;
+    }
+
+    /// Removes a statement that is about to run from the outlook.
     #[inline]
     pub(super) fn note_statement(&mut self, verb: Verb) {
         match verb {
@@ -86,36 +115,120 @@ impl Contention {
         }
     }
 
-    /// Takes the BEGIN or SAVEPOINT that opens a transaction. Returns true if it needs the slot.
+    /// Examines the BEGIN or SAVEPOINT that is about to open a transaction. Returns true if the
+    /// transaction falls back, and so should take the slot first.
     pub(super) fn open(&mut self, sql: &str) -> bool {
         let is_begin = Verb::of(sql) == Verb::Begin;
-        let is_whole = self.outlook.commits > 0 || (!is_begin && self.outlook.releases > 0);
-        self.is_explicit = sql::concurrent_word(sql).is_some();
+        // A transaction that a SAVEPOINT opens can also end with a RELEASE.
+        let ends_in_request = self.outlook.commits > 0 || (!is_begin && self.outlook.releases > 0);
+        // In libSQL's syntax, BEGIN READONLY promises not to write.
+        let only_reads =
+            is_begin && sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY"));
 
-        // In libSQL's syntax, such a transaction promises not to write.
-        let only_reads = || sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY"));
-        self.fallback = if is_begin && only_reads() {
+        self.is_explicit = sql::concurrent_word(sql).is_some();
+        self.fallback = if only_reads {
             None
-        } else if is_begin && std::mem::take(&mut self.must_retry_with_slot) {
+        } else if is_begin && self.must_retry_with_slot {
+            self.must_retry_with_slot = false;
             Some(Fallback::Retry)
+        } else if ends_in_request {
+            Some(Fallback::WholeRequest)
         } else {
-            is_whole.then_some(Fallback::WholeRequest)
+            None
         };
         self.fallback.is_some()
     }
 
-    /// Makes the next BEGIN take the slot, so that a retry cannot fail in the same way.
-    pub(super) fn retry_with_slot(&mut self) {
-        self.must_retry_with_slot = true;
+    /// Notes that the statement `begin` has begun a transaction that holds the slot. Returns the
+    /// reason, if the transaction would otherwise have been concurrent.
+    pub(super) fn begin_with_slot(
+        &mut self,
+        begin: &str,
+        database: &Database,
+        account: &Arc<Account>,
+    ) -> Option<Fallback> {
+        self.note_progress();
+
+        let reason = self.fallback?;
+        if begins_writing(begin) || !self.wants_concurrency(database, account) {
+            return None;
+        }
+        Some(reason)
     }
 
+    /// Chooses the mode of a transaction that has just begun without the slot.
+    pub(super) fn begin_without_slot(
+        &mut self,
+        database: &Database,
+        account: &Arc<Account>,
+    ) -> Mode {
+        let mode = if !self.wants_concurrency(database, account) {
+            Mode::Plain
+        } else if database.concurrency.admits() {
+            self.counting = Some(database.concurrency.rowids.count());
+            Mode::Concurrent
+        } else {
+            Mode::Demoted
+        };
+
+        self.turns_before = database.slot().turns();
+        mode
+    }
+
+    /// True if the database's setting or the client asks for a concurrent transaction.
+    fn wants_concurrency(&self, database: &Database, account: &Arc<Account>) -> bool {
+        database.is_concurrent_by_default(account) || self.is_explicit
+    }
+
+    /// True from a concurrent transaction's BEGIN until its last answer, also after its replay.
+    pub(super) fn began_concurrent(&self) -> bool {
+        self.counting.is_some()
+    }
+
+    /// True if the client has begun the transaction with the word CONCURRENT.
+    pub(super) fn is_explicit(&self) -> bool {
+        self.is_explicit
+    }
+
+    /// True if the transaction has fallen back at its start, and so must not conflict.
+    pub(super) fn must_keep_slot(&self) -> bool {
+        self.fallback.is_some()
+    }
+
+    /// Returns whether any writer has had a turn in the slot since the transaction began.
+    pub(super) fn other_writers(&self, database: &Database) -> OtherWriters {
+        if database.slot().turns() == self.turns_before {
+            OtherWriters::None
+        } else {
+            OtherWriters::Some
+        }
+    }
+
+    /// Makes the next BEGIN take the slot, if the slot would have prevented a statement's `error`.
+    pub(super) fn note_error(&mut self, error: &SqlError) {
+        let has_old_snapshot = error.code == ffi::SQLITE_BUSY_SNAPSHOT;
+        // A concurrent transaction's pages count as its session's memory. With the slot they do
+        // not.
+        let is_too_large = error.code == ffi::SQLITE_NOMEM && self.began_concurrent();
+        if has_old_snapshot || is_too_large {
+            self.must_retry_with_slot = true;
+        }
+    }
+
+    /// Notes that the replay of a concurrent transaction has ended in a conflict.
     pub(super) fn note_conflict(&mut self) {
         self.conflicts = self.conflicts.saturating_add(1);
         self.must_retry_with_slot = self.conflicts >= CONFLICTS_MAX;
     }
 
-    /// Notes that a transaction is at head and holds the slot.
+    /// Notes that a transaction is at head and holds the slot. That ends a row of conflicts.
     pub(super) fn note_progress(&mut self) {
         self.conflicts = 0;
+    }
+
+    /// Releases the rowid counters once the transaction's commit is applied, or has failed. Until
+    /// then, a transaction that begins does not see its rows, and could choose their rowids again.
+    pub(super) fn end_transaction(&mut self) {
+        self.counting = None;
     }
 }

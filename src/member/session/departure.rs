@@ -20,6 +20,8 @@ impl Session {
     /// `pending` has the versions of the request's earlier statements.
     #[inline]
     pub(super) fn follow_replacement(&mut self, pending: &PendingVersions) -> Result<(), Failure> {
+        debug_assert!(self.own.is_none(), "a transaction never continues in another database");
+
         if self.database.is_outdated() {
             if !pending.is_unused() {
                 // The statements of one request must not run in two databases.
@@ -65,7 +67,11 @@ impl Session {
             Failure::Sql(error) => error.primary() == ffi::SQLITE_IOERR,
             _ => false,
         };
-        let Some(why) = self.database.departure().filter(|_| is_caused) else { return failure };
+        if !is_caused {
+            return failure;
+        }
+        let Some(why) = self.database.departure() else { return failure };
+
         self.drop_own();
         if !self.client_transaction.is_none() {
             return Failure::TransactionEnded(super::client_transaction::ended_because(&why));

@@ -25,13 +25,17 @@ impl Session {
     /// at which the statement ends.
     pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
         let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
-        let (statement, bytes) = (&Arc::from(first.text), first.start + first.text.len());
+        let statement = &Arc::from(first.text);
+        let bytes = first.start + first.text.len();
+
         self.leave_old_epoch()?;
         if self.transcribing().is_some() {
+            // Preparing a PRAGMA can change a setting, and so end the transcript.
             let mut pending = PendingVersions::default();
             let left = self.before_setting(statement, &Cancel::default(), &mut pending).await;
             Box::pin(self.finish(left, pending)).await?;
         }
+
         if self.own.is_none() {
             self.follow_replacement(&PendingVersions::default())?;
             let described = match self.describe_on_reader(statement).await {
@@ -51,10 +55,12 @@ impl Session {
         if let Some(described) = self.describe_before_snapshot(statement).await {
             return Ok((described, bytes));
         }
-        self.pin()?;
+
+        self.ensure_own()?;
         let described = self.describe_on_own(statement).await?;
         let borrowed = &self.own.as_ref().ok_or(Failure::NotLeader)?.borrowed;
-        self.keeps |= borrowed.connection.has_client_state();
+        self.has_client_state |= borrowed.connection.has_client_state();
+
         let mut pending = PendingVersions::of_description(&borrowed.connection);
         let applied = pending.wait_applied(&self.member, self.database.store(), self.level).await;
         self.abandon_unless_applied(&applied);
@@ -74,30 +80,38 @@ impl Session {
         if described.columns == 0 {
             return Ok((described, sink));
         }
+
         // A pooled reader knows neither temporary tables nor the schema of an open transaction.
         let mut own = self.own.take_if(|own| {
             let connection = &own.borrowed.connection;
             connection.is_autocommit()
                 || connection.link().holds_version()
                 || described.needs_own_connection
-                || self.keeps
+                || self.has_client_state
         });
         let borrow = if described.needs_own_connection { Database::own } else { Database::reader };
-        let pooled = own.is_none().then(|| borrow(&self.database, &self.account, self.permission));
-        let pooled = pooled.transpose()?;
+        let pooled = match own {
+            Some(_) => None,
+            None => Some(borrow(&self.database, &self.account, self.permission)?),
+        };
+
         let describe = move || {
             let borrowed = own.as_ref().map(|own| &own.borrowed).or(pooled.as_ref());
-            let told = borrowed.map(|it| it.connection.describe_columns(&statement, &mut sink));
-            (told, sink, own.take(), pooled)
+            let result = match borrowed {
+                Some(borrowed) => borrowed.connection.describe_columns(&statement, &mut sink),
+                None => Ok(()),
+            };
+            (result, sink, own.take(), pooled)
         };
-        let (told, sink, own, pooled) = self.inline_or_offload(describe).await?;
+        let (result, sink, own, pooled) = self.inline_or_offload(describe).await?;
         self.own = own.or(self.own.take());
+
         match pooled {
             Some(pooled) if described.needs_own_connection => self.database.return_own(pooled),
             Some(pooled) => self.database.return_reader(pooled),
             None => {}
         }
-        told.transpose()?;
+        result?;
         Ok((described, sink))
     }
 
@@ -140,8 +154,9 @@ impl Session {
     }
 
     async fn describe_on_own(&mut self, statement: &Arc<str>) -> Result<Prepared, Failure> {
-        let (own, statement) = (self.own.take().ok_or(Failure::NotLeader)?, statement.clone());
-        let describe = move || (own.borrowed.connection.describe(&statement), own);
+        let own = self.own.take().ok_or(Failure::NotLeader)?;
+        let statement = statement.clone();
+        let describe = move || (own.connection().describe(&statement), own);
         let (described, own) = self.inline_or_offload(describe).await?;
         self.own = Some(own);
         Ok(described)
@@ -157,6 +172,7 @@ impl Session {
         self.inline_or_offload(move || (reader.connection.describe(&statement), reader)).await
     }
 
+    /// Runs `work` on this thread if an inline permit is free, and else on a thread for SQL.
     pub(super) async fn inline_or_offload<T: Send + 'static>(
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,

@@ -20,65 +20,79 @@ const TOO_LATE: &str = "PRAGMA foreign_keys has no effect after BEGIN: send it b
 
 /// What a session and its open transaction have said about foreign keys.
 #[derive(Default)]
-pub(super) struct SessionKeys {
+pub(super) struct ForeignKeyState {
     /// Set once the transaction has had a statement other than a setting.
     has_worked: bool,
     /// Set while a PRAGMA in the transaction has turned foreign keys off.
     are_suspended: bool,
     /// Set while the client may believe that an earlier session's OFF still holds.
-    pub are_in_doubt: bool,
+    are_uncertain: bool,
+}
+
+impl ForeignKeyState {
+    pub(super) fn are_uncertain(&self) -> bool {
+        self.are_uncertain
+    }
 }
 
 impl Session {
-    /// While `doubts` is true, a statement fails if it fires an action of a foreign key.
-    pub(crate) fn set_foreign_keys_uncertain(&mut self, doubts: bool) {
-        self.keys.are_in_doubt = doubts;
+    /// While `are_uncertain` is true, a statement fails if it fires an action of a foreign key.
+    pub(crate) fn set_foreign_keys_uncertain(&mut self, are_uncertain: bool) {
+        self.foreign_keys.are_uncertain = are_uncertain;
     }
 
     /// Runs a statement on the own connection, with foreign keys as the client has asked.
-    pub(super) async fn run_following_keys<S: RowSink + Send + 'static>(
+    pub(super) async fn run_following_foreign_keys<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
         if !self.in_transaction() {
-            self.resume_keys()?;
-            self.keys.has_worked = false;
+            self.resume_foreign_keys()?;
+            self.foreign_keys.has_worked = false;
             return self.run_on_own(work, pending).await;
         }
+
         let is_setting = work.verb == Verb::Pragma && pragma::is_setting(&work.sql);
-        self.keys.has_worked |= !is_setting;
-        let setting = is_setting.then(|| pragma::setting(&work.sql)).flatten();
+        self.foreign_keys.has_worked |= !is_setting;
+        let setting = if is_setting { pragma::setting(&work.sql) } else { None };
         let wanted = setting.filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on);
+
         let answer = self.run_on_own(work, pending).await?;
         match wanted {
-            // Keys that were off before BEGIN stay off, as in SQLite. Tools rely on that when they
-            // run several migrations, each with a closing ON, in one transaction.
-            Some(true) => self.resume_keys()?,
-            Some(false) => self.suspend_keys()?,
+            // Foreign keys that were off before BEGIN stay off, as in SQLite. Tools rely on that
+            // when they run several migrations, each with a closing ON, in one transaction.
+            Some(true) => self.resume_foreign_keys()?,
+            Some(false) => self.suspend_foreign_keys()?,
             None => {}
         }
         Ok(answer)
     }
 
-    fn suspend_keys(&mut self) -> Result<(), Failure> {
-        let Some(own) = &self.own else { return Ok(()) };
-        let were_on = own.borrowed.connection.set_foreign_keys(false)?;
-        self.keys.are_suspended |= were_on;
-        if were_on && !self.keys.has_worked && !self.is_single_request {
+    /// Turns foreign keys off for the rest of the transaction. If the PRAGMA could have come before
+    /// BEGIN, ends the transaction instead.
+    fn suspend_foreign_keys(&mut self) -> Result<(), Failure> {
+        let Some(connection) = self.own_connection() else { return Ok(()) };
+        let were_on = connection.set_foreign_keys(false)?;
+        self.foreign_keys.are_suspended |= were_on;
+
+        if were_on && !self.foreign_keys.has_worked && !self.is_single_request {
             // A client that ignores this error must not go on to drop a table.
-            self.resume_keys()?;
+            self.resume_foreign_keys()?;
             self.expire(TOO_LATE);
             return Err(SqlError::new(ffi::SQLITE_ERROR, TOO_LATE).into());
         }
         Ok(())
     }
 
-    fn resume_keys(&mut self) -> Result<(), Failure> {
-        if let Some(own) = self.own.as_ref().filter(|_| self.keys.are_suspended) {
-            own.borrowed.connection.set_foreign_keys(true)?;
+    /// Turns foreign keys on again, if a PRAGMA in a transaction has turned them off.
+    fn resume_foreign_keys(&mut self) -> Result<(), Failure> {
+        if self.foreign_keys.are_suspended
+            && let Some(connection) = self.own_connection()
+        {
+            connection.set_foreign_keys(true)?;
         }
-        self.keys.are_suspended = false;
+        self.foreign_keys.are_suspended = false;
         Ok(())
     }
 }

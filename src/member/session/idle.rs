@@ -12,15 +12,15 @@ impl Session {
     /// drops this future when the client sends a request. `waited` is as for
     /// [`Session::blocks_others_too_long`].
     pub(crate) async fn expire_when_idle(&mut self, waited: Duration) {
-        let max = Some(self.member.config().timeouts.idle_transaction);
-        let max = max.filter(|max| !max.is_zero() && self.in_transaction() && !self.is_exempt);
+        let max = self.member.config().timeouts.idle_transaction;
+        let is_limited = !max.is_zero() && self.in_transaction() && !self.is_exempt;
+
         let blocks = self.blocks_others_too_long(waited);
-        let has_blocked = match max {
-            Some(max) => tokio::time::timeout(max, blocks).await.is_ok(),
-            None => {
-                blocks.await;
-                true
-            }
+        let has_blocked = if is_limited {
+            tokio::time::timeout(max, blocks).await.is_ok()
+        } else {
+            blocks.await;
+            true
         };
         self.expire(if has_blocked { WAITED_TOO_LONG } else { IDLE_TOO_LONG });
     }

@@ -126,14 +126,17 @@ impl Session {
         cancel: &Cancel,
         mut sink: S,
     ) -> Result<Slice<S>, Failure> {
-        let (threads, clock) = (&self.member.executor, &self.member.env().clock);
+        let threads = &self.member.executor;
+        let clock = &self.member.env().clock;
         let job = if own.slot.is_some() { Job::Write } else { Job::Query };
         let mut permit = None;
         loop {
-            let (begins, stop, clock) = (query.clone(), cancel.clone(), clock.clone());
+            let begins = query.clone();
+            let stop = cancel.clone();
+            let clock = clock.clone();
             let read = move || {
                 let began = clock.monotonic();
-                let read = work::read_slice(&own.borrowed.connection, begins, &stop, &mut sink);
+                let read = work::read_slice(own.connection(), begins, &stop, &mut sink);
                 Slice { own, sink, read, took: clock.monotonic().saturating_sub(began) }
             };
             let (slice, is_displaced) = threads.run(job, permit.take(), cancel, read).await?;
@@ -141,6 +144,7 @@ impl Session {
             if !is_displaced || !slice.read.as_ref().is_err_and(is_stopped) {
                 return Ok(slice);
             }
+
             if query.is_some() && job == Job::Query {
                 permit = threads.wait_for_permit(cancel).await;
             }
@@ -148,7 +152,8 @@ impl Session {
                 let read = slice.read.map_err(|error| explain_displaced(error, cancel));
                 return Ok(Slice { read, ..slice });
             }
-            (own, sink) = (slice.own, slice.sink);
+            own = slice.own;
+            sink = slice.sink;
         }
     }
 }

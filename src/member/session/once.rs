@@ -74,7 +74,7 @@ impl Session {
     pub fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
         let Some(once) = &mut self.once else { return Err(Failure::Once(NO_TRANSACTION)) };
         let fits = outcome.len() < limits::REQUEST_RESULT_BYTES_MAX;
-        once.outcome = fits.then(|| outcome.to_vec());
+        once.outcome = if fits { Some(outcome.to_vec()) } else { None };
         Ok(())
     }
 
@@ -83,7 +83,7 @@ impl Session {
     pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
         self.count(sql, Some(ran));
         if let Some(own) = &self.own {
-            own.borrowed.connection.seed(&self.counters);
+            own.connection().seed(&self.counters);
         }
     }
 
@@ -121,9 +121,10 @@ impl Session {
     /// transaction's snapshot early. COMMIT detects a duplicate that is committed after the lookup.
     pub(super) fn begin_once(&mut self, pending: &mut PendingVersions) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
-        let connection = &own.borrowed.connection;
+        let connection = own.connection();
         let found = connection.keeping_deferral(|| connection.find_request(&request));
         pending.add(PendingVersions::of(connection));
+
         match found? {
             None => {
                 self.once = Some(OnceTransaction { request, outcome: Some(Vec::new()) });
@@ -145,8 +146,9 @@ impl Session {
         if own.slot.is_none() {
             return Ok(());
         }
-        let connection = &own.borrowed.connection;
+        let connection = own.connection();
         let Some(outcome) = &once.outcome else { return Err(Failure::Once(OUTCOME_TOO_LARGE)) };
+
         let stored = Stored::Transaction {
             last_insert_rowid: self.counters.last_insert_rowid,
             changes: self.counters.changes,
@@ -166,10 +168,10 @@ impl Session {
         let Some(own) = &self.own else { return };
         let committing = commits && self.once.is_some() && own.slot.is_some();
         if committing {
-            own.borrowed.connection.forget_transaction();
+            own.connection().forget_transaction();
         }
         if carried || committing {
-            own.borrowed.connection.seed(&self.counters);
+            own.connection().seed(&self.counters);
         }
     }
 }

@@ -4,6 +4,8 @@
 //! *Invariant*: after every statement, also a failed one, SQLite's autocommit flag decides if the
 //! session keeps its slot and connection.
 
+use std::time::Duration;
+
 use rusqlite::ffi;
 
 use crate::sqlite::{RowSink, SqlError};
@@ -13,39 +15,41 @@ use quire_base::sql::Verb;
 use super::super::Failure;
 use super::pending::PendingVersions;
 use super::route::Kind;
-use super::work::Work;
+use super::work::{Done, Work};
 use super::{Answer, Own, Reading, Session};
 
 impl Session {
+    /// Runs one statement on the own connection. Takes the write slot first if the statement needs
+    /// it, and gives it back afterwards unless an open transaction needs it.
     pub(super) async fn run_on_own<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
+        // For the COMMIT of a concurrent transaction, this includes the replay.
         let writes = self.prepare_own(&work, pending).await?;
-        let (begins, commits) = (work.verb == Verb::Begin, work.verb == Verb::Commit);
+
+        // The request id of a transaction is looked up before BEGIN, and stored before COMMIT.
+        let begins = work.verb == Verb::Begin;
+        let commits = work.verb == Verb::Commit;
         if begins {
             self.begin_once(pending)?;
         }
         if commits {
             self.remember_transaction()?;
         }
+
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
         if !writes && work.kind == Kind::ProbablyRead {
-            let quick = match self.member.executor.try_inline() {
-                Some(_permit) => work.try_short_read(&own.borrowed.connection),
-                None => None,
-            };
-            let Some(ran) = quick else {
-                let (query, cancel, sink) = work.into_query();
-                return Box::pin(self.read_own(own, Some(query), &cancel, sink)).await;
-            };
-            self.own = Some(own);
-            self.after_own(&work.sql, ran.as_ref().err(), pending);
-            return Ok(Answer::Done(ran?, work.sink));
+            return self.query_on_own(own, work, pending).await;
         }
-        work.request = work.request.filter(|_| writes && !begins);
-        let is_first_write = writes && own.borrowed.connection.close_transcript();
+
+        // Only a write stores a request id of its own.
+        if !writes || begins {
+            work.request = None;
+        }
+        let is_first_write = writes && own.connection().close_transcript();
+
         // This thread also serves sockets, so it runs a write only if that write was fast before.
         // It runs another statement, such as COMMIT, only if the transaction had no slow statement.
         // A statement that turns out slow cannot be interrupted and restarted on another thread,
@@ -53,33 +57,25 @@ impl Session {
         // thread cannot receive the client's request to stop it.
         let shape = work.shape();
         let is_quick = if writes { self.database.is_quick(shape) } else { !self.is_long };
-        let is_quick = is_quick && work.is_small();
-        let (clock, cancel) = (self.member.env().clock.clone(), work.cancel.clone());
-        let write = move || {
-            let began = clock.monotonic();
-            let done = work.write(&own.borrowed.connection);
-            (done, (own, work, clock.monotonic().saturating_sub(began)))
-        };
-        let here = match self.member.executor.try_inline().filter(|_| is_quick) {
-            Some(_permit) => Ok(write()),
-            None => Err(write),
-        };
-        let (done, (own, work, took)) = match here {
-            Ok(written) => written,
-            Err(write) => self.offload_write(&cancel, write).await?,
-        };
-        self.own = Some(own);
+        let may_run_inline = is_quick && work.is_small();
+        let (done, work, took) = self.step_on_own(own, work, may_run_inline).await?;
+
+        // SQLite refuses a plain transaction's first write if others have committed since its first
+        // read. If a replay gets the transaction to head, the write runs again.
         let error = done.result.as_ref().err();
-        if is_first_write && Box::pin(self.catch_up(error, &cancel, pending)).await? {
-            // The refused attempt has set `changes()` to 0, and the client knows of no such attempt.
-            if let Some(own) = &self.own {
-                own.borrowed.connection.seed(&self.counters);
+        if is_first_write && Box::pin(self.catch_up(error, &work.cancel, pending)).await? {
+            // The refused attempt has set `changes()` to 0, and the client knows of no such
+            // attempt.
+            if let Some(connection) = self.own_connection() {
+                connection.seed(&self.counters);
             }
             return Box::pin(self.run_on_own(work, pending)).await;
         }
+
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
         self.is_long |= !was_quick;
         self.database.note_quick(shape, was_quick && done.result.is_ok());
+
         pending.add(done.pending);
         self.count(&work.sql, done.ran);
         self.after_once(work.request.is_some(), commits);
@@ -87,28 +83,88 @@ impl Session {
             self.begin_transcript(&work.sql);
         }
         self.after_own(&work.sql, done.result.as_ref().err(), pending);
-        let has_written = self.own.as_ref().is_some_and(|own| own.borrowed.connection.is_writing());
-        if writes && !has_written && self.contention.fallback.is_none() {
-            // The statement changed only a temp table, or failed early. A transaction that must not
-            // conflict keeps the slot all the same.
+
+        let has_written = self.own_connection().is_some_and(|connection| connection.is_writing());
+        if writes && !has_written && !self.contention.must_keep_slot() {
+            // The statement changed only a temp table, or failed early.
             self.give_back_slot();
         }
         Ok(Answer::Done(done.result?, work.sink))
+    }
+
+    /// Runs a query on this thread if it is short, and else reads its first slice on a thread for
+    /// SQL. Puts `own` back into the session.
+    async fn query_on_own<S: RowSink + Send + 'static>(
+        &mut self,
+        own: Own,
+        mut work: Box<Work<S>>,
+        pending: &mut PendingVersions,
+    ) -> Result<Answer<S>, Failure> {
+        let short = match self.member.executor.try_inline() {
+            Some(_permit) => work.try_short_read(own.connection()),
+            None => None,
+        };
+        let Some(ran) = short else {
+            let (query, cancel, sink) = work.into_query();
+            return Box::pin(self.read_own(own, Some(query), &cancel, sink)).await;
+        };
+
+        self.own = Some(own);
+        self.after_own(&work.sql, ran.as_ref().err(), pending);
+        Ok(Answer::Done(ran?, work.sink))
+    }
+
+    /// Runs any other statement to its end, and puts `own` back into the session. Returns the
+    /// result, the work, and the time that the statement took.
+    async fn step_on_own<S: RowSink + Send + 'static>(
+        &mut self,
+        own: Own,
+        mut work: Box<Work<S>>,
+        may_run_inline: bool,
+    ) -> Result<(Done, Box<Work<S>>, Duration), Failure> {
+        let clock = self.member.env().clock.clone();
+        let cancel = work.cancel.clone();
+        let write = move || {
+            let began = clock.monotonic();
+            let done = work.write(own.connection());
+            let took = clock.monotonic().saturating_sub(began);
+            (done, (own, work, took))
+        };
+
+        let (done, (own, work, took)) =
+            if may_run_inline && let Some(_permit) = self.member.executor.try_inline() {
+                write()
+            } else {
+                self.offload_write(&cancel, write).await?
+            };
+        self.own = Some(own);
+        Ok((done, work, took))
     }
 
     /// Updates the session's settings and transaction state, and `pending`, after a statement on
     /// the own connection.
     fn after_own(&mut self, sql: &str, error: Option<&SqlError>, pending: &mut PendingVersions) {
         self.follow_settings();
-        error.inspect(|error| self.note_error(error));
-        let Some(own) = &self.own else { return };
-        pending.add(PendingVersions::of(&own.borrowed.connection));
-        match self.contention.counting {
-            _ if !pending.any_published() => {}
-            Some(_) => self.database.wake_proposer_soon(),
-            None => self.database.wake_proposer(),
+
+        let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
+        if has_old_snapshot {
+            self.member.metrics().conflicts.inc();
         }
-        let overtaken = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
+        if let Some(error) = error {
+            self.contention.note_error(error);
+        }
+
+        let Some(connection) = self.own_connection() else { return };
+        pending.add(PendingVersions::of(connection));
+        if pending.any_published() {
+            if self.contention.began_concurrent() {
+                // The commits of many concurrent transactions can share an entry of the log.
+                self.database.wake_proposer_soon();
+            } else {
+                self.database.wake_proposer();
+            }
+        }
+
         self.client_transaction.follow(sql, self.in_transaction(), error);
         if !self.in_transaction() {
             if error.is_none() && Verb::of(sql) == Verb::Commit {
@@ -117,10 +173,13 @@ impl Session {
                 self.give_back();
             }
             self.give_back_slot();
+
             // Reset the transaction's state now: a later statement of this request may begin
             // another transaction.
-            (self.once, self.is_long, self.is_exempt) = (None, false, false);
-        } else if overtaken {
+            self.once = None;
+            self.is_long = false;
+            self.is_exempt = false;
+        } else if has_old_snapshot {
             // Another session has written since this transaction's snapshot. So this transaction
             // can never write, and must not keep the slot.
             self.give_back_slot();
@@ -130,16 +189,18 @@ impl Session {
     /// Notes what the last statement has set on the own connection.
     pub(super) fn follow_settings(&mut self) {
         let Some(own) = &self.own else { return };
-        let connection = &own.borrowed.connection;
-        self.keeps |= connection.has_client_state();
-        self.busy_timeout = connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
+        self.has_client_state |= own.connection().has_client_state();
+        self.busy_timeout = own.connection().notes().busy_timeout.unwrap_or(self.busy_timeout);
     }
 
-    pub(super) fn pin(&mut self) -> Result<(), Failure> {
+    /// Takes a connection from the pool as the session's own, unless the session has one. Fails if
+    /// this node does not lead.
+    pub(super) fn ensure_own(&mut self) -> Result<(), Failure> {
         if self.own.is_some() {
             return Ok(());
         }
         self.member.leading_term()?;
+
         let borrowed = self.database.own(&self.account, self.permission)?;
         borrowed.connection.seed(&self.counters);
         borrowed.connection.set_busy_timeout(self.busy_timeout)?;
@@ -147,40 +208,46 @@ impl Session {
         Ok(())
     }
 
+    /// Releases the write slot, and keeps the connection.
     pub(super) fn give_back_slot(&mut self) {
         if let Some(own) = &mut self.own {
-            own.borrowed.connection.follow_transaction();
-            own.borrowed.connection.link().allow_write(false);
+            own.connection().follow_transaction();
+            // The connection loses its right to write before the next holder can get the slot.
+            own.connection().link().allow_write(false);
             own.slot = None;
         }
     }
 
     /// Returns the connection to the pool, unless it has client state. Then releases the slot.
     pub(super) fn give_back(&mut self) {
-        match self.own.take_if(|_| !self.keeps) {
-            Some(Own { borrowed, slot }) => {
-                self.database.return_own(borrowed);
-                drop(slot);
-            }
-            None => self.give_back_slot(),
+        if self.has_client_state {
+            self.give_back_slot();
+        } else if let Some(Own { borrowed, slot }) = self.own.take() {
+            self.database.return_own(borrowed);
+            drop(slot);
         }
     }
 
     /// Releases the slot and the connection after a request, if no transaction is open.
     pub(super) fn follow_transaction(&mut self, failed: bool) {
         if matches!(self.reading, Some(Reading::Own)) {
+            // The next slice of the query needs the connection.
             return;
         }
+
         if !self.in_transaction() {
             // After a COMMIT or ROLLBACK, `after_own` has already closed the client's transaction.
             // So if that is still open, a failed statement has ended the transaction.
             self.client_transaction.end("a statement in it failed");
-            (self.once, self.is_long) = (None, false);
+            self.once = None;
+            self.is_long = false;
             if self.own.is_some() {
                 self.give_back();
             }
-            self.contention.counting = None;
+            self.contention.end_transaction();
         }
+
+        // A connection of an older epoch may have seen versions that a rewind has dropped.
         let epoch = self.database.store().epoch();
         if failed && self.own.as_ref().is_some_and(|own| own.borrowed.epoch != epoch) {
             self.drop_own();
@@ -199,9 +266,13 @@ impl Session {
     /// Closes the own connection, for example because it may have seen dropped versions. The
     /// transaction and the client's state on that connection are lost.
     pub(super) fn drop_own(&mut self) {
-        self.state_lost |= self.keeps;
-        (self.own, self.keeps, self.once, self.reading) = (None, false, None, None);
+        self.state_lost |= self.has_client_state;
+        self.own = None;
+        self.has_client_state = false;
+        self.once = None;
+        self.reading = None;
         self.is_exempt = false;
+
         let why = self.database.departure();
         self.client_transaction.end(why.as_deref().unwrap_or("the leadership changed"));
     }

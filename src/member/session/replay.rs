@@ -1,14 +1,39 @@
 //! Transactions that run without the write slot, and get to head by a replay when they need it.
 //!
-//! A plain transaction needs the slot at its first write. A concurrent one needs it at COMMIT, or
-//! for a statement that cannot be replayed. Then it goes on like any holder of the slot.
+//! A *plain* transaction needs the slot at its first write. A *concurrent* one needs it at COMMIT,
+//! or for a statement that cannot be replayed. Then it goes on like any holder of the slot.
+//!
+//! # The path of a concurrent transaction
+//!
+//! Read this file first, and then the others in the order of the steps. The folders are
+//! `member/session` and `sqlite/connection`.
+//!
+//! 1. **BEGIN** runs without the slot. [`Session::begin_transcript`] asks `session/contention.rs`
+//!    whether the transaction is concurrent.
+//! 2. **Recording.** The statements read the applied version, and write to pages that stay private
+//!    in SQLite's cache. `connection/transcript.rs` records each statement, and
+//!    `connection/answer_hash.rs` hashes its answer. Before each statement,
+//!    [`Session::follow_transcript`] checks that a replay could repeat it.
+//! 3. **Reserved rowids.** SQLite would give the same new rowid to all concurrent transactions. So
+//!    `connection/numbering.rs` rewrites an INSERT to use numbers from `sqlite/rowids.rs`.
+//! 4. **COMMIT** ends the recording. Before it runs, [`Session::validate`] takes the slot.
+//! 5. **Replay.** `connection/replay.rs` throws the private pages away, runs the statements again
+//!    at head, and compares the answers. If a higher rowid was committed meanwhile,
+//!    `connection/order.rs` decides whether that matters. If all is well, the transaction is now an
+//!    ordinary holder of the slot, and `session/own.rs` runs its COMMIT.
+//! 6. **Conflict.** Otherwise [`Session::validate`] rolls back, and the client gets an error in
+//!    place of the COMMIT. `session/client_transaction.rs` refuses a repeated COMMIT. After two
+//!    conflicts in a row, the session's next BEGIN takes the slot.
+//!
+//! A plain transaction records only its reads. If SQLite refuses its first write because others
+//! have committed since, [`Session::catch_up`] replays those reads, and the write runs again.
 //!
 //! *Invariant*: only the holder of the slot replays writes.
 
 use rusqlite::ffi;
 
 use crate::metrics::series;
-use crate::sqlite::connection::{Company, Replayed};
+use crate::sqlite::connection::Replayed;
 use crate::sqlite::{Cancel, Connection, SqlError};
 use quire_base::Permission;
 use quire_base::sql::{self, Control, Verb};
@@ -17,9 +42,8 @@ use super::super::Failure;
 use super::super::executor::{Job, explain_displaced};
 use super::Session;
 use super::client_transaction::ended_because;
-use super::contention::Fallback;
+use super::contention::{Fallback, Mode};
 use super::pending::PendingVersions;
-use super::route::begins_writing;
 use super::work::Work;
 
 const CONFLICTED: &str = "another transaction has changed what it had read";
@@ -28,96 +52,98 @@ const CAME_FIRST: &str = "another transaction has committed first";
 
 /// The statement for which a transcript must end.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Next {
+enum NextStatement {
     Commit,
     Write,
-    /// A query or a setting.
-    Other,
+    QueryOrSetting,
 }
 
 impl Session {
+    /// Returns the own connection, if its transaction has a transcript.
     pub(super) fn transcribing(&self) -> Option<&Connection> {
-        self.own.as_ref().map(|own| &*own.borrowed.connection).filter(|it| it.has_transcript())
+        self.own_connection().filter(|connection| connection.has_transcript())
     }
 
+    /// Returns the own connection, if its transaction is concurrent and not yet replayed.
     fn concurrent(&self) -> Option<&Connection> {
-        self.transcribing().filter(|it| it.link().is_private())
+        self.transcribing().filter(|connection| connection.link().is_private())
     }
 
-    /// Starts to record the statements of a transaction after its BEGIN, so that they can be
-    /// replayed. A transaction that holds the slot needs no record.
+    // ---- BEGIN
+
+    /// Starts to record the transaction that the statement `begin` has just begun, so that it can
+    /// be replayed. A transaction that holds the slot, or that may not write, needs no record.
     pub(super) fn begin_transcript(&mut self, begin: &str) {
-        let Some(own) = self.own.as_ref().filter(|_| self.permission > Permission::Read) else {
+        if self.permission <= Permission::Read {
             return;
-        };
-        let connection = &own.borrowed.connection;
+        }
+        let Some(own) = &self.own else { return };
+
         if own.slot.is_some() {
-            self.contention.note_progress();
-            if let Some(reason) = self.contention.fallback
-                && !begins_writing(begin)
-                && self.wants_concurrency()
-            {
+            let fallback = self.contention.begin_with_slot(begin, &self.database, &self.account);
+            if let Some(reason) = fallback {
                 self.fall_back(reason);
             }
             return;
         }
 
-        let concurrency = &self.database.concurrency;
-        let wants_concurrency = self.wants_concurrency();
-        let is_concurrent = wants_concurrency && concurrency.admits();
-        if is_concurrent {
-            self.contention.counting = Some(concurrency.rowids.count());
-        } else if wants_concurrency {
+        let mode = self.contention.begin_without_slot(&self.database, &self.account);
+        if mode == Mode::Demoted {
             self.fall_back(Fallback::Conflicts);
         }
-        self.contention.turns_before = self.database.slot().turns();
-        connection.begin_transcript(is_concurrent, self.account.hold_nothing());
-    }
-
-    fn wants_concurrency(&self) -> bool {
-        self.database.is_concurrent_by_default(&self.account) || self.contention.is_explicit
+        let is_concurrent = mode == Mode::Concurrent;
+        own.connection().begin_transcript(is_concurrent, self.account.hold_nothing());
     }
 
     /// Notes that a transaction which was to be concurrent writes with the slot.
     fn fall_back(&self, reason: Fallback) {
         series(&self.member.metrics().slot_fallbacks, &[("reason", reason.label())]).inc();
-        if let Some(own) = &self.own {
-            own.borrowed.connection.spare_reserved_rowids();
+
+        // If its inserts took the rowids that others have reserved, those others would conflict.
+        if let Some(connection) = self.own_connection() {
+            connection.spare_reserved_rowids();
         }
     }
 
-    /// A concurrent transaction's pages count as its session's memory. With the slot they do not.
-    pub(super) fn note_error(&mut self, error: &SqlError) {
-        let is_overtaken = error.code == ffi::SQLITE_BUSY_SNAPSHOT;
-        if is_overtaken {
-            self.member.metrics().conflicts.inc();
+    // ---- before each statement
+
+    /// Ends the transcript if `sql` changes a setting, because a replay would run the earlier
+    /// statements with that setting. Call this before `sql` is prepared: a PRAGMA takes effect
+    /// then.
+    pub(super) async fn before_setting(
+        &mut self,
+        sql: &str,
+        cancel: &Cancel,
+        pending: &mut PendingVersions,
+    ) -> Result<(), Failure> {
+        if self.transcribing().is_some_and(|connection| connection.would_change_replay(sql)) {
+            Box::pin(self.leave_transcript(NextStatement::QueryOrSetting, cancel, pending)).await?;
         }
-        let is_too_large = error.code == ffi::SQLITE_NOMEM && self.contention.counting.is_some();
-        if is_overtaken || is_too_large {
-            self.contention.retry_with_slot();
-        }
+        Ok(())
     }
 
-    /// A concurrent transaction reads the applied version. So, like a reader, it first waits for the
-    /// writes of its own request, and checks its read level.
+    /// Waits until the applied version is fresh enough, if `sql` is about to take the snapshot of a
+    /// concurrent transaction. Like a reader, such a transaction reads that version, and not head.
     pub(super) async fn before_snapshot(
         &mut self,
         sql: &str,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
-        if self.concurrent().is_none_or(|it| it.link().holds_version())
-            || sql::control(sql).is_some()
-        {
+        let lacks_snapshot =
+            self.concurrent().is_some_and(|connection| !connection.link().holds_version());
+        if !lacks_snapshot || sql::control(sql).is_some() {
             return Ok(());
         }
+
+        // The transaction must see the earlier writes of its own request.
         if !pending.is_empty() {
             Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await?;
         }
         pending.check_level(&self.member, self.level).await
     }
 
-    /// Prepares a transaction with a transcript for its next statement. Returns true if the statement
-    /// goes into the transcript, and needs no slot.
+    /// Prepares a transaction with a transcript for its next statement. Returns true if the
+    /// transcript goes on, so that the statement needs no slot. Fails after a conflict.
     pub(super) async fn follow_transcript<S>(
         &mut self,
         work: &Work<S>,
@@ -126,133 +152,102 @@ impl Session {
     ) -> Result<bool, Failure> {
         let Some(connection) = self.transcribing() else { return Ok(false) };
         if writes && !connection.link().is_private() {
-            // See `catch_up`.
+            // This is the first write of a plain transaction. `catch_up` may need the transcript
+            // after that write, and ends it then.
             return Ok(false);
         }
-        let stays = match sql::control(&work.sql) {
+
+        // Keep recording as long as a replay can repeat the statement.
+        let control = sql::control(&work.sql);
+        let can_record = match control {
             Some(Control::Rollback) => true,
             Some(Control::Commit) => false,
             _ => {
-                (!writes || work.changes_only_rows())
-                    && connection.can_transcribe(&work.sql, work.params())
+                let is_repeatable = !writes || work.changes_only_rows();
+                is_repeatable && connection.can_transcribe(&work.sql, work.params())
             }
         };
-        if stays && !(writes && self.chooses_rowids(work).await?) {
+        if can_record && !(writes && self.sqlite_chooses_rowids(work).await?) {
             return Ok(true);
         }
-        let next = match sql::control(&work.sql) {
-            Some(Control::Commit) => Next::Commit,
-            _ if writes => Next::Write,
-            _ => Next::Other,
+
+        let next = match control {
+            Some(Control::Commit) => NextStatement::Commit,
+            _ if writes => NextStatement::Write,
+            _ => NextStatement::QueryOrSetting,
         };
-        self.leave_transcript(next, &work.cancel, pending).await.map(|()| false)
+        self.leave_transcript(next, &work.cancel, pending).await?;
+        Ok(false)
     }
 
-    /// Must come before `sql` is prepared, because that changes the setting of a PRAGMA already.
-    pub(super) async fn before_setting(
-        &mut self,
-        sql: &str,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<(), Failure> {
-        if self.transcribing().is_some_and(|it| it.would_change_replay(sql)) {
-            Box::pin(self.leave_transcript(Next::Other, cancel, pending)).await?;
-        }
-        Ok(())
-    }
-
-    async fn chooses_rowids<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
+    /// True for an INSERT that cannot use reserved rowids. Its replay would get other rowids.
+    async fn sqlite_chooses_rowids<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
         if !matches!(work.verb, Verb::Insert | Verb::With) {
             return Ok(false);
         }
+
         let own = self.own.take().ok_or(Failure::NotLeader)?;
-        let (sql, params) = (work.sql.clone(), work.params().to_vec());
-        let ask = move || (own.borrowed.connection.chooses_rowids(&sql, &params), own);
+        let sql = work.sql.clone();
+        let params = work.params().to_vec();
+        let ask = move || (own.connection().chooses_rowids(&sql, &params), own);
         let (chooses, own) = self.inline_or_offload(ask).await?;
         self.own = Some(own);
         Ok(chooses)
     }
 
+    // ---- COMMIT of a concurrent transaction, or a statement that cannot be replayed
+
     /// Ends the transcript. A concurrent transaction that has written, or writes next, first takes
-    /// the slot.
+    /// the slot and is replayed.
     async fn leave_transcript(
         &mut self,
-        next: Next,
+        next: NextStatement,
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
-        if let Some(connection) = self.concurrent()
-            && (connection.is_writing() || next == Next::Write && connection.is_replay_short())
-        {
-            if next != Next::Commit {
+        // Private writes can only be kept by a replay. A transaction that has only read is replayed
+        // for its first write, unless its reads would hold the slot for too long.
+        let needs_replay = self.concurrent().is_some_and(|connection| {
+            connection.is_writing()
+                || (next == NextStatement::Write && connection.is_replay_short())
+        });
+
+        if needs_replay {
+            let goes_on = next != NextStatement::Commit;
+            // Later statements may rely on our rows having the largest rowids.
+            if goes_on && let Some(connection) = self.concurrent() {
                 connection.expect_more();
             }
             self.validate(next, cancel, pending).await?;
-            if next != Next::Commit {
+            if goes_on {
                 self.fall_back(Fallback::Statement);
             }
         }
+
         if let Some(connection) = self.transcribing() {
             connection.end_transcript();
         }
         Ok(())
     }
 
-    /// Follows the first write of a plain transaction, and ends its transcript. Returns true if
-    /// SQLite has refused the write for an old snapshot, and the transaction is now at head.
-    pub(super) async fn catch_up(
-        &mut self,
-        error: Option<&SqlError>,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<bool, Failure> {
-        let caught_up = match error {
-            Some(error) if error.code == ffi::SQLITE_BUSY_SNAPSHOT => {
-                self.get_to_head(cancel, pending).await
-            }
-            _ => Ok(false),
-        };
-        self.transcribing().inspect(|it| it.end_transcript());
-        match caught_up.inspect_err(|_| self.give_back_slot()) {
-            // SQLite's refusal stands: a retry of the statement could not succeed.
-            Err(Failure::Busy) => Ok(false),
-            caught_up => caught_up,
-        }
-    }
-
-    async fn get_to_head(
-        &mut self,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<bool, Failure> {
-        if !self.holds_write_slot() {
-            // A transaction that will be refused does not wait for the slot.
-            if self.database.slot().is_used() && !self.replay(cancel).await?.is_equal() {
-                return Ok(false);
-            }
-            self.take_slot(Verb::Other, cancel, pending).await?;
-        }
-        let is_overtaken = self.transcribing().is_some_and(|it| it.link().is_overtaken());
-        Ok(!is_overtaken || self.replay(cancel).await?.is_equal())
-    }
-
     /// Takes the slot for a concurrent transaction, and replays it. A conflict rolls it back.
     async fn validate(
         &mut self,
-        next: Next,
+        next: NextStatement,
         cancel: &Cancel,
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         self.take_slot(Verb::Other, cancel, pending).await?;
-        let replayed = self.replay(cancel).await.inspect_err(|failure| {
-            self.abort(&format!("its replay failed ({failure})"), pending);
-        })?;
+        let replayed = match self.replay(cancel).await {
+            Ok(replayed) => replayed,
+            Err(failure) => {
+                // The private writes are gone, so the transaction must not go on.
+                self.abort(&format!("its replay failed ({failure})"), pending);
+                return Err(failure);
+            }
+        };
         self.database.concurrency.note_replay(!replayed.is_equal());
 
-        // A constraint's code would blame a statement other than COMMIT for it. And our clients,
-        // which send a request id, repeat a BEGIN CONCURRENT only after 517. The program then
-        // meets the constraint at the statement that breaks it.
-        let is_repeated = self.contention.is_explicit && self.once.is_some();
         let (why, error) = match replayed {
             Replayed::Equal => {
                 self.contention.note_progress();
@@ -261,66 +256,134 @@ impl Session {
             Replayed::Conflict => (CONFLICTED.to_owned(), conflict(CONFLICTED)),
             Replayed::Violation(broken) => {
                 let why = format!("{CAME_FIRST} ({broken})");
-                if next == Next::Commit && !is_repeated {
-                    (why, violation(broken))
-                } else {
-                    let error = conflict(&why);
-                    (why, error)
-                }
+                let error =
+                    if self.reports_violation(next) { violation(broken) } else { conflict(&why) };
+                (why, error)
             }
         };
+
         self.member.metrics().conflicts.inc();
         self.contention.note_conflict();
         self.abort(&why, pending);
         Err(error.into())
     }
 
-    /// The error waits for the version that the replay has seen. So a retry sees that version, too.
+    /// True if a constraint that breaks only in the replay is reported with its own code. Otherwise
+    /// it is reported as a conflict.
+    fn reports_violation(&self, next: NextStatement) -> bool {
+        // Our clients, which send a request id, repeat a BEGIN CONCURRENT only after a conflict.
+        // The program then meets the constraint at the statement that breaks it.
+        let client_retries = self.contention.is_explicit() && self.once.is_some();
+        // A statement other than COMMIT would be blamed for a constraint that it has not broken.
+        next == NextStatement::Commit && !client_retries
+    }
+
+    /// Rolls back after a replay that has failed, and releases the slot.
     fn abort(&mut self, why: &str, pending: &mut PendingVersions) {
         self.client_transaction.end(why);
-        if let Some(own) = &self.own {
-            pending.add(PendingVersions::of(&own.borrowed.connection));
+
+        // The error waits for the version that the replay has seen. So a retry sees it, too.
+        if let Some(connection) = self.own_connection() {
+            pending.add(PendingVersions::of(connection));
         }
+
         self.roll_back();
         self.give_back();
     }
 
+    // ---- the first write of a plain transaction
+
+    /// Ends the transcript of a plain transaction after its first write. If SQLite has refused that
+    /// write for an old snapshot, first tries to move the transaction to head. Returns true if that
+    /// has succeeded, so that the write should run again.
+    pub(super) async fn catch_up(
+        &mut self,
+        error: Option<&SqlError>,
+        cancel: &Cancel,
+        pending: &mut PendingVersions,
+    ) -> Result<bool, Failure> {
+        let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
+        let caught_up =
+            if has_old_snapshot { self.get_to_head(cancel, pending).await } else { Ok(false) };
+
+        if let Some(connection) = self.transcribing() {
+            connection.end_transcript();
+        }
+        if caught_up.is_err() {
+            // The transaction has written nothing, so it must not block other writers.
+            self.give_back_slot();
+        }
+
+        match caught_up {
+            // SQLite's refusal stands: a retry of the statement could not succeed.
+            Err(Failure::Busy) => Ok(false),
+            caught_up => caught_up,
+        }
+    }
+
+    /// Takes the slot for a plain transaction, and replays its reads. Returns false if an answer
+    /// has changed. The transaction then still reads its old snapshot.
+    async fn get_to_head(
+        &mut self,
+        cancel: &Cancel,
+        pending: &mut PendingVersions,
+    ) -> Result<bool, Failure> {
+        if !self.holds_write_slot() {
+            // Replay once before the wait, so that a transaction that will be refused does not
+            // wait.
+            if self.database.slot().is_used() && !self.replay(cancel).await?.is_equal() {
+                return Ok(false);
+            }
+            self.take_slot(Verb::Other, cancel, pending).await?;
+        }
+
+        // Head may have moved during the wait. It cannot move now that the slot is ours.
+        let is_behind_head =
+            self.transcribing().is_some_and(|connection| connection.link().is_overtaken());
+        if !is_behind_head {
+            return Ok(true);
+        }
+        Ok(self.replay(cancel).await?.is_equal())
+    }
+
+    // ---- both kinds
+
+    /// Runs the replay: on this thread if it is short, else on a thread for SQL.
     async fn replay(&mut self, cancel: &Cancel) -> Result<Replayed, Failure> {
         self.member.metrics().replays.inc();
-        let company = if self.database.slot().turns() == self.contention.turns_before {
-            Company::None
-        } else {
-            Company::OtherWriters
-        };
-
+        let writers = self.contention.other_writers(&self.database);
         let own = self.own.take().ok_or(Failure::NotLeader)?;
-        let permit = self.member.executor.try_inline().filter(|_| !self.is_long);
-        let quick =
-            permit.and_then(|_permit| own.borrowed.connection.try_short_replay(company, cancel));
-        let (replayed, own) = match quick {
-            Some(replayed) => (replayed, own),
-            None => {
-                let job = if own.slot.is_some() { Job::Write } else { Job::Query };
-                let stop = cancel.clone();
-                let replay = move || (own.borrowed.connection.replay(company, &stop), own);
-                match Box::pin(self.member.executor.run(job, None, cancel, replay)).await? {
-                    ((Err(error), own), true) => (Err(explain_displaced(error, cancel)), own),
-                    (done, _) => done,
-                }
-            }
-        };
+
+        if !self.is_long
+            && let Some(_permit) = self.member.executor.try_inline()
+            && let Some(replayed) = own.connection().try_short_replay(writers, cancel)
+        {
+            self.own = Some(own);
+            return Ok(replayed?);
+        }
+
+        let job = if own.slot.is_some() { Job::Write } else { Job::Query };
+        let stop = cancel.clone();
+        let replay = move || (own.connection().replay(writers, &stop), own);
+        let running = Box::pin(self.member.executor.run(job, None, cancel, replay));
+        let ((replayed, own), is_displaced) = running.await?;
         self.own = Some(own);
-        Ok(replayed?)
+
+        match replayed {
+            Err(error) if is_displaced => Err(explain_displaced(error, cancel).into()),
+            replayed => Ok(replayed?),
+        }
     }
 }
 
-/// Programs know a conflict by the start of SQLite's message.
+/// Returns the error for a conflict. Programs know a conflict by the start of SQLite's message.
 fn conflict(why: &str) -> SqlError {
     let text = format!("database is locked: {}", ended_because(why));
     SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, &text)
 }
 
-/// SQLite's own text comes last, because programs read the columns from its end.
+/// Returns the error for a constraint that breaks only in the replay. SQLite's own text comes last,
+/// because programs read the columns from its end.
 fn violation(broken: SqlError) -> SqlError {
     SqlError { message: format!("{}: {broken}", ended_because(CAME_FIRST)), ..broken }
 }

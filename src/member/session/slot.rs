@@ -24,32 +24,41 @@ impl Session {
         pending: &mut PendingVersions,
     ) -> Result<bool, Failure> {
         let only_reads = self.permission == Permission::Read;
-        if only_reads && work.verb == Verb::Begin && begins_writing(&work.sql) {
+        let is_immediate = work.verb == Verb::Begin && begins_writing(&work.sql);
+        if only_reads && is_immediate {
             let why = "not authorized: a transaction that writes needs the role write";
             return Err(SqlError::new(ffi::SQLITE_AUTH, why).into());
         }
+
         let opens = matches!(work.verb, Verb::Begin | Verb::Savepoint) && !self.in_transaction();
         let falls_back = opens && self.contention.open(&work.sql);
-        if self.own.is_none() && work.verb == Verb::Begin && begins_writing(&work.sql) {
-            return self.take_slot(work.verb, &work.cancel, pending).await.map(|()| true);
+        if self.own.is_none() && is_immediate {
+            // This takes a connection too, but only after the wait.
+            self.take_slot(work.verb, &work.cancel, pending).await?;
+            return Ok(true);
         }
-        self.pin()?;
+        self.ensure_own()?;
+
+        // `will_write` prepares the statement, which can change a setting or take the snapshot.
         self.before_setting(&work.sql, &work.cancel, pending).await?;
         self.before_snapshot(&work.sql, pending).await?;
         let writes = self.will_write(work).await?;
+
+        // A statement that goes into a transcript needs no slot, even if it writes.
         if self.transcribing().is_some()
             && Box::pin(self.follow_transcript(work, writes, pending)).await?
         {
             return Ok(writes);
         }
+
         let Some(own) = &self.own else { return Err(Failure::NotLeader) };
         // If the disks are full, a transaction that falls back begins without the slot instead of
         // failing, because it might only read.
-        let takes_slot = writes || falls_back && self.member.disk_space.check_writable().is_ok();
-        let takes_slot = takes_slot && !only_reads;
-        // An overtaken transaction reads a version below the head. SQLite refuses its writes, so
+        let wants_slot = writes || (falls_back && self.member.disk_space.check_writable().is_ok());
+        let lacks_slot = wants_slot && !only_reads && own.slot.is_none();
+        // SQLite refuses the writes of a transaction that reads a version below the head. So
         // waiting for the slot would be useless.
-        if takes_slot && own.slot.is_none() && !own.borrowed.connection.link().is_overtaken() {
+        if lacks_slot && !own.connection().link().is_overtaken() {
             self.take_slot(work.verb, &work.cancel, pending).await?;
         }
         Ok(writes)
@@ -65,6 +74,7 @@ impl Session {
         pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         self.wait_for_window(cancel).await?;
+
         let slot = self.wait_for_slot(cancel);
         // Checking the read level may need an answer from a quorum. The check runs during the wait
         // for the slot, so that it delays other sessions as little as possible.
@@ -77,9 +87,10 @@ impl Session {
         let (slot, checked) = tokio::join!(slot, checked);
         let slot = slot?;
         checked?;
-        self.pin()?;
+
+        self.ensure_own()?;
         if let Some(own) = &mut self.own {
-            own.borrowed.connection.link().allow_write(true);
+            own.connection().link().allow_write(true);
             own.slot = Some(slot);
         }
         Ok(())
@@ -90,7 +101,10 @@ impl Session {
         &'a self,
         cancel: &'a Cancel,
     ) -> impl Future<Output = Result<SlotGuard, Failure>> + 'a {
-        let (clock, metrics) = (&self.member.env().clock, self.member.metrics());
+        debug_assert!(self.permission != Permission::Read, "a reader never gets the slot");
+
+        let clock = &self.member.env().clock;
+        let metrics = self.member.metrics();
         let slot = self.database.take_slot(self.number, self.busy_timeout, cancel);
         async move {
             let began = clock.monotonic();
@@ -104,20 +118,25 @@ impl Session {
         }
     }
 
+    /// Waits until the database may have one more pending transaction. Fails if this node does not
+    /// lead, or if the disks are full.
     pub(super) async fn wait_for_window(&mut self, cancel: &Cancel) -> Result<(), Failure> {
         self.member.leading_term()?;
         self.member.disk_space.check_writable()?;
-        let (store, options) = (self.database.store(), self.member.options());
+
+        let store = self.database.store();
+        let options = self.member.options();
         loop {
             let (versions, bytes) = store.run_ahead();
             let all_bytes_max =
                 options.run_ahead_bytes_max.saturating_mul(limits::RUN_AHEAD_SHARES);
             let is_far_ahead = versions >= options.run_ahead_transactions_max
                 || bytes >= options.run_ahead_bytes_max
-                || versions > 0 && store.node_run_ahead_bytes() >= all_bytes_max;
+                || (versions > 0 && store.node_run_ahead_bytes() >= all_bytes_max);
             if !is_far_ahead {
                 return Ok(());
             }
+
             let oldest = store.applied().version + 1;
             let waiting = store.wait_applied(oldest, store.epoch());
             tokio::select! {

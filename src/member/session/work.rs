@@ -22,22 +22,29 @@ use super::route::{Kind, kind_of};
 /// most this many bytes.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
-/// Returns [`sql::fingerprint`]. Programs repeat their statements, and a plain hash is much cheaper.
+/// Returns [`sql::fingerprint`]. Programs repeat their statements, and a plain hash is much
+/// cheaper.
 fn shape_of(sql: &str) -> u64 {
     thread_local! {
         static RECENT: [Cell<(u64, u64)>; 256] = const { [const { Cell::new((0, 0)) }; 256] };
     }
+
     let hash = xxh3_64(sql.as_bytes());
     RECENT.with(|recent| {
-        let known = &recent[usize::from(hash.to_le_bytes()[0])];
-        if known.get().0 != hash {
-            known.set((hash, sql::fingerprint(sql)));
+        let entry = &recent[usize::from(hash.to_le_bytes()[0])];
+        let (known_hash, known_shape) = entry.get();
+        if known_hash == hash {
+            return known_shape;
         }
-        known.get().1
+
+        let shape = sql::fingerprint(sql);
+        entry.set((hash, shape));
+        shape
     })
 }
 
-/// Statement or batch that is ready to run. It is boxed, or each future on its way would hold a copy.
+/// Statement or batch that is ready to run. It is boxed, or each future on its way would hold a
+/// copy.
 pub(crate) struct Work<S> {
     /// Text of the statement. For a batch, the last statement that sets `changes()`, or else the
     /// first statement.
@@ -106,19 +113,17 @@ impl<S: RowSink> Work<S> {
         cancel: &Cancel,
         sink: S,
     ) -> Box<Work<S>> {
-        let (verb, kind, cancel) = (Verb::of(sql), kind_of(sql), cancel.clone());
-        let (sql, batch, is_whole, foreign_keys_uncertain) = (sql.into(), vec![], false, false);
         Box::new(Work {
-            sql,
-            verb,
-            kind,
+            sql: sql.into(),
+            verb: Verb::of(sql),
+            kind: kind_of(sql),
             params,
             surplus,
-            batch,
+            batch: Vec::new(),
             request,
-            is_whole,
-            foreign_keys_uncertain,
-            cancel,
+            is_whole: false,
+            foreign_keys_uncertain: false,
+            cancel: cancel.clone(),
             sink,
         })
     }
@@ -131,8 +136,10 @@ impl<S: RowSink> Work<S> {
         sink: S,
     ) -> Box<Work<S>> {
         let counts = |statement: &&BatchStatement| Verb::of(&statement.sql).counts_changes();
-        let sql = batch.iter().rfind(counts).or(batch.first()).map_or("", |found| &found.sql);
-        let work = Work::new(sql, vec![], Surplus::Refused, request, cancel, sink);
+        let representative = batch.iter().rfind(counts).or(batch.first());
+        let sql = representative.map_or("", |statement| &statement.sql);
+
+        let work = Work::new(sql, Vec::new(), Surplus::Refused, request, cancel, sink);
         Box::new(Work { kind: Kind::Write, batch, ..*work })
     }
 
@@ -144,16 +151,9 @@ impl<S: RowSink> Work<S> {
 
     /// Returns true if the text and the parameters together fit into [`SMALL_BYTES_MAX`].
     pub(crate) fn is_small(&self) -> bool {
-        let bytes = |params: &[Value]| -> usize {
-            let bytes = params.iter().map(|value| match value {
-                Value::Text(text) | Value::Iso8601(text) => text.as_bytes().len(),
-                Value::Blob(blob) => blob.len(),
-                _ => 0,
-            });
-            bytes.sum()
-        };
-        let batch = self.batch.iter().map(|each| each.sql.len() + bytes(&each.params));
-        self.sql.len() + bytes(&self.params) + batch.sum::<usize>() <= SMALL_BYTES_MAX
+        let batch_bytes: usize =
+            self.batch.iter().map(|each| each.sql.len() + bytes_of(&each.params)).sum();
+        self.sql.len() + bytes_of(&self.params) + batch_bytes <= SMALL_BYTES_MAX
     }
 
     /// Runs a reading statement. Returns `None` without effect if it is slow or fills the sink.
@@ -173,68 +173,92 @@ impl<S: RowSink> Work<S> {
 
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
+        // Only `write` has the safeguards that these statements need.
         if self.foreign_keys_uncertain
             || self.dropped_table().is_some()
             || self.needs_undo(connection)
         {
             return None;
         }
+
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
-        let result = match request {
-            _ if !batch.is_empty() => {
-                connection.try_short_batch(request.as_ref(), batch, cancel, sink)?
-            }
-            None => connection.try_short(sql, params, *surplus, cancel, sink)?,
-            Some(request) => {
-                connection.try_short_once(request, sql, params, *surplus, cancel, sink)?
-            }
+        let result = if !batch.is_empty() {
+            connection.try_short_batch(request.as_ref(), batch, cancel, sink)?
+        } else if let Some(request) = request {
+            connection.try_short_once(request, sql, params, *surplus, cancel, sink)?
+        } else {
+            connection.try_short(sql, params, *surplus, cancel, sink)?
         };
-        Some(done(connection, result))
+        Some(Done::collect(connection, result))
     }
 
+    /// Runs the statement to its end, however long that takes. The sink holds all of its rows.
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         self.sink.begin(Delivery::Hold);
+
         connection.set_foreign_keys_uncertain(self.foreign_keys_uncertain);
         let result = match self.dropped_table() {
+            // A migration that rebuilds a table must not delete the rows of its children.
             Some(table) => connection.keeping_children(&table, || self.run(connection)),
             None => self.run(connection),
         };
+        // Another session may use the connection next.
         connection.set_foreign_keys_uncertain(false);
-        done(connection, result)
+
+        Done::collect(connection, result)
     }
 
     fn run(&mut self, connection: &Connection) -> Result<Ran, SqlError> {
         let needs_undo = self.needs_undo(connection);
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
-        match request {
-            _ if !batch.is_empty() => connection.run_batch(request.as_ref(), batch, cancel, sink),
-            _ if needs_undo => connection.run_whole(request.as_ref(), sql, params, cancel, sink),
-            None => connection.run(sql, params, *surplus, cancel, sink),
-            Some(request) => connection.run_once(request, sql, params, *surplus, cancel, sink),
+        if !batch.is_empty() {
+            connection.run_batch(request.as_ref(), batch, cancel, sink)
+        } else if needs_undo {
+            connection.run_whole(request.as_ref(), sql, params, cancel, sink)
+        } else if let Some(request) = request {
+            connection.run_once(request, sql, params, *surplus, cancel, sink)
+        } else {
+            connection.run(sql, params, *surplus, cancel, sink)
         }
     }
 
+    /// Returns the table's name if the work is one DROP TABLE.
     fn dropped_table(&self) -> Option<String> {
         let may_drop = self.verb == Verb::Other && self.batch.is_empty();
-        may_drop.then(|| dropped_table(&self.sql)).flatten()
+        if may_drop { dropped_table(&self.sql) } else { None }
     }
 
+    /// True if an error must undo the whole statement, but SQLite might keep a part of it.
     fn needs_undo(&self, connection: &Connection) -> bool {
         self.is_whole && connection.may_keep_part(&self.sql)
     }
 }
 
-fn done(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
-    let needs_own_connection = result.is_err() && connection.notes().needs_own_connection;
-    let failed = connection.take_ran();
-    let ran = result.as_ref().ok().filter(|ran| ran.wrote).copied().or(failed);
-    let pending = PendingVersions::of(connection);
-    Done {
-        result,
-        ran,
-        pending,
-        needs_own_connection: needs_own_connection && connection.is_shared(),
+impl Done {
+    /// Takes from `connection` what it has noted about the statement that has just ended.
+    fn collect(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
+        let needs_own_connection =
+            result.is_err() && connection.notes().needs_own_connection && connection.is_shared();
+
+        // A statement that has failed can have changed the counters, too.
+        let noted = connection.take_ran();
+        let ran = match &result {
+            Ok(ran) if ran.wrote => Some(*ran),
+            _ => noted,
+        };
+
+        Done { result, ran, pending: PendingVersions::of(connection), needs_own_connection }
     }
+}
+
+/// Returns the bytes of the texts and blobs among `params`.
+fn bytes_of(params: &[Value]) -> usize {
+    let sizes = params.iter().map(|value| match value {
+        Value::Text(text) | Value::Iso8601(text) => text.as_bytes().len(),
+        Value::Blob(blob) => blob.len(),
+        _ => 0,
+    });
+    sizes.sum()
 }
 
 /// Reads rows until the sink is full or the query ends. Returns `None` if more rows follow. `query`

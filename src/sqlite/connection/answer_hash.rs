@@ -6,91 +6,75 @@ use xxhash_rust::xxh3::Xxh3;
 use super::rows::hash_value;
 use super::{Columns, Delivery, Ran, RowSink, SqlError, ValueRef};
 
-/// What a client was told about a statement.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+/// What a client was told about a statement: its columns, rows, error and counters.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct AnswerHash {
-    pub hash: u128,
-    /// Set if the client did not get the end of the answer, but only this many parts: the columns,
-    /// and each row.
-    pub cut_after: Option<u64>,
-    pub has_failed: bool,
+    hash: u128,
+    /// Set if the client did not get the end of the answer, but only this many *parts*. The columns
+    /// are one part, and so is each row.
+    cut_after: Option<u64>,
+    has_failed: bool,
 }
 
+impl AnswerHash {
+    /// The answer of a statement that has not run yet.
+    pub(super) const NOTHING: AnswerHash =
+        AnswerHash { hash: 0, cut_after: Some(0), has_failed: false };
+
+    /// True if the statement was stopped before the client got any part of an answer.
+    pub(super) fn is_nothing(&self) -> bool {
+        self.cut_after == Some(0)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+}
+
+/// How far a statement has come.
+#[derive(Clone, Copy)]
+pub(super) enum Outcome<'a> {
+    /// The sink is full. The client may or may not ask for the other rows.
+    MoreRows,
+    Succeeded,
+    Failed(&'a SqlError),
+}
+
+/// Computes the [`AnswerHash`] of one statement, over all slices of its rows.
 #[derive(Default)]
 pub(super) struct AnswerHasher {
-    pub hash: Xxh3,
-    pub parts: u64,
+    hash: Xxh3,
+    parts: u64,
     /// Set once a part was refused.
-    pub is_cut: bool,
-}
-
-/// Hashes an answer. In the first run it passes the answer on, and in a replay it cuts it.
-pub(super) struct Listener<'a> {
-    pub hearing: &'a mut AnswerHasher,
-    pub client: Option<&'a mut dyn RowSink>,
-    pub cut_after: Option<u64>,
-}
-
-impl Listener<'_> {
-    fn pass_on(
-        &mut self,
-        part: impl FnOnce(&mut dyn RowSink) -> Result<(), SqlError>,
-    ) -> Result<(), SqlError> {
-        self.hearing.parts += 1;
-        let passed = match &mut self.client {
-            Some(client) => part(*client),
-            None if self.cut_after == Some(self.hearing.parts) => {
-                Err(SqlError::new(ffi::SQLITE_ERROR, "the client has read no further"))
-            }
-            None => Ok(()),
-        };
-        self.hearing.is_cut |= passed.is_err();
-        passed
-    }
-}
-
-impl RowSink for Listener<'_> {
-    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        for column in columns.iter() {
-            for text in [column.name, column.declared.unwrap_or_default()] {
-                hash_value(&mut self.hearing.hash, ValueRef::Text(text.as_bytes()));
-            }
-        }
-        self.pass_on(|client| client.columns(columns))
-    }
-
-    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        values.iter().for_each(|value| hash_value(&mut self.hearing.hash, *value));
-        self.pass_on(|client| client.row(values))
-    }
-
-    fn begin(&mut self, delivery: Delivery) -> bool {
-        self.client.as_mut().is_none_or(|client| client.begin(delivery))
-    }
-
-    fn is_full(&self) -> bool {
-        self.client.as_ref().is_some_and(|client| client.is_full())
-    }
-}
-
-/// True for an error that says nothing about the data.
-pub(super) fn is_stop(error: &SqlError) -> bool {
-    matches!(error.primary(), ffi::SQLITE_INTERRUPT | ffi::SQLITE_TOOBIG)
+    is_cut: bool,
 }
 
 impl AnswerHasher {
-    /// `end` is `None` if more rows follow. `wrote` has the counters of a statement that writes.
-    pub(super) fn told(
-        &mut self,
-        end: Option<Result<(), &SqlError>>,
-        wrote: Option<Ran>,
-    ) -> AnswerHash {
-        let is_stopped = |end: &Result<(), &SqlError>| wrote.is_none() && end.is_err_and(is_stop);
-        let Some(end) = end.filter(|end| !self.is_cut && !is_stopped(end)) else {
+    /// Returns the sink for a statement's first run. It passes the answer on to `client`.
+    pub(super) fn forwarding_to<'a>(&'a mut self, client: &'a mut dyn RowSink) -> HashingSink<'a> {
+        HashingSink { hasher: self, client: Some(client), cut_after: None }
+    }
+
+    /// Returns the sink for a replay. It takes only as many parts as the client got of `original`.
+    pub(super) fn repeating(&mut self, original: &AnswerHash) -> HashingSink<'_> {
+        HashingSink { hasher: self, client: None, cut_after: original.cut_after }
+    }
+
+    /// Returns the hash of the answer so far. `wrote` has the counters of a statement that writes.
+    pub(super) fn digest(&mut self, outcome: Outcome<'_>, wrote: Option<Ran>) -> AnswerHash {
+        // Of an answer without an end, the client knows only the first parts. The error of a read
+        // that was stopped is no end either, because it would not happen again in a replay.
+        let has_end = match outcome {
+            Outcome::MoreRows => false,
+            Outcome::Succeeded => true,
+            Outcome::Failed(error) => wrote.is_some() || !is_stop(error),
+        };
+        if self.is_cut || !has_end {
             let hash = self.hash.digest128();
             return AnswerHash { hash, cut_after: Some(self.parts), has_failed: false };
-        };
-        if let Err(error) = end {
+        }
+
+        if let Outcome::Failed(error) = outcome {
             self.hash.update(&error.code.to_le_bytes());
             self.hash.update(error.message.as_bytes());
         }
@@ -98,6 +82,71 @@ impl AnswerHasher {
             self.hash.update(&last_insert_rowid.to_le_bytes());
             self.hash.update(&changes.to_le_bytes());
         }
-        AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed: end.is_err() }
+
+        let has_failed = matches!(outcome, Outcome::Failed(_));
+        AnswerHash { hash: self.hash.digest128(), cut_after: None, has_failed }
     }
+}
+
+/// Sink that gives columns and rows to an [`AnswerHasher`].
+pub(super) struct HashingSink<'a> {
+    hasher: &'a mut AnswerHasher,
+    /// The client's sink. A replay has none.
+    client: Option<&'a mut dyn RowSink>,
+    /// Number of the part at which a replay stops its statement.
+    cut_after: Option<u64>,
+}
+
+impl HashingSink<'_> {
+    /// Counts a part that was just hashed, and gives it to the client, if there is one.
+    fn pass_on(
+        &mut self,
+        part: impl FnOnce(&mut dyn RowSink) -> Result<(), SqlError>,
+    ) -> Result<(), SqlError> {
+        self.hasher.parts += 1;
+        let passed = match &mut self.client {
+            Some(client) => part(*client),
+            // Rows that the client has never seen cannot cause a conflict.
+            None if self.cut_after == Some(self.hasher.parts) => {
+                Err(SqlError::new(ffi::SQLITE_ERROR, "the client has read no further"))
+            }
+            None => Ok(()),
+        };
+        self.hasher.is_cut |= passed.is_err();
+        passed
+    }
+}
+
+impl RowSink for HashingSink<'_> {
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        for column in columns.iter() {
+            for text in [column.name, column.declared.unwrap_or_default()] {
+                hash_value(&mut self.hasher.hash, ValueRef::Text(text.as_bytes()));
+            }
+        }
+        self.pass_on(|client| client.columns(columns))
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        for value in values {
+            hash_value(&mut self.hasher.hash, *value);
+        }
+        self.pass_on(|client| client.row(values))
+    }
+
+    fn begin(&mut self, delivery: Delivery) -> bool {
+        match &mut self.client {
+            Some(client) => client.begin(delivery),
+            None => true,
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        self.client.as_ref().is_some_and(|client| client.is_full())
+    }
+}
+
+/// True if an interrupt or a limit has stopped the statement. That says nothing about the data.
+pub(super) fn is_stop(error: &SqlError) -> bool {
+    matches!(error.primary(), ffi::SQLITE_INTERRUPT | ffi::SQLITE_TOOBIG)
 }

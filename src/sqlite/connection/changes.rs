@@ -52,7 +52,8 @@ const SCHEMA_NUMBERS: [&str; 3] = [
 const WRITE_BUFFERS: [&str; 2] =
     ["/* quire */ SAVEPOINT quire_buffers", "/* quire */ RELEASE quire_buffers"];
 
-/// Names of the rowid in a key, as JSON strings. The first one that no column of the key has is used.
+/// Names of the rowid in a key, as JSON strings. The first one that no column of the key has is
+/// used.
 const ROWID_NAMES: [&[u8]; 3] = [b"\"rowid\"", b"\"_rowid_\"", b"\"oid\""];
 
 /// Value of `hidden` in `PRAGMA table_xinfo` for a virtual column.
@@ -224,7 +225,9 @@ impl Connection {
                 Err(error) => (Err(error), true),
             }
         });
-        counters.inspect(|counters| self.seed(counters));
+        if let Some(counters) = &counters {
+            self.seed(counters);
+        }
         ran
     }
 
@@ -236,7 +239,8 @@ impl Connection {
         statement: &mut Statement,
         sink: &mut RefusalNotingSink<'_>,
     ) -> Result<Result<Ran, SqlError>, SqlError> {
-        let (collector, counters) = (&self.recorder.collector, self.counters());
+        let collector = &self.recorder.collector;
+        let counters = self.counters();
         let may_keep_rows = |error: &SqlError| {
             error.primary() == ffi::SQLITE_CONSTRAINT
                 && error.code != ffi::SQLITE_CONSTRAINT_DATATYPE
@@ -288,7 +292,9 @@ impl Connection {
         if self.recorder.may_undo_schema.get() {
             self.recorder.forget_tables();
         }
-        let (mut appending, mut virtual_tables) = (None, BTreeSet::new());
+
+        let mut appending = None;
+        let mut virtual_tables = BTreeSet::new();
         records.each(not_recorded, |Record { table, before, after }| {
             let columns = self.columns_of(table)?;
             if columns.is_empty() {
@@ -310,9 +316,11 @@ impl Connection {
                 && !after.is_empty()
                 && needs_rowid(&after, &columns)
                 && (before.first() != after.first() || !needs_rowid(&before, &columns));
-            match gets_rowid {
-                true => append(&before, &[]).and_then(|()| append(&[], &after)),
-                false => append(&before, &after),
+            if gets_rowid {
+                append(&before, &[])?;
+                append(&[], &after)
+            } else {
+                append(&before, &after)
             }
         })?;
         for table in virtual_tables {
@@ -378,7 +386,8 @@ impl Connection {
 /// Returns the columns of an ordinary table, and none for any other. Uses PRAGMA statements,
 /// because a client's temporary table can hide a function such as `pragma_table_list`.
 fn read_columns(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Vec<TableColumn>> {
-    let (mut is_ordinary, mut columns) = (false, Vec::new());
+    let mut is_ordinary = false;
+    let mut columns = Vec::new();
     raw.pragma(Some("main"), "table_list", table, |row| {
         is_ordinary = row.get_ref("type")?.as_bytes()? == b"table";
         Ok(())
@@ -387,7 +396,8 @@ fn read_columns(raw: &rusqlite::Connection, table: &str) -> rusqlite::Result<Vec
         raw.pragma(Some("main"), "table_xinfo", table, |row| {
             let mut name = Vec::new();
             json::put_text(&mut name, row.get_ref("name")?.as_bytes()?);
-            let (key, hidden): (i64, i64) = (row.get("pk")?, row.get("hidden")?);
+            let key: i64 = row.get("pk")?;
+            let hidden: i64 = row.get("hidden")?;
             let is_secret = is_key_table(table) && name.eq_ignore_ascii_case(b"\"secret\"");
             let is_recorded = hidden != VIRTUAL && !is_secret;
             columns.push(TableColumn { name, is_key: key > 0, is_recorded });

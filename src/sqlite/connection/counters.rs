@@ -22,9 +22,10 @@ pub(super) struct SeededCounters {
 impl SeededCounters {
     fn changes(&self, own: &vfs::Counts) -> i64 {
         let has_written = own.total_changes != self.own_total_changes.load(Ordering::Relaxed);
-        match has_written || self.counted.load(Ordering::Relaxed) {
-            true => own.changes,
-            false => self.changes.load(Ordering::Relaxed),
+        if has_written || self.counted.load(Ordering::Relaxed) {
+            own.changes
+        } else {
+            self.changes.load(Ordering::Relaxed)
         }
     }
 

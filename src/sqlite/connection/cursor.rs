@@ -1,12 +1,49 @@
 //! Queries that are read slice by slice, so that no thread waits for a slow client.
 
+use std::time::Duration;
+
 use rusqlite::ffi;
 
 use super::super::query::{OpenQuery, Prepared, Row};
 use super::rows::tell_columns;
-use super::{
-    Cancel, Connection, QueryProgress, Ran, RowSink, SqlError, Surplus, Value, note_blocking,
-};
+use super::{Cancel, Connection, Ran, RowSink, SqlError, Surplus, Value, note_blocking};
+
+/// A query that has begun, and how far it has come.
+pub(super) struct Cursor {
+    query: OpenQuery,
+    /// True when the sink has received the columns.
+    has_columns: bool,
+    rows: u64,
+    /// Deadline of all slices together: see `Stop::deadline`.
+    until: Duration,
+}
+
+impl Cursor {
+    /// Gives rows to `sink` until it is full. Returns `None` when more rows follow.
+    fn read_slice(&mut self, sink: &mut dyn RowSink) -> Result<Option<Ran>, SqlError> {
+        let statement = self.query.statement();
+        loop {
+            let found = statement.step()?;
+            // The first step may prepare the statement again, and so change its columns.
+            if !self.has_columns {
+                self.has_columns = true;
+                tell_columns(statement, sink)?;
+            }
+            if !found {
+                let parameters = statement.parameters();
+                return Ok(Some(Ran { parameters, rows: self.rows, ..Ran::default() }));
+            }
+
+            let mut row = Row::new();
+            statement.read_row(&mut row)?;
+            sink.row(&row)?;
+            self.rows += 1;
+            if sink.is_full() {
+                return Ok(None);
+            }
+        }
+    }
+}
 
 impl Connection {
     /// Begins a query that [`Connection::read_on`] reads. The statement must only read.
@@ -17,7 +54,8 @@ impl Connection {
         surplus: Surplus,
     ) -> Result<(), SqlError> {
         let given = params.len();
-        self.transcribe(sql, &params, surplus, &mut None);
+        self.transcriber.add_step(sql, &params, surplus, None);
+
         let query = self.prepare(sql).and_then(|Prepared { statement, .. }| {
             if surplus == Surplus::Refused && given > statement.parameters() {
                 return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
@@ -25,9 +63,16 @@ impl Connection {
             self.report_statement(sql, &params)?;
             OpenQuery::new(statement, params)
         });
-        let query = query.map_err(|error| self.explain(self.note_refusal(error)))?;
-        *self.query.borrow_mut() =
-            Some(QueryProgress { query, has_columns: false, rows: 0, until: self.stop.deadline() });
+        let query = match query {
+            Ok(query) => query,
+            Err(error) => {
+                self.transcriber.note_refusal(&error);
+                return Err(self.explain(error));
+            }
+        };
+
+        let cursor = Cursor { query, has_columns: false, rows: 0, until: self.stop.deadline() };
+        *self.cursor.borrow_mut() = Some(cursor);
         Ok(())
     }
 
@@ -37,18 +82,20 @@ impl Connection {
         cancel: &Cancel,
         sink: &mut dyn RowSink,
     ) -> Result<Option<Ran>, SqlError> {
-        let Some(mut reading) = self.query.borrow_mut().take() else {
+        let Some(mut cursor) = self.cursor.take() else {
             return Err(SqlError::new(ffi::SQLITE_MISUSE, "there is no open query"));
         };
         self.enter();
         note_blocking();
-        let until = reading.until;
-        let slice = || self.listen(sink, |sink| self.read_slice(&mut reading, sink));
+
+        let until = cursor.until;
+        let slice = || self.transcriber.run_step(sink, &self.ran, |sink| cursor.read_slice(sink));
         let read = self.stop.watch_until(until, cancel, slice);
         self.follow_transaction();
         let read = self.within_time(read.map_err(|error| self.explain(error)))?;
+
         if read.is_none() {
-            *self.query.borrow_mut() = Some(reading);
+            *self.cursor.borrow_mut() = Some(cursor);
             // The connection now waits for the client to read the rows. Many connections may wait
             // like this, each with a page cache. So the cache is freed if memory is scarce.
             if self.heap.is_scarce() {
@@ -56,31 +103,5 @@ impl Connection {
             }
         }
         Ok(read)
-    }
-
-    fn read_slice(
-        &self,
-        reading: &mut QueryProgress,
-        sink: &mut dyn RowSink,
-    ) -> Result<Option<Ran>, SqlError> {
-        let QueryProgress { query, has_columns, rows, .. } = reading;
-        let statement = query.statement();
-        loop {
-            let found = statement.step()?;
-            if !std::mem::replace(has_columns, true) {
-                tell_columns(statement, sink)?;
-            }
-            if !found {
-                let parameters = statement.parameters();
-                return Ok(Some(Ran { parameters, rows: *rows, ..Ran::default() }));
-            }
-            let mut row = Row::new();
-            statement.read_row(&mut row)?;
-            sink.row(&row)?;
-            *rows += 1;
-            if sink.is_full() {
-                return Ok(None);
-            }
-        }
     }
 }

@@ -17,8 +17,8 @@ impl Connection {
         if self.zeroes_freed.get() {
             return Ok(());
         }
-        // The authorizer sees no write of keys in VACUUM, REINDEX or ALTER. With `auto_vacuum`, even
-        // a new table moves a page of another table.
+        // The authorizer sees no write of keys in VACUUM, REINDEX or ALTER. With `auto_vacuum`,
+        // even a new table moves a page of another table.
         let verb = Verb::of(sql);
         let may_move_rows =
             matches!(verb, Verb::Create | Verb::Alter | Verb::Analyze | Verb::Vacuum | Verb::Other);
@@ -34,8 +34,8 @@ impl Connection {
         Ok(())
     }
 
-    /// True for DROP TABLE without `auto_vacuum`, which moves no page. The authorizer sees a drop of
-    /// `ev_key` as a write of keys.
+    /// True for DROP TABLE without `auto_vacuum`, which moves no page. The authorizer sees a drop
+    /// of `ev_key` as a write of keys.
     fn only_frees(&self, sql: &str) -> Result<bool, SqlError> {
         if !sql.trim_start().get(..11).is_some_and(|it| it.eq_ignore_ascii_case("DROP TABLE ")) {
             return Ok(false);
@@ -47,10 +47,8 @@ impl Connection {
     fn has_keys(&self) -> Result<bool, SqlError> {
         let has_row = || self.run_own_statement(ANY_KEY, |it| it.exists([]));
         self.stop.uncounted(|| {
-            match self.unjudged(|| self.raw.table_exists(Some("main"), "ev_key"))? {
-                true => self.keeping_deferral(has_row),
-                false => Ok(false),
-            }
+            let has_table = self.unjudged(|| self.raw.table_exists(Some("main"), "ev_key"))?;
+            if has_table { self.keeping_deferral(has_row) } else { Ok(false) }
         })
     }
 }

@@ -4,7 +4,7 @@
 //! ON DELETE actions. So a migration that keeps all rows in SQLite would delete rows here.
 //!
 //! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was. While
-//! the keys are in doubt, no change by an action of a foreign key is kept.
+//! foreign keys are uncertain, no change by an action of a foreign key is kept.
 
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 
@@ -88,18 +88,18 @@ impl Connection {
         dropped
     }
 
-    /// While `doubts` is true, a statement fails if it fires an action of a foreign key.
-    pub(crate) fn set_foreign_keys_uncertain(&self, doubts: bool) {
-        self.foreign_keys_uncertain.set(doubts);
+    /// While `are_uncertain` is true, a statement fails if it fires an action of a foreign key.
+    pub(crate) fn set_foreign_keys_uncertain(&self, are_uncertain: bool) {
+        self.foreign_keys_uncertain.set(are_uncertain);
     }
 
-    /// Runs `step`, which steps the writing statement `sql`. While the keys are in doubt, undoes
-    /// the statement if an action of a foreign key may have changed a row.
+    /// Runs `step`, which steps the writing statement `sql`. While foreign keys are uncertain,
+    /// undoes the statement if an action of a foreign key may have changed a row.
     ///
     /// SQLite counts the rows that actions and triggers change, but does not tell the two apart. So
     /// a statement that has an action is also refused if only its triggers have changed rows.
     #[inline]
-    pub(super) fn refusing_doubted_actions(
+    pub(super) fn refusing_uncertain_actions(
         &self,
         sql: &str,
         step: impl FnOnce() -> Result<Ran, SqlError>,
@@ -150,19 +150,19 @@ impl Connection {
         &self,
         read: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        let is_deferred = self.defers_keys()?;
+        let is_deferred = self.defers_foreign_keys()?;
         let done = read()?;
-        self.defer_keys(is_deferred)?;
+        self.defer_foreign_keys(is_deferred)?;
         Ok(done)
     }
 
-    pub(super) fn defers_keys(&self) -> Result<bool, SqlError> {
+    pub(super) fn defers_foreign_keys(&self) -> Result<bool, SqlError> {
         let ask =
             || self.raw.prepare_cached("PRAGMA defer_foreign_keys")?.query_row([], |it| it.get(0));
         Ok(self.has_client_state() && self.unjudged(ask)?)
     }
 
-    pub(super) fn defer_keys(&self, is_deferred: bool) -> Result<(), SqlError> {
+    pub(super) fn defer_foreign_keys(&self, is_deferred: bool) -> Result<(), SqlError> {
         if is_deferred { self.internally("PRAGMA defer_foreign_keys = ON") } else { Ok(()) }
     }
 }

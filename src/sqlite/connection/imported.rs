@@ -64,15 +64,18 @@ impl Connection {
         let count =
             self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(broken)?;
         let count: u64 = count.concat().concat().parse().unwrap_or(0);
-        let (mut problems, mut from) = (Vec::new(), Some(i64::MIN));
+        let mut problems = Vec::new();
+        let mut from = Some(i64::MIN);
         // Reads one definition at a time, because the schema may be large.
         for _ in 0..count {
             let (rowid, definition) = self.next_definition(from, cancel).map_err(broken)?;
             from = rowid.checked_add(1);
-            let problem = match definition.misuses_reserved() {
-                true => Some("names that begin with _quire_ are reserved".to_owned()),
-                false if all => self.unsupported_by(&definition, cancel)?,
-                false => None,
+            let problem = if definition.misuses_reserved() {
+                Some("names that begin with _quire_ are reserved".to_owned())
+            } else if all {
+                self.unsupported_by(&definition, cancel)?
+            } else {
+                None
             };
             let Definition { kind, name, .. } = &definition;
             problems.extend(problem.map(|why| shown(&format!("{kind} {name}: {why}"))));

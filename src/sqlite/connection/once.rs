@@ -182,13 +182,15 @@ impl RequestClock {
 
     /// Returns the arrival of `request` on this clock. `last` is the `at` of the newest row.
     fn time_of(&self, request: &Request, store: &Store, last: i64) -> i64 {
-        let (epoch, mut watches) = (store.epoch(), self.0.lock());
+        let epoch = store.epoch();
+        let mut watches = self.0.lock();
         let watch = watches.entry(store.id()).or_default();
         if watch.epoch != Some(epoch) {
             // Restarts the measurement: the clock continues from `last` at the time `watch.since`.
             // Every existing row was written before that time, so the clock cannot run ahead.
             watch.since = request.leads_since.max(watch.seen);
-            (watch.epoch, watch.at) = (Some(epoch), last);
+            watch.epoch = Some(epoch);
+            watch.at = last;
         }
         watch.seen = watch.seen.max(request.now);
         let passed = request.now.saturating_sub(watch.since);
@@ -206,7 +208,9 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
     let mut hash = Xxh3::new();
     for (sql, params) in statements {
         hash.update(sql.as_bytes());
-        params.iter().for_each(|value| hash_value(&mut hash, value.as_ref()));
+        for value in params {
+            hash_value(&mut hash, value.as_ref());
+        }
     }
     hash.digest()
 }
@@ -386,8 +390,7 @@ impl Connection {
                     && !self.raw.is_autocommit()
                     && self.raw.total_changes() > before =>
             {
-                let (code, message) = (error.code, error.message.clone());
-                Stored::Failure { fingerprint, code, message }
+                Stored::Failure { fingerprint, code: error.code, message: error.message.clone() }
             }
             Err(_) => return result.map(Ok),
         };
@@ -610,8 +613,15 @@ fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Res
             rows: recorded,
         } if of == fingerprint => {
             let (columns, rows) = replay(&recorded, sink)?;
-            let (wrote, parameters) = (true, 0);
-            Ok(Ran { wrote, last_insert_rowid, changes, total_changes, parameters, columns, rows })
+            Ok(Ran {
+                wrote: true,
+                last_insert_rowid,
+                changes,
+                total_changes,
+                parameters: 0,
+                columns,
+                rows,
+            })
         }
         Stored::Failure { fingerprint: of, code, message } if of == fingerprint => {
             Err(SqlError { code, message, cause: None })

@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::AtomicI64;
 
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
@@ -16,7 +16,9 @@ use super::super::link::{Link, View};
 use super::super::stop::{STEPS_BETWEEN_CHECKS, Stop};
 use super::super::{functions, inputs, vfs};
 use super::changes::Recorder;
+use super::commit_veto::CommitVeto;
 use super::targets::Numbering;
+use super::transcript::Transcriber;
 use super::{Connection, ConnectionOptions, SqlError, with_cause};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'
@@ -27,16 +29,19 @@ const OWN_STATEMENTS_MAX: usize = 24;
 const SQL_BYTES_MAX: i32 = 16 << 20;
 
 impl Connection {
+    /// Opens a connection to the database in `store`.
     pub fn open(store: Arc<Store>, options: &ConnectionOptions) -> Result<Connection, SqlError> {
         if !vfs::ensure_registered() {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "the virtual file system is missing"));
         }
+
         let link = Link::new(store, options.view, options.transaction_bytes_max);
         // `PRAGMA database_list` shows this name.
         let name = format!("{}.db", link.store().name());
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
             | OpenFlags::SQLITE_OPEN_CREATE
             | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+
         let heap = Heap::new();
         options.space.enter();
         heap.enter();
@@ -44,11 +49,12 @@ impl Connection {
         let opened = vfs::with_link(link.clone(), open);
         // SQLite reads the file's header while it opens, so an error may come from the store.
         let raw = opened.map_err(|error| with_cause(&link, error.into()))?;
+
         let mut connection = Connection {
             raw,
             recorder: Recorder::default(),
             numbering: Numbering::default(),
-            transcript: RefCell::default(),
+            transcriber: Transcriber::default(),
             heap,
             idle: None,
             statements: RefCell::default(),
@@ -62,15 +68,16 @@ impl Connection {
             fail_in_schema: Cell::new(None),
             zeroes_freed: Cell::new(false),
             foreign_keys_uncertain: Cell::new(false),
-            query: RefCell::default(),
+            cursor: RefCell::default(),
             ran: Cell::new(None),
-            refuses_commit: Arc::default(),
+            commit_veto: CommitVeto::default(),
         };
         let configured = connection.configure(options);
         configured.map_err(|error| with_cause(&connection.link, error))?;
         Ok(connection)
     }
 
+    /// Applies the node's settings, and installs its functions and hooks.
     fn configure(&mut self, options: &ConnectionOptions) -> Result<(), SqlError> {
         let raw = &mut self.raw;
         let page_size = self.link.page_size();
@@ -87,17 +94,22 @@ impl Connection {
         raw.set_limit(Limit::SQLITE_LIMIT_SQL_LENGTH, SQL_BYTES_MAX)?;
         functions::register(raw)?;
         raw.set_prepared_statement_cache_capacity(OWN_STATEMENTS_MAX);
+
         let guard = self.guard.clone();
         raw.authorizer(Some(move |context: rusqlite::hooks::AuthContext<'_>| {
             guard.authorize(&context)
         }))?;
-        let (stop, link) = (self.stop.clone(), self.link.clone());
+
+        let stop = self.stop.clone();
+        let link = self.link.clone();
         // The progress handler stops a statement by returning true. SQLite also calls it after a
         // commit. It must return false then, or a committed statement is reported as interrupted.
         let is_due = move || !link.has_committed() && (stop.is_due() || link.is_ended());
         raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
-        let refuses = self.refuses_commit.clone();
-        raw.commit_hook(Some(move || refuses.load(Ordering::Relaxed)))?;
+
+        let veto = self.commit_veto.clone();
+        raw.commit_hook(Some(move || veto.is_raised()))?;
+
         if options.view == View::Head {
             inputs::register(raw)?;
         }

@@ -36,11 +36,22 @@ pub(super) struct Footprints {
 }
 
 impl Footprints {
+    /// Forgets all footprints, because the schema has changed.
     pub(super) fn forget(&self) {
         self.roots.take();
         self.known.take();
     }
 
+    /// Keeps a footprint. If the cache is full, it starts again from empty.
+    fn remember(&self, hash: u128, footprint: Option<Arc<Footprint>>) {
+        let mut known = self.known.borrow_mut();
+        if known.len() == FOOTPRINTS_MAX {
+            known.clear();
+        }
+        known.insert(hash, footprint);
+    }
+
+    /// Reads the footprint from the program that SQLite compiles for `sql`.
     fn read(&self, raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Footprint>> {
         let mut roots = self.roots.borrow_mut();
         let roots = match &mut *roots {
@@ -62,12 +73,17 @@ impl Connection {
     #[inline]
     pub(super) fn report_statement(&self, sql: &str, params: &[Value]) -> Result<(), SqlError> {
         let Some(reporter) = &self.numbering.reporter else { return Ok(()) };
-        let is_lone_read = self.is_autocommit() && !self.link.may_write();
+
+        // A statement outside of a transaction and without the slot leads to no commit.
+        if self.is_autocommit() && !self.link.may_write() {
+            return Ok(());
+        }
         // `CREATE TEMP TABLE .. AS SELECT` reads rows too, but has no footprint.
-        if is_lone_read || !(uses_rows(sql) || Verb::of(sql) == Verb::Create) {
+        if !uses_rows(sql) && Verb::of(sql) != Verb::Create {
             return Ok(());
         }
 
+        // A statement that is reported without a footprint counts as using every table.
         let is_known = reporter.is_reporting() && uses_rows(sql);
         let footprint = if is_known { self.footprint(sql)? } else { None };
         reporter.note_statement(footprint.as_deref(), params);
@@ -76,17 +92,17 @@ impl Connection {
 
     /// True if another writer may have used a later time than the transaction that is replayed.
     pub(super) fn is_behind_clock(&self, transcript: &Transcript) -> bool {
-        let known = self.numbering.reporter.as_ref().zip(transcript.snapshot);
-        known.is_none_or(|(it, snapshot)| it.rowids.has_read_clock(snapshot, it.next_version()))
+        let Some(reporter) = &self.numbering.reporter else { return true };
+        let Some(snapshot) = transcript.snapshot else { return true };
+        reporter.rowids.has_read_clock(snapshot, reporter.next_version())
     }
 
     /// Returns true if the transaction must not commit with rowids or times that make it seem
     /// earlier than the last commits. It has just been replayed.
     pub(super) fn order_matters(&self, transcript: &Transcript) -> Result<bool, SqlError> {
-        let (Some(reporter), Some(snapshot)) = (&self.numbering.reporter, transcript.snapshot)
-        else {
-            return Ok(true);
-        };
+        // Wherever something is unknown, the answer is true: a needless conflict loses no data.
+        let Some(reporter) = &self.numbering.reporter else { return Ok(true) };
+        let Some(snapshot) = transcript.snapshot else { return Ok(true) };
 
         let version = reporter.next_version();
         let shows_order = |table: &_| reporter.rowids.shows_order(*table, snapshot, version);
@@ -99,11 +115,13 @@ impl Connection {
         Ok(false)
     }
 
-    /// Returns `None` if the statement may use any table in any way.
+    /// Returns the footprint of `sql`, or `None` if the statement may use any table in any way.
     fn footprint(&self, sql: &str) -> Result<Option<Arc<Footprint>>, SqlError> {
         if self.numbering.is_schema_unsure() {
+            // A rollback could bring back the old schema, and make a cached footprint wrong.
             return Ok(None);
         }
+
         // With foreign keys, a program also has their checks and actions.
         let has_foreign_keys = self.raw.db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY)?;
         let hash = xxh3_128_with_seed(sql.as_bytes(), has_foreign_keys.into());
@@ -121,11 +139,7 @@ impl Connection {
             read => read?.map(Arc::new),
         };
 
-        let mut known = footprints.known.borrow_mut();
-        if known.len() == FOOTPRINTS_MAX {
-            known.clear();
-        }
-        known.insert(hash, footprint.clone());
+        footprints.remember(hash, footprint.clone());
         Ok(footprint)
     }
 }

@@ -18,18 +18,19 @@ impl Connection {
             return Ok(());
         }
         self.recorder.note_other_writer();
+
         // The first read of a transaction selects its snapshot, and `PRAGMA schema_version` is a
         // read. So until the client's transaction has read, the schema version is taken directly
         // from the store.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
-        let version = match reads_nothing.then(|| self.link.newest_schema()) {
-            Some(Ok(version)) => version,
-            _ => {
-                let ask = "PRAGMA schema_version";
-                let asked = || self.raw.prepare_cached(ask)?.query_row([], |row| row.get(0));
-                self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
-            }
+        let version = if reads_nothing && let Ok(version) = self.link.newest_schema() {
+            version
+        } else {
+            let ask = "PRAGMA schema_version";
+            let asked = || self.raw.prepare_cached(ask)?.query_row([], |row| row.get(0));
+            self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
         };
+
         if self.schema_version.swap(version, Ordering::Relaxed) != version {
             self.raw.flush_prepared_statement_cache();
             self.statements.borrow_mut().clear();
@@ -37,13 +38,15 @@ impl Connection {
             self.numbering.forget_tables();
             self.internally(FORGET_SCHEMA)?;
         }
-        if reads_nothing {
-            return Ok(());
+
+        // Without a snapshot, the next statement may read a newer version, and must check again.
+        if !reads_nothing {
+            self.link.note_schema();
         }
-        self.link.note_schema();
         Ok(())
     }
 
+    /// Returns `PRAGMA schema_version`. As a read, this takes the snapshot of a new transaction.
     pub(super) fn read_schema_version(&self) -> Result<i64, SqlError> {
         let ask = "/* quire */ PRAGMA main.schema_version";
         self.run_own_statement(ask, |it| it.query_row([], |row| row.get(0)))

@@ -25,6 +25,7 @@ const TARGETS_MAX: usize = 256;
 const PLANS_MAX: usize = 32;
 const PLAN_BYTES_MAX: usize = 2 << 10;
 
+/// A connection's caches and notes for choosing rowids.
 #[derive(Default)]
 pub(super) struct Numbering {
     pub reporter: Option<Arc<Reporter>>,
@@ -40,6 +41,7 @@ pub(super) struct Numbering {
     pub spares_reserved: Cell<bool>,
 }
 
+/// What the table name of an INSERT stands for.
 #[derive(Clone)]
 pub(super) enum Target {
     /// Its inserts set no `last_insert_rowid()` that depends on other sessions.
@@ -62,16 +64,15 @@ pub(super) struct Table {
     pub is_in_trigger: bool,
 }
 
+/// How a statement gets its rowids.
 #[derive(Clone)]
 pub(super) enum Plan {
+    /// The statement runs unchanged.
     AsWritten,
-    /// SQLite will choose rowids.
+    /// SQLite will choose rowids, so a concurrent transaction must take the slot first.
     NeedsSlot,
-    Numbered {
-        table: Arc<Table>,
-        sql: Arc<str>,
-        rows: i64,
-    },
+    /// The rewritten `sql` takes `rows` consecutive rowids from the counter of `table`.
+    Numbered { table: Arc<Table>, sql: Arc<str>, rows: i64 },
 }
 
 /// A statement with its rowids.
@@ -199,7 +200,9 @@ pub(super) fn read_target(
         Some(_) => return Ok(Target::Closed),
     };
 
-    let (mut is_in_trigger, mut has_replace_rule, mut is_autoincrement) = (false, false, false);
+    let mut is_in_trigger = false;
+    let mut has_replace_rule = false;
+    let mut is_autoincrement = false;
     let mut definitions = raw.prepare(DEFINITIONS)?;
     for definition in definitions.query_map([&name], |row| row.try_into())? {
         let (is_trigger, is_on_table, sql): (bool, bool, String) = definition?;
@@ -216,11 +219,10 @@ pub(super) fn read_target(
     let layout = Layout::read(raw, &name)?;
     let Some(rowid) = layout.rowid() else { return Ok(Target::Closed) };
     let table = format!("main.{}", quoted(&name));
-    let sequence = match is_autoincrement {
-        true => {
-            format!("SELECT CAST(seq AS INTEGER) FROM main.sqlite_sequence WHERE name = '{name}'")
-        }
-        false => "SELECT 0".to_owned(),
+    let sequence = if is_autoincrement {
+        format!("SELECT CAST(seq AS INTEGER) FROM main.sqlite_sequence WHERE name = '{name}'")
+    } else {
+        "SELECT 0".to_owned()
     };
     let with_sequence = |first: String| format!("{MARK} SELECT {first}, ifnull(({sequence}), 0)");
     Ok(Target::Table(Arc::new(Table {

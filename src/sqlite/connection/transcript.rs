@@ -1,6 +1,13 @@
-//! The *transcript* of a transaction that has no write slot: its statements, their inputs, and a
-//! hash of all that the client was told.
+//! Records the *transcript* of a transaction that has no write slot: its statements, their inputs,
+//! and a hash of each answer. [`super::replay`] runs a transcript again.
+//!
+//! A plain transaction has a transcript until its first write. A *concurrent* one also records its
+//! writes, which go to pages that stay private in SQLite's cache.
+//!
+//! *Invariant*: private pages are never published. If the transcript ends without a replay, they
+//! are rolled back.
 
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use quire_base::limits;
@@ -9,203 +16,290 @@ use quire_base::sql::{self, Control};
 
 use super::super::inputs::Inputs;
 use super::super::pragma;
-use super::answer_hash::{AnswerHash, AnswerHasher, Listener};
+use super::super::stop::STEPS_BETWEEN_CHECKS;
+use super::answer_hash::{AnswerHash, AnswerHasher, Outcome};
 use super::targets::{Claim, Numbered};
-use super::{
-    Connection, Counters, Ran, RowSink, STEPS_BETWEEN_CHECKS, SqlError, Surplus, Value, ValueRef,
-};
+use super::{Connection, Counters, Ran, RowSink, SqlError, Surplus, Value, ValueRef};
 
+/// The record of one transaction. Only the fields that a replay needs are visible to it.
 pub(super) struct Transcript {
     pub steps: Vec<Step>,
     pub is_concurrent: bool,
-    /// Set before a plain transaction's first write, which is no part of the transcript.
-    pub is_closed: bool,
     /// Set if more statements will follow the replay. They may rely on the order of rowids.
     pub goes_on: bool,
     /// The version on which the statements have run first. It is known once a replay has begun.
     pub snapshot: Option<u64>,
-    /// `PRAGMA defer_foreign_keys`, as a replay has found it. Each rollback resets that.
-    pub defers_keys: bool,
+    /// `PRAGMA defer_foreign_keys`, as a replay has found it. Each rollback resets that setting.
+    pub defers_foreign_keys: bool,
     /// The session's counters at BEGIN.
     pub counters: Counters,
+    /// Set before a plain transaction's first write, which is no part of the transcript.
+    is_closed: bool,
     /// Value of `Stop::checks` up to which the transcript takes more statements.
-    pub checks_max: u64,
-    pub bytes: usize,
-    /// Below `bytes` if the client has no more memory.
-    pub held: Held,
-    /// The answer to the last step, while more rows may follow.
-    pub hearing: Option<AnswerHasher>,
+    checks_max: u64,
+    /// Memory that the steps take.
+    bytes: usize,
+    /// Memory that is charged to the client. It is below `bytes` if the client has no more.
+    held: Held,
+    /// Hashes the answer of the last step. `None` while a statement runs that is not recorded.
+    hasher: Option<AnswerHasher>,
 }
 
+/// One statement of a transcript.
 pub(super) struct Step {
+    /// The text as it ran. For an INSERT with reserved rowids, that is the rewritten text.
     pub sql: Arc<str>,
     pub params: Vec<Value>,
     pub surplus: Surplus,
+    /// The time, random bytes and rowids that the statement got.
     pub inputs: Inputs,
+    /// The reserved rowids of an INSERT.
     pub claim: Option<Claim>,
-    pub told: AnswerHash,
-}
-
-/// Memory that a statement takes in a transcript.
-pub(super) fn bytes_of(sql: &str, params: &[Value]) -> usize {
-    let bytes = params.iter().map(|value| match value.as_ref().stored() {
-        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => size_of::<Value>() + bytes.len(),
-        _ => size_of::<Value>(),
-    });
-    size_of::<Step>() + sql.len() + bytes.sum::<usize>()
+    pub answer: AnswerHash,
 }
 
 impl Transcript {
-    pub(super) fn grow(&mut self, bytes: usize) {
+    /// Charges `bytes` more to the client.
+    fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
-        // Without the memory, the transcript takes no further statement.
+        // If the client lacks the memory, `has_room_for` refuses the next statement.
         let _ = self.held.resize(self.bytes as u64);
+    }
+
+    fn has_room_for(&self, sql: &str, params: &[Value]) -> bool {
+        let is_charged = self.held.bytes() == self.bytes as u64;
+        is_charged && self.bytes + bytes_of(sql, params) <= limits::TRANSCRIPT_BYTES_MAX
+    }
+
+    /// Runs the last step, or its next slice, with its inputs. Updates the hash of its answer.
+    fn run_last_step(
+        &mut self,
+        sink: &mut dyn RowSink,
+        wrote: &Cell<Option<Ran>>,
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
+    ) -> Result<Option<Ran>, SqlError> {
+        let Some(hasher) = &mut self.hasher else { return work(sink) };
+        debug_assert!(!self.steps.is_empty(), "a hasher is made only together with a step");
+        let Some(step) = self.steps.last_mut() else { return work(sink) };
+
+        let bytes_before = step.inputs.bytes();
+        let mut hashing = hasher.forwarding_to(sink);
+        let ran = step.inputs.supply(|| work(&mut hashing));
+
+        let outcome = match &ran {
+            Ok(None) => Outcome::MoreRows,
+            Ok(Some(_)) => Outcome::Succeeded,
+            Err(error) => Outcome::Failed(error),
+        };
+        step.answer = hasher.digest(outcome, wrote.get());
+
+        // The inputs keep the random bytes that the statement has drawn.
+        let drawn = step.inputs.bytes() - bytes_before;
+        self.grow(drawn);
+        ran
     }
 }
 
-/// True for a statement that a rollback does not undo, so that a replay must leave it out.
-fn is_lasting(sql: &str) -> bool {
-    sql::leaves_state(sql)
-        || pragma::is_setting(sql)
-        || quire_schema::foreign_keys_switch(sql).is_some()
+/// Holds the transcript of a connection's open transaction, if it has one, and writes to it.
+#[derive(Default)]
+pub(super) struct Transcriber {
+    transcript: RefCell<Option<Box<Transcript>>>,
 }
 
+impl Transcriber {
+    /// Removes the transcript. Until it is put back, nothing is recorded, and a rollback does not
+    /// end it.
+    pub(super) fn take(&self) -> Option<Box<Transcript>> {
+        self.transcript.take()
+    }
+
+    pub(super) fn put(&self, transcript: Box<Transcript>) {
+        *self.transcript.borrow_mut() = Some(transcript);
+    }
+
+    /// True if there is a transcript, and it passes `test`.
+    #[inline]
+    pub(super) fn has(&self, test: impl FnOnce(&Transcript) -> bool) -> bool {
+        self.transcript.borrow().as_deref().is_some_and(test)
+    }
+
+    /// Adds a statement that is about to run, and takes the claim of its rowids from `numbered`.
+    /// Returns false if the statement is not recorded. Otherwise it must run through
+    /// [`Transcriber::run_step`].
+    pub(super) fn add_step(
+        &self,
+        sql: &str,
+        params: &[Value],
+        surplus: Surplus,
+        numbered: Option<&mut Numbered>,
+    ) -> bool {
+        let mut transcript = self.transcript.borrow_mut();
+        let Some(transcript) = transcript.as_mut() else { return false };
+
+        // A replay has its own BEGIN, and must leave the transaction open. Savepoints are recorded.
+        let begins_or_ends =
+            matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
+        if transcript.is_closed || begins_or_ends || outlasts_rollback(sql) {
+            transcript.hasher = None;
+            return false;
+        }
+
+        let mut step = Step {
+            sql: numbered.as_ref().map_or_else(|| sql.into(), |numbered| numbered.sql.clone()),
+            // A copy, because a parameter may keep the buffer of its whole request alive.
+            params: params.iter().map(|value| value.as_ref().stored().to_value()).collect(),
+            surplus,
+            inputs: Inputs::new(None),
+            claim: None,
+            answer: AnswerHash::NOTHING,
+        };
+        if let Some(numbered) = numbered {
+            step.inputs = Inputs::new(Some(numbered.first_rowid));
+            step.claim = numbered.claim.take();
+        }
+
+        transcript.grow(bytes_of(&step.sql, params));
+        transcript.steps.push(step);
+        transcript.hasher = Some(AnswerHasher::default());
+        true
+    }
+
+    /// Calls `work`, which runs a statement or its next slice, and returns `None` if more rows
+    /// follow. If the statement is recorded, hashes what `sink` gets. `wrote` is where the
+    /// connection leaves the counters of a statement that writes.
+    pub(super) fn run_step(
+        &self,
+        sink: &mut dyn RowSink,
+        wrote: &Cell<Option<Ran>>,
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
+    ) -> Result<Option<Ran>, SqlError> {
+        // The transcript leaves its cell meanwhile, because a rollback in `work` uses that cell.
+        let recording = self.transcript.borrow_mut().take_if(|it| it.hasher.is_some());
+        let Some(mut transcript) = recording else { return work(sink) };
+
+        let ran = transcript.run_last_step(sink, wrote, work);
+        self.put(transcript);
+        ran
+    }
+
+    /// Records `error` as the answer of a statement that could not begin.
+    pub(super) fn note_refusal(&self, error: &SqlError) {
+        if let Some(transcript) = self.transcript.borrow_mut().as_deref_mut()
+            && let Some(hasher) = &mut transcript.hasher
+            && let Some(step) = transcript.steps.last_mut()
+        {
+            step.answer = hasher.digest(Outcome::Failed(error), None);
+        }
+    }
+
+    /// Records no further statement. Returns false if there is no transcript.
+    fn close(&self) -> bool {
+        let mut transcript = self.transcript.borrow_mut();
+        let Some(transcript) = transcript.as_mut() else { return false };
+        transcript.is_closed = true;
+        true
+    }
+
+    fn expect_more(&self) {
+        if let Some(transcript) = self.transcript.borrow_mut().as_mut() {
+            transcript.goes_on = true;
+        }
+    }
+}
+
+/// What a session asks of its connection's transcript.
 impl Connection {
-    /// Begins the transcript of a transaction, directly after its BEGIN.
+    /// Begins the transcript of a transaction, directly after its BEGIN. `held` takes the charge
+    /// for its memory.
     pub(crate) fn begin_transcript(&self, is_concurrent: bool, held: Held) {
-        let checks = limits::TRANSCRIPT_STEPS_MAX / u64::from(STEPS_BETWEEN_CHECKS.unsigned_abs());
         self.link.set_private(is_concurrent);
-        *self.transcript.borrow_mut() = Some(Box::new(Transcript {
+
+        // Other writers wait for a replay, so the work that it repeats has a limit.
+        let checks = limits::TRANSCRIPT_STEPS_MAX / u64::from(STEPS_BETWEEN_CHECKS.unsigned_abs());
+        self.transcriber.put(Box::new(Transcript {
             steps: Vec::new(),
             is_concurrent,
-            is_closed: false,
             goes_on: false,
             snapshot: None,
-            defers_keys: false,
+            defers_foreign_keys: false,
             counters: self.counters(),
+            is_closed: false,
             checks_max: self.stop.checks() + checks,
             bytes: 0,
             held,
-            hearing: None,
+            hasher: None,
         }));
     }
 
     /// Ends the transcript. A transaction with private writes is rolled back.
     pub(crate) fn end_transcript(&self) {
-        if self.transcript.take().is_some() {
-            if self.link.is_private() && self.is_writing() {
-                self.roll_back();
-            }
-            self.link.set_private(false);
+        if self.transcriber.take().is_none() {
+            return;
         }
+
+        // No replay has checked these writes. They must be gone before the connection may publish.
+        if self.link.is_private() && self.is_writing() {
+            self.roll_back();
+        }
+        self.link.set_private(false);
     }
 
-    /// Comes before a write. Returns true if it is the first of a plain transaction, which a replay
-    /// may take to head. The write is no part of the transcript, and the caller ends that afterwards.
+    /// Stops the recording of a plain transaction, because a write comes next. Returns true if the
+    /// transcript is kept, so that a replay can take the transaction to head if SQLite refuses that
+    /// write. The caller then ends the transcript after the write.
     pub(crate) fn close_transcript(&self) -> bool {
         if self.link.is_private() {
+            // A concurrent transaction records its writes, too.
             return false;
         }
         if !self.is_replay_short() {
             self.end_transcript();
         }
-        self.transcript.borrow_mut().as_mut().map(|it| it.is_closed = true).is_some()
+        self.transcriber.close()
     }
 
     #[inline]
     pub(crate) fn has_transcript(&self) -> bool {
-        self.transcript.borrow().is_some()
+        self.transcriber.has(|_| true)
     }
 
-    /// True when other writers may wait for a replay of the statements so far.
+    /// True if the statements so far were little enough work to let other writers wait for their
+    /// replay.
     pub(crate) fn is_replay_short(&self) -> bool {
-        self.transcript.borrow().as_ref().is_some_and(|it| self.stop.checks() <= it.checks_max)
+        self.transcriber.has(|transcript| self.stop.checks() <= transcript.checks_max)
     }
 
     /// Notes that more statements will follow the replay. They may rely on the order of rowids.
     pub(crate) fn expect_more(&self) {
-        if let Some(transcript) = self.transcript.borrow_mut().as_mut() {
-            transcript.goes_on = true;
-        }
+        self.transcriber.expect_more();
     }
 
-    /// True for a setting with which a replay would run the earlier statements.
+    /// True if `sql` changes a setting, so that a replay would run the earlier statements
+    /// differently.
     pub(crate) fn would_change_replay(&self, sql: &str) -> bool {
-        let has_steps = self.transcript.borrow().as_ref().is_some_and(|it| !it.steps.is_empty());
-        has_steps && is_lasting(sql) && !pragma::is_harmless(sql)
+        let has_steps = self.transcriber.has(|transcript| !transcript.steps.is_empty());
+        has_steps && outlasts_rollback(sql) && !pragma::is_harmless(sql)
     }
 
     /// True when the transcript has room for this statement.
     pub(crate) fn can_transcribe(&self, sql: &str, params: &[Value]) -> bool {
-        let fits = |it: &Transcript| {
-            it.held.bytes() == it.bytes as u64
-                && it.bytes + bytes_of(sql, params) <= limits::TRANSCRIPT_BYTES_MAX
-        };
-        self.is_replay_short() && self.transcript.borrow().as_deref().is_some_and(fits)
+        self.is_replay_short()
+            && self.transcriber.has(|transcript| transcript.has_room_for(sql, params))
     }
+}
 
-    /// Adds a statement to the transcript, and takes its claim. Returns false if the statement
-    /// belongs into no transcript. Otherwise it must run through [`Connection::listen`].
-    pub(super) fn transcribe(
-        &self,
-        sql: &str,
-        params: &[Value],
-        surplus: Surplus,
-        numbered: &mut Option<Numbered>,
-    ) -> bool {
-        let mut transcript = self.transcript.borrow_mut();
-        let Some(transcript) = transcript.as_mut() else { return false };
-        let is_outer =
-            matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
-        transcript.hearing =
-            (!transcript.is_closed && !is_outer && !is_lasting(sql)).then(AnswerHasher::default);
-        if transcript.hearing.is_none() {
-            return false;
-        }
+/// True for a statement that a rollback does not undo, so that a replay must leave it out.
+fn outlasts_rollback(sql: &str) -> bool {
+    sql::leaves_state(sql)
+        || pragma::is_setting(sql)
+        || quire_schema::foreign_keys_switch(sql).is_some()
+}
 
-        let sql = numbered.as_ref().map_or_else(|| sql.into(), |it| it.sql.clone());
-        let inputs = Inputs::new(numbered.as_ref().map(|it| it.first_rowid));
-        let claim = numbered.as_mut().and_then(|it| it.claim.take());
-        transcript.grow(bytes_of(&sql, params));
-        // A copy, because a parameter may keep the buffer of its whole request alive.
-        let params = params.iter().map(|value| value.as_ref().stored().to_value()).collect();
-        let told = AnswerHash { cut_after: Some(0), ..AnswerHash::default() };
-        transcript.steps.push(Step { sql, params, surplus, inputs, claim, told });
-        true
-    }
-
-    /// Runs the last statement of the transcript, or its next slice. `work` returns `None` if more
-    /// rows follow.
-    pub(super) fn listen(
-        &self,
-        sink: &mut dyn RowSink,
-        work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
-    ) -> Result<Option<Ran>, SqlError> {
-        let heard = self.transcript.borrow_mut().take_if(|it| it.hearing.is_some());
-        let Some(mut transcript) = heard else { return work(sink) };
-        let Transcript { steps, hearing: Some(hearing), .. } = &mut *transcript else {
-            return work(sink);
-        };
-        let Some(step) = steps.last_mut() else { return work(sink) };
-        let bytes_before = step.inputs.bytes();
-        let mut listener = Listener { hearing, client: Some(sink), cut_after: None };
-        let ran = step.inputs.supply(|| work(&mut listener));
-        let end = ran.as_ref().map(|ran| ran.map(drop)).transpose();
-        step.told = hearing.told(end, self.ran.get());
-        let more = step.inputs.bytes() - bytes_before;
-        transcript.grow(more);
-        *self.transcript.borrow_mut() = Some(transcript);
-        ran
-    }
-
-    /// Notes that the last statement of the transcript could not begin.
-    pub(super) fn note_refusal(&self, error: SqlError) -> SqlError {
-        if let Some(Transcript { steps, hearing: Some(hearing), .. }) =
-            self.transcript.borrow_mut().as_deref_mut()
-            && let Some(step) = steps.last_mut()
-        {
-            step.told = hearing.told(Some(Err(&error)), None);
-        }
-        error
-    }
+/// Returns the memory that a statement takes in a transcript.
+fn bytes_of(sql: &str, params: &[Value]) -> usize {
+    let sizes = params.iter().map(|value| match value.as_ref().stored() {
+        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => size_of::<Value>() + bytes.len(),
+        _ => size_of::<Value>(),
+    });
+    size_of::<Step>() + sql.len() + sizes.sum::<usize>()
 }

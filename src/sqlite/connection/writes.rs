@@ -9,6 +9,7 @@ use super::schema::FORGET_SCHEMA;
 use super::{Connection, Counters, Ran, RowSink, SqlError, Statement, Verb};
 
 impl Connection {
+    /// Steps a statement that writes to its end, and notes the counters, also if it fails.
     pub(super) fn step_writing(
         &self,
         sql: &str,
@@ -23,6 +24,7 @@ impl Connection {
         } else {
             self.unless_committed(step_all(statement, sink))
         };
+
         let interrupted =
             |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT && !self.is_autocommit();
         if stepped.as_ref().is_err_and(interrupted) {
@@ -34,10 +36,13 @@ impl Connection {
             // SQLite has undone the failed ALTER in the database, but not in its cached schema.
             self.internally(FORGET_SCHEMA)?;
         }
+
         if Verb::of(sql).counts_changes() {
             self.counters.counted.store(true, Ordering::Relaxed);
         }
-        if let Some(changes) = changes.filter(|it| *it != self.raw.changes()) {
+        if let Some(changes) = changes
+            && changes != self.raw.changes()
+        {
             self.seed(&Counters { changes, ..self.counters() });
         }
         let ran = Ran {
@@ -64,13 +69,14 @@ impl Connection {
     ) -> Result<(usize, u64), SqlError> {
         if self.is_autocommit() {
             let stepped = step_rows(statement, sink);
-            // SQLite commits when an unfinished statement is reset. So after an error, the commit
-            // hook must refuse that commit.
-            self.refuses_commit.store(stepped.is_err(), Ordering::Relaxed);
-            statement.reset();
-            self.refuses_commit.store(false, Ordering::Relaxed);
+            if stepped.is_ok() {
+                statement.reset();
+            } else {
+                self.commit_veto.reset_without_commit(statement);
+            }
             return self.unless_committed(stepped);
         }
+
         let mut sink = RefusalNotingSink { sink, refused: false };
         self.in_savepoint(|| {
             let stepped = step_all(statement, &mut sink);
@@ -91,7 +97,9 @@ impl Connection {
         let alone = self.raw.is_autocommit();
         self.internally("SAVEPOINT quire_internal")?;
         let (done, undo) = work();
+
         if self.raw.is_autocommit() {
+            // An error has ended the whole transaction, and the savepoint with it.
             return done;
         }
         if undo && alone {
@@ -100,10 +108,8 @@ impl Connection {
             self.roll_back();
             return done;
         }
-        let undone = match undo {
-            true => self.internally("ROLLBACK TO quire_internal"),
-            false => Ok(()),
-        };
+
+        let undone = if undo { self.internally("ROLLBACK TO quire_internal") } else { Ok(()) };
         // If the savepoint is the whole transaction, RELEASE commits. RELEASE can fail and leave
         // the savepoint open, so the changes are then undone below.
         let released = undone.and_then(|()| self.internally("RELEASE quire_internal"));
