@@ -1,9 +1,9 @@
 //! Fast failover. When the leader's process dies, its port refuses connections at once. That is no
 //! proof, so a follower must still wait out the lease, on which the leader's lease reads rely.
 //!
-//! While no client asks for such reads, the leader *waives* the lease. A follower with a waiver ends
-//! its lease when the leader refuses a connection, and campaigns. The pre-vote succeeds only if a
-//! quorum has done the same. Before its next lease read, the leader takes the waivers back.
+//! While no client asks for such reads, the leader *waives* the lease. A follower with a waiver
+//! ends its lease when the leader refuses a connection, and campaigns. The pre-vote succeeds only
+//! if a quorum has done the same. Before its next lease read, the leader takes the waivers back.
 //!
 //! *Invariant*: a lease read relies on no answer of a member that may have had a waiver when it
 //! answered. A member of 0.14 gives no waiver and takes none.
@@ -30,7 +30,7 @@ use quire_base::{MemberInfo, NodeId};
 /// Time without a lease read after which the leader waives the lease.
 const UNUSED_FOR: Duration = Duration::from_secs(10);
 
-/// The leader repeats its word, because a member forgets it at a restart.
+/// The leader repeats its notice, because a member forgets it at a restart.
 const REPEAT_EVERY: Duration = Duration::from_millis(500);
 
 /// A dying process may close its connections before its port.
@@ -42,7 +42,8 @@ const PROBE_PAUSE: Duration = Duration::from_millis(5);
 const TURN: Duration = Duration::from_millis(30);
 const TURNS: u32 = 2;
 
-/// The leader's newest word. Words are ordered by their term and their number.
+/// The leader's message that gives a waiver or takes it back. Notices are ordered by their term and
+/// their number, so that a delayed one cannot replace a newer one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct WaiverNotice {
     term: u64,
@@ -52,9 +53,10 @@ struct WaiverNotice {
 
 impl WaiverNotice {
     fn encode(self) -> Bytes {
-        [&self.term.to_le_bytes()[..], &self.number.to_le_bytes(), &[u8::from(self.is_waived)]]
-            .concat()
-            .into()
+        let term = self.term.to_le_bytes();
+        let number = self.number.to_le_bytes();
+        let is_waived = [u8::from(self.is_waived)];
+        [&term[..], &number, &is_waived].concat().into()
     }
 
     fn decode(body: &[u8]) -> Result<WaiverNotice, Malformed> {
@@ -70,7 +72,8 @@ impl WaiverNotice {
 /// What the leader knows.
 #[derive(Default)]
 struct Given {
-    word: WaiverNotice,
+    /// The last notice that this member has made.
+    notice: WaiverNotice,
     /// Members that may have a waiver of this term.
     holders: BTreeSet<NodeId>,
     /// Time of the last return of a waiver.
@@ -82,20 +85,24 @@ struct Given {
 /// What a follower knows.
 #[derive(Default)]
 struct Held {
-    word: WaiverNotice,
+    /// The newest notice that this member has received.
+    notice: WaiverNotice,
     /// Term in which this member has ended its lease. It stays ended for that term.
     used_in: u64,
 }
 
 impl Held {
+    /// True if this member has a waiver for `term`, and has not used it.
     fn may_end_lease(&self, term: u64) -> bool {
-        self.word.term == term && self.word.is_waived && self.used_in < term
+        self.notice.term == term && self.notice.is_waived && self.used_in < term
     }
 }
 
+/// Both sides of the waivers: `given` is used while this member leads, and `held` while it follows.
 pub(crate) struct Waivers {
     shared: Arc<Shared>,
     given: Mutex<Given>,
+    /// Wakes the leader to take the waivers back, because a client wants a lease read.
     wanted: Notify,
     held: Mutex<Held>,
     disconnected: Notify,
@@ -105,43 +112,64 @@ pub(crate) struct Waivers {
 
 impl Waivers {
     pub(super) fn new(shared: Arc<Shared>) -> Waivers {
-        let (wanted, disconnected) = (Notify::new(), Notify::new());
-        let (given, held, suspect) = Default::default();
-        Waivers { shared, given, wanted, held, disconnected, suspect }
+        Waivers {
+            shared,
+            given: Mutex::default(),
+            wanted: Notify::new(),
+            held: Mutex::default(),
+            disconnected: Notify::new(),
+            suspect: watch::Sender::default(),
+        }
     }
 
     pub(crate) async fn run(&self) {
         tokio::join!(self.give_and_take_back(), self.watch_leader());
     }
 
-    /// For a lease read in `term`, after a quorum has answered a request of `age` ago. Returns true if
-    /// no member of that quorum can end its lease early.
+    /// Returns true if a lease read in `term` may rely on a quorum that has answered a request of
+    /// `age` ago. That is so if no member of the quorum can end its lease early. Also notes that
+    /// lease reads are wanted.
     pub(super) fn allow_lease(&self, term: u64, age: Duration, now: Duration) -> bool {
         let mut given = self.given.lock();
-        if std::mem::replace(&mut given.wanted_until, now + UNUSED_FOR) <= now {
+        let was_unused = given.wanted_until <= now;
+        given.wanted_until = now + UNUSED_FOR;
+        if was_unused {
             self.wanted.notify_one();
         }
-        if given.word.term != term || planted(Bug::LeaseWaived) {
-            return given.word.term <= term;
+
+        if given.notice.term != term || planted(Bug::LeaseWaived) {
+            // If the last notice is of an earlier term, this term has no waivers yet. If it is of a
+            // later one, the read's term is over.
+            return given.notice.term <= term;
         }
+
+        // A member may have answered the request first, and returned its waiver only afterwards.
+        if given.returned_at + age > now {
+            return false;
+        }
+        if given.holders.is_empty() {
+            return true;
+        }
+
+        // A holder does no harm if it has been silent for so long that it is not in the quorum.
         let may_be_in_quorum = |(id, silence): (NodeId, Option<Duration>)| {
             given.holders.contains(&id)
-                && silence.is_some_and(|it| it <= age + self.shared.options.lease)
+                && silence.is_some_and(|silence| silence <= age + self.shared.options.lease)
         };
-        given.returned_at + age <= now
-            && (given.holders.is_empty()
-                || !self.shared.core.silences().into_iter().any(may_be_in_quorum))
+        !self.shared.core.silences().into_iter().any(may_be_in_quorum)
     }
 
+    /// Sends notices to the other members, at intervals and whenever this member leads.
     async fn give_and_take_back(&self) {
         loop {
             let (view, changed) = self.shared.core.watch_view();
             if view.leads {
                 let mut others = view.members;
-                others.retain(|it| it.id != self.shared.id);
-                let word = self.next_word(view.term, &mut others);
-                join_all(others.iter().map(|member| self.tell(member, word))).await;
+                others.retain(|member| member.id != self.shared.id);
+                let notice = self.next_notice(view.term, &mut others);
+                join_all(others.iter().map(|member| self.send(member, notice))).await;
             }
+
             tokio::select! {
                 biased;
                 is_running = changed => if !is_running { return },
@@ -150,30 +178,42 @@ impl Waivers {
         }
     }
 
-    /// Keeps only the members that must hear the word.
-    fn next_word(&self, term: u64, others: &mut Vec<MemberInfo>) -> WaiverNotice {
+    /// Makes the next notice, and keeps in `others` only the members that must get it.
+    fn next_notice(&self, term: u64, others: &mut Vec<MemberInfo>) -> WaiverNotice {
         let mut given = self.given.lock();
-        if given.word.term != term {
+        if given.notice.term != term {
+            // A waiver is valid for one term only.
             given.holders.clear();
         }
+
         let is_waived = given.wanted_until <= self.shared.now();
-        given.word = WaiverNotice { term, number: given.word.number + 1, is_waived };
-        others.retain(|it| if is_waived { it.votes() } else { given.holders.contains(&it.id) });
-        given.holders.extend(others.iter().map(|it| it.id));
-        given.word
+        given.notice = WaiverNotice { term, number: given.notice.number + 1, is_waived };
+
+        if is_waived {
+            // A member counts as a holder before the notice leaves, because its answer may be lost.
+            others.retain(|member| member.votes());
+            given.holders.extend(others.iter().map(|member| member.id));
+        } else {
+            others.retain(|member| given.holders.contains(&member.id));
+        }
+        given.notice
     }
 
-    async fn tell(&self, member: &MemberInfo, word: WaiverNotice) {
-        let (network, body) = (&self.shared.network, word.encode());
-        let told =
+    /// Sends `notice` to `member`, and notes if the member has returned its waiver.
+    async fn send(&self, member: &MemberInfo, notice: WaiverNotice) {
+        let network = &self.shared.network;
+        let body = notice.encode();
+        let inquiry =
             network.inquire_with(member.id, &member.address, Inquiry::Waiver, body, ANSWER_MAX);
-        let has_none = match told.await {
+        let has_no_waiver = match inquiry.await {
             Ok(answer) => answer[..] == [0],
-            // It knows no waivers, or has just started.
+            // The member knows no waivers, or has just started.
             Err(CallError::Refused(_)) => true,
+            // Without an answer, the member may still have its waiver.
             Err(_) => false,
         };
-        if has_none && !word.is_waived {
+
+        if has_no_waiver && !notice.is_waived {
             let mut given = self.given.lock();
             given.holders.remove(&member.id);
             given.returned_at = self.shared.now();
@@ -182,10 +222,13 @@ impl Waivers {
 
     /// Answers [`Inquiry::Waiver`] with 1 if this member has a waiver, or has used one.
     pub(crate) fn answer(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let (word, mut held) =
-            (WaiverNotice::decode(body).map_err(PeerRefusal::new)?, self.held.lock());
-        held.word = held.word.max(word);
-        Ok(vec![u8::from(held.word.is_waived || held.used_in >= word.term)].into())
+        let notice = WaiverNotice::decode(body).map_err(PeerRefusal::new)?;
+
+        let mut held = self.held.lock();
+        held.notice = held.notice.max(notice);
+        // A waiver that was used cannot be returned: the lease stays ended for its term.
+        let has_waiver = held.notice.is_waived || held.used_in >= notice.term;
+        Ok(vec![u8::from(has_waiver)].into())
     }
 
     /// Notes that a leader's connection to this member has ended.
@@ -193,26 +236,47 @@ impl Waivers {
         self.disconnected.notify_one();
     }
 
+    /// Begins an election at once if the leader's process has died, and this member has a waiver.
     async fn watch_leader(&self) {
         loop {
             self.suspect.send_replace(None);
             self.disconnected.notified().await;
+
             let view = self.shared.core.view();
-            let has_waiver = self.held.lock().may_end_lease(view.term);
-            let Some((leader, address)) = view.leader.filter(|_| has_waiver) else { continue };
-            self.suspect.send_replace(Some(leader));
-            if !self.refuses_connections(leader, &address).await || !self.use_waiver(view.term) {
+            if !self.held.lock().may_end_lease(view.term) {
                 continue;
             }
+            let Some((leader, address)) = view.leader else { continue };
+
+            self.suspect.send_replace(Some(leader));
+            if !self.refuses_connections(leader, &address).await {
+                continue;
+            }
+            // The leader may have taken the waiver back during the probes.
+            if !self.use_waiver(view.term) {
+                continue;
+            }
+
             tracing::info!(leader, "the leader refuses connections: the election begins at once");
             self.shared.core.end_lease(view.term).await;
-            let followers = view.members.iter().filter(|it| it.votes() && it.id != leader);
-            let followers: Vec<NodeId> = followers.map(|it| it.id).collect();
-            // The others need a moment to end their leases.
-            sleep(PROBE_PAUSE).await;
-            for id in (0..TURNS).flat_map(|_| &followers) {
-                if self.shared.core.view().term != view.term {
-                    break;
+
+            let voters = view.members.iter().filter(|member| member.votes());
+            let followers: Vec<NodeId> =
+                voters.map(|member| member.id).filter(|id| *id != leader).collect();
+            self.campaign_in_turn(view.term, &followers).await;
+        }
+    }
+
+    /// Campaigns whenever it is this member's turn among `followers`, until `term` has ended. The
+    /// turns keep two followers from splitting the votes.
+    async fn campaign_in_turn(&self, term: u64, followers: &[NodeId]) {
+        // The others need a moment to end their leases.
+        sleep(PROBE_PAUSE).await;
+
+        for _ in 0..TURNS {
+            for id in followers {
+                if self.shared.core.view().term != term {
+                    return;
                 }
                 if *id == self.shared.id {
                     self.shared.core.campaign().await;
@@ -222,22 +286,23 @@ impl Waivers {
         }
     }
 
+    /// Marks the waiver for `term` as used. Returns false if this member has none.
     fn use_waiver(&self, term: u64) -> bool {
         let mut held = self.held.lock();
-        let may = held.may_end_lease(term);
-        if may {
-            held.used_in = term;
+        if !held.may_end_lease(term) {
+            return false;
         }
-        may
+        held.used_in = term;
+        true
     }
 
+    /// Probes the leader. Returns true only if its port refuses a connection.
     async fn refuses_connections(&self, leader: NodeId, address: &str) -> bool {
         for _ in 0..PROBES {
             let network = &self.shared.network;
-            match network
-                .call_address(leader, address, Question::Ping, Bytes::new(), ANSWER_MAX)
-                .await
-            {
+            let ping =
+                network.call_address(leader, address, Question::Ping, Bytes::new(), ANSWER_MAX);
+            match ping.await {
                 Err(CallError::Unreachable(failed))
                     if matches!(&*failed, ConnectError::Unreachable { error, .. }
                         if error.kind() == io::ErrorKind::ConnectionRefused) =>
