@@ -207,6 +207,10 @@ impl State {
     /// Removes and returns the waiters for applied versions. The caller must release the state's
     /// lock before it notifies the waiters.
     pub(super) fn take_resolved(&mut self) -> Waiters {
+        // Each move of applied ends here, so this is the place to check the order of the versions.
+        debug_assert!(self.base.version <= self.applied.version || planted(Bug::FoldOfHead));
+        debug_assert!(self.applied.version <= self.head.version);
+
         let later = self.waiters.split_off(&(self.applied.version + 1, 0));
         std::mem::replace(&mut self.waiters, later)
     }
