@@ -1,5 +1,5 @@
-//! Runs the examples of the README, the tutorial and docs/clients.md. Only their addresses, and the
-//! number of the leader, are changed.
+//! Runs the examples of the manual. Only their addresses, and the number of the leader, are changed.
+//! CONTRIBUTING.md says how an example is written.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,7 +8,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::tools::{build_go, python};
-use cluster_tests::{Cluster, free_ports, leader_known_to, program, wait_for};
+use cluster_tests::{Cluster, file_names, free_ports, leader_known_to, program, wait_for};
+use tempfile::TempDir;
 
 use crate::cli::up::Up;
 
@@ -20,26 +21,47 @@ fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
     fenced.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
-/// Returns each command of the console blocks, with the lines that the page shows below it.
-fn commands(page: &str) -> Result<Vec<(&str, Vec<&str>)>> {
-    let mut commands: Vec<(&str, Vec<&str>)> = Vec::new();
-    for line in blocks(page, "console").into_iter().flat_map(str::lines) {
-        match line.strip_prefix("$ ") {
-            Some(command) => commands.push((command, Vec::new())),
-            None => commands.last_mut().context("output without a command")?.1.push(line),
-        }
-    }
-    ensure!(commands.len() >= 5, "too few commands were found: {commands:?}");
-    Ok(commands)
+/// A command of a console block, and the lines that the page shows below it.
+struct Example<'a> {
+    command: String,
+    shown: Vec<&'a str>,
 }
 
-/// Compares the output line by line. `...` in a shown line stands for any text.
-fn is_as_shown(printed: &str, shown: &[&str]) -> bool {
-    printed.lines().count() == shown.len()
-        && printed.lines().zip(shown).all(|(line, shown)| match shown.split_once("...") {
-            Some((start, end)) => line.starts_with(start) && line.ends_with(end),
-            None => line == *shown,
-        })
+fn examples(page: &str) -> Result<Vec<Example<'_>>> {
+    let mut examples = Vec::new();
+    for line in blocks(page, "console").into_iter().flat_map(str::lines) {
+        if let Some(command) = line.strip_prefix("$ ") {
+            examples.push(Example { command: command.to_owned(), shown: Vec::new() });
+            continue;
+        }
+
+        let last = examples.last_mut().context("output without a command")?;
+        let continuation = line.strip_prefix("> ").or((line == ">").then_some(""));
+        match continuation.filter(|_| last.shown.is_empty()) {
+            Some(more) => last.command += &format!("\n{more}"),
+            None => last.shown.push(line.trim_end()),
+        }
+    }
+    ensure!(!examples.is_empty(), "the page has no example");
+    Ok(examples)
+}
+
+/// A shown line `...` stands for any lines.
+fn is_as_shown(printed: &[&str], shown: &[&str]) -> bool {
+    match (printed, shown) {
+        (_, ["...", later @ ..]) => {
+            (0..=printed.len()).any(|at| is_as_shown(&printed[at..], later))
+        }
+        ([line, rest @ ..], [first, later @ ..]) => fits(line, first) && is_as_shown(rest, later),
+        _ => printed.is_empty() && shown.is_empty(),
+    }
+}
+
+/// `...` within a shown line stands for any text.
+fn fits(line: &str, shown: &str) -> bool {
+    let Some((start, end)) = shown.split_once("...") else { return line == shown };
+    let Some(rest) = line.strip_prefix(start) else { return false };
+    (0..=rest.len()).filter_map(|at| rest.get(at..)).any(|rest| fits(rest, end))
 }
 
 /// Waits until all nodes name the same leader, and returns its number.
@@ -55,80 +77,168 @@ async fn agreed_leader(addresses: &[String]) -> Result<usize> {
     .await
 }
 
-/// Runs the commands of a page in `dir`. Each must succeed, and print what the page shows.
-async fn follow(page: &str, dir: &Path, addresses: &[String]) -> Result<()> {
-    let leader = agreed_leader(addresses).await?;
-    let mut page = page.replace("quire-data/1/", &format!("quire-data/{leader}/"));
-    for (port, address) in (9001..).zip(addresses) {
-        page = page.replace(&format!("localhost:{port}"), address);
+/// A newcomer's checkout, in which `quire up` runs.
+struct Checkout {
+    up: Up,
+    addresses: [String; 3],
+    dir: TempDir,
+}
+
+impl Checkout {
+    async fn start() -> Result<Checkout> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path();
+        fs::create_dir_all(path.join("target/release"))?;
+        symlink(program()?.canonicalize()?, path.join("target/release/quire"))?;
+        symlink(Path::new(ROOT).join("examples"), path.join("examples"))?;
+        // At a terminal, curl shows no meter of progress either.
+        fs::write(path.join(".curlrc"), "silent\n")?;
+
+        let first = free_ports(3)?[0];
+        let addresses = [0, 1, 2].map(|index: u16| format!("127.0.0.1:{}", first + index));
+        let mut up = Up::start(path, &["--port", &first.to_string()])?;
+        up.wait_until_printed("Ctrl-C stops the cluster").await?;
+        Ok(Checkout { up, addresses, dir })
     }
-    // Each command has its own shell, which repeats the earlier exports.
-    let mut exports: Vec<&str> = Vec::new();
-    for (command, shown) in commands(&page)? {
-        let output = Command::new("sh")
-            .arg("-c")
-            .arg(format!("{}\n{command}", exports.join("\n")))
-            .env("QUIRE_SERVER", &addresses[0])
-            .env("no_proxy", "*")
-            .current_dir(dir)
-            .output()?;
-        let printed = String::from_utf8_lossy(&output.stdout);
-        ensure!(output.status.success(), "{command}: {output:?}");
-        ensure!(is_as_shown(&printed, &shown), "{command}: expected {shown:?}, got {output:?}");
-        if command.starts_with("export ") {
-            exports.push(command);
+
+    /// Runs the commands of a page. Each must end and print as the page shows.
+    async fn follow(&self, page: &str) -> Result<()> {
+        let leader = agreed_leader(&self.addresses).await?;
+        let mut page = page.replace("quire-data/1/", &format!("quire-data/{leader}/"));
+        for (port, address) in (9001..).zip(&self.addresses) {
+            for host in ["localhost", "127.0.0.1"] {
+                page = page.replace(&format!("{host}:{port}"), address);
+            }
         }
+
+        // Each command has its own shell, which repeats the earlier exports.
+        let mut exports = "exec 2>&1\nexport PATH=$PWD/target/release:$PATH\n".to_owned();
+        for Example { command, shown } in examples(&page)? {
+            let output = Command::new("sh")
+                .arg("-c")
+                .arg(format!("{exports}{command}"))
+                .envs([
+                    ("QUIRE_SERVER", self.addresses[0].as_str()),
+                    ("no_proxy", "*"),
+                    ("TZ", "UTC"),
+                ])
+                .env("CURL_HOME", self.dir.path())
+                .current_dir(self.dir.path())
+                .output()?;
+
+            let printed = String::from_utf8_lossy(&output.stdout);
+            let lines: Vec<&str> = printed.lines().map(str::trim_end).collect();
+            let shows_error = shown.last().is_some_and(|line| line.starts_with("quire: "));
+            ensure!(output.status.success() != shows_error, "{command}: {output:?}");
+            ensure!(is_as_shown(&lines, &shown), "{command}: expected {shown:?}, got\n{printed}");
+            if command.starts_with("export ") {
+                exports += &format!("{command}\n");
+            }
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// A newcomer starts `quire up` in a checkout, and types the README and then the tutorial.
 #[tokio::test]
 #[cfg_attr(lacks = "curl", ignore = "needs curl")]
 async fn the_readme_and_the_tutorial_work_as_written() -> Result<()> {
-    let checkout = tempfile::tempdir()?;
-    let dir = checkout.path();
-    fs::create_dir_all(dir.join("target/release"))?;
-    symlink(program()?.canonicalize()?, dir.join("target/release/quire"))?;
-    symlink(Path::new(ROOT).join("examples"), dir.join("examples"))?;
-
-    let first = free_ports(3)?[0];
-    let addresses = [0, 1, 2].map(|index: u16| format!("127.0.0.1:{}", first + index));
-    let mut up = Up::start(dir, &["--port", &first.to_string()])?;
-    up.wait_until_printed("Ctrl-C stops the cluster").await?;
-    follow(include_str!("../../../../README.md"), dir, &addresses).await?;
-    up.wait_until_printed("starting it again in 100ms").await?;
-    follow(include_str!("../../../../docs/tutorial.md"), dir, &addresses).await
+    let mut checkout = Checkout::start().await?;
+    checkout.follow(include_str!("../../../../README.md")).await?;
+    checkout.up.wait_until_printed("starting it again in 100ms").await?;
+    checkout.follow(include_str!("../../../../docs/tutorial.md")).await
 }
 
-fn first_program(language: &str, cluster: &Cluster) -> Result<String> {
-    let programs = blocks(include_str!("../../../../docs/clients.md"), language);
-    let text = programs.first().context("a program")?;
-    let text = text.replace("127.0.0.1:9001", cluster.address(1));
-    Ok(text.replace("127.0.0.1:9002", cluster.address(1)))
+/// A reader opens any other page first, with a new cluster.
+#[tokio::test]
+#[cfg_attr(lacks = "curl", ignore = "needs curl")]
+async fn each_guide_works_as_written() -> Result<()> {
+    let docs = Path::new(ROOT).join("docs");
+    let mut failures = Vec::new();
+    let mut followed = 0;
+    for name in file_names(&docs)?.iter().filter(|it| it.ends_with(".md") && *it != "tutorial.md") {
+        let page = fs::read_to_string(docs.join(name))?;
+        if blocks(&page, "console").is_empty() {
+            continue;
+        }
+        if let Err(error) = Checkout::start().await?.follow(&page).await {
+            failures.push(format!("{name}: {error:#}"));
+        }
+        followed += 1;
+    }
+    ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
+    ensure!(followed >= 15, "only {followed} pages have examples");
+    Ok(())
+}
+
+const CLIENTS: &str = include_str!("../../../../docs/clients.md");
+
+/// Returns a program of docs/clients.md. Ours is the first in each language, and dqlite's the second.
+fn client_program(language: &str, position: usize, cluster: &Cluster) -> Result<String> {
+    let text = *blocks(CLIENTS, language).get(position).context("a program")?;
+    let mut text = text.to_owned();
+    for port in 9001..=9003 {
+        for host in ["localhost", "127.0.0.1"] {
+            text = text.replace(&format!("{host}:{port}"), cluster.address(1));
+        }
+    }
+    Ok(text)
 }
 
 fn check_prints(command: &mut Command, word: &str) -> Result<()> {
-    let output = command.current_dir(ROOT).output()?;
+    let output = command.output()?;
     let printed = String::from_utf8_lossy(&output.stdout);
     ensure!(output.status.success() && printed.contains(word), "{output:?}");
     Ok(())
 }
 
 #[tokio::test]
-#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
-async fn the_first_go_program_runs() -> Result<()> {
+#[cfg_attr(lacks = "go", ignore = "needs go")]
+async fn the_program_with_our_go_driver_runs() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
-    fs::write(dir.path().join("main.go"), first_program("go", &cluster)?)?;
+    let module = blocks(CLIENTS, "text").first().context("a go.mod")?.replace("../quire", ROOT);
+    fs::write(dir.path().join("go.mod"), module)?;
+    fs::write(dir.path().join("main.go"), client_program("go", 0, &cluster)?)?;
+
+    let mut go = Command::new("go");
+    go.envs([("GO111MODULE", "on"), ("GOFLAGS", ""), ("GOPROXY", "off"), ("CGO_ENABLED", "0")]);
+    check_prints(go.args(["run", "."]).current_dir(dir.path()), "tea: 5")
+}
+
+#[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
+async fn the_program_with_go_dqlite_runs() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let dir = tempfile::tempdir()?;
+    fs::write(dir.path().join("main.go"), client_program("go", 1, &cluster)?)?;
     build_go(dir.path(), &dir.path().join("first"))?;
     check_prints(&mut Command::new(dir.path().join("first")), "tea: 5")
 }
 
 #[tokio::test]
 #[cfg_attr(lacks = "python", ignore = "needs python")]
-async fn the_first_python_program_runs() -> Result<()> {
+async fn both_python_programs_run() -> Result<()> {
+    for position in [0, 1] {
+        let cluster = Cluster::start(1).await?;
+        let mut python = Command::new(python()?);
+        python.env("PYTHONPATH", Path::new(ROOT).join("clients/python"));
+        check_prints(
+            python.args(["-B", "-c", &client_program("python", position, &cluster)?]),
+            "tea",
+        )?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
+async fn the_javascript_program_runs() -> Result<()> {
     let cluster = Cluster::start(1).await?;
-    let text = first_program("python", &cluster)?;
-    check_prints(Command::new(python()?).args(["-c", &text]), "tea")
+    let mut node = Command::new("node");
+    node.current_dir(Path::new(ROOT).join("cluster-tests/clients/javascript"));
+    check_prints(
+        node.args(["--input-type=module", "-e", &client_program("js", 0, &cluster)?]),
+        "tea: 5",
+    )
 }
