@@ -23,9 +23,11 @@
 //! | [`cli`] | subcommands of `quire` |
 
 #![warn(unreachable_pub)]
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 pub mod access;
 pub mod backup;
+#[allow(clippy::disallowed_methods, reason = "a command works on the files that its user names")]
 pub mod cli;
 pub mod member;
 pub mod metrics;
@@ -33,6 +35,7 @@ pub mod node;
 pub mod raft;
 pub mod server;
 pub mod sqlite;
+#[allow(clippy::disallowed_methods, reason = "certificates and secrets are outside of the data")]
 pub mod tls;
 
 pub use quire_base::codec;

@@ -148,6 +148,7 @@ impl HostDir {
     }
 
     /// True if the files beside the node's data show that it has belonged to a cluster.
+    #[allow(clippy::disallowed_methods, reason = "this file is the host's")]
     fn was_member(&self) -> bool {
         let listed = std::fs::read_to_string(self.0.join(MEMBERS_FILE)).unwrap_or_default();
         self.has_guard() || listed.matches("Address:").count() > 1

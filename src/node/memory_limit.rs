@@ -10,6 +10,7 @@ use quire_base::limits;
 /// The default of `limits.memory` is the memory that this process may use, divided by this number.
 const CLIENTS_PART: u64 = 4;
 
+#[allow(clippy::disallowed_methods, reason = "these files are the kernel's")]
 pub(crate) fn default_memory_limit() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).ok();
     let bytes = memory_bytes(&read).map(|bytes| bytes / CLIENTS_PART);

@@ -199,6 +199,7 @@ pub(super) fn warn_if_open(config: &Config, access: &Access) {
 pub(super) struct ControlFile(PathBuf);
 
 impl Drop for ControlFile {
+    #[allow(clippy::disallowed_methods, reason = "a socket has no data")]
     fn drop(&mut self) {
         // A file that stays is removed at the next start.
         let _ = std::fs::remove_file(&self.0);

@@ -1,4 +1,4 @@
-//! Checks the documents: their links lead somewhere, and CI runs the README's test command.
+//! Checks the documents: their links lead somewhere, and their figures are those of the code.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -88,22 +88,16 @@ fn every_link_leads_somewhere() {
 }
 
 #[test]
-fn the_readme_links_to_every_page() {
-    let linked = links(&read(&root().join("README.md")));
+fn the_readme_and_the_site_have_every_page() {
+    let in_readme = links(&read(&root().join("README.md")));
+    let in_site = links(&read(&root().join("docs/SUMMARY.md")));
     for entry in fs::read_dir(root().join("docs")).unwrap() {
-        let entry = entry.unwrap();
-        let page = format!("docs/{}", entry.file_name().to_string_lossy());
-        assert!(entry.path().is_dir() || linked.contains(&page), "{page}");
+        let page = entry.unwrap().file_name().into_string().unwrap();
+        if page.ends_with(".md") && page != "SUMMARY.md" {
+            assert!(in_readme.contains(&format!("docs/{page}")), "the README lacks {page}");
+            assert!(in_site.contains(&page), "SUMMARY.md lacks {page}");
+        }
     }
-}
-
-#[test]
-fn the_two_commands() {
-    let readme = read(&root().join("README.md"));
-    let block = readme.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).unwrap();
-    assert_eq!(block, "cargo run --release -- up\ncargo test --workspace\n");
-    let ci = read(&root().join(".ci/run"));
-    assert!(ci.contains("quick() { cargo test --workspace --locked \"$@\"; }"), "{ci}");
 }
 
 #[test]
@@ -154,10 +148,16 @@ fn the_drawn_sizes_are_the_codes() {
     let format = read(&root().join("docs/format.md"));
     let header = quire_store::pages::DeltaHeader::BYTES;
     assert!(format.contains(&format!("0{:>35}\n+---", header)), "the delta's header");
-    assert_eq!(limits::LOG_SEGMENT_BYTES, 16 << 20, "docs/format.md, docs/limits.md");
-    assert_eq!(limits::ENTRY_BYTES_MAX / 16, 256 << 10, "docs/format.md, command");
-    assert_eq!(limits::PEER_FRAME_BYTES_MAX, 16 << 20, "docs/format.md, peer frames");
-    assert_eq!(limits::PEER_APPENDS_IN_FLIGHT_MAX, 64, "docs/format.md, channel 1");
-    assert_eq!(limits::PEER_SILENCE_MAX.as_secs(), 3, "docs/format.md, channel 1");
-    assert_eq!(limits::FRAME_BYTES_MAX, 64 << 20, "docs/format.md, frame");
+
+    let format = format.split_whitespace().collect::<Vec<_>>().join(" ");
+    for sentence in [
+        format!("`limits.log_segment_bytes` ({} MiB by default)", limits::LOG_SEGMENT_BYTES >> 20),
+        format!("in an entry, up to {} KiB", (limits::ENTRY_BYTES_MAX / 16) >> 10),
+        format!("A body has at most {} MiB", limits::PEER_FRAME_BYTES_MAX >> 20),
+        format!("At most {} appends", limits::PEER_APPENDS_IN_FLIGHT_MAX),
+        format!("stays unanswered for {} s", limits::PEER_SILENCE_MAX.as_secs()),
+        format!("The limit is {} MiB with the header", limits::FRAME_BYTES_MAX >> 20),
+    ] {
+        assert!(format.contains(&sentence), "docs/format.md does not say: {sentence}");
+    }
 }

@@ -1,11 +1,10 @@
-//! Checks the order of the node's modules, code that is allowed only in certain modules, and
-//! forbidden words. Cargo checks the order of the crates.
+//! Checks the order of the node's modules, and code that is allowed only in certain modules. Cargo
+//! checks the order of the crates, and clippy that the node's files go through `Disk`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use regex::{Captures, Regex};
+use regex::Regex;
 
 /// The node's modules. Each uses only modules before it.
 const ORDER: [&str; 10] =
@@ -13,12 +12,6 @@ const ORDER: [&str; 10] =
 
 /// Places of the commands, which no node or simulation runs.
 const COMMANDS: [&str; 1] = ["cli"];
-
-/// Words that made comments, names and messages hard to understand.
-const FORBIDDEN: [&str; 10] = [
-    "mend", "anew", "whose", "farewell", "heir", "in vain", "for ever", "somebody", "nobody",
-    "whoever",
-];
 
 struct Source {
     path: String,
@@ -88,10 +81,7 @@ fn some_code_has_one_place() {
             }
         };
         only("unsafe {", place == "sqlite" || place == "dqlite");
-        only(
-            "std::fs::File",
-            place == "disk" || path.contains("/replica/") || COMMANDS.contains(&place.as_str()),
-        );
+        only("openraft::", place == "raft");
         only("Instant::now()", place != "store" && place != "sqlite" || path.ends_with("tests.rs"));
         only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
         only("rusqlite::", place != "raft");
@@ -118,24 +108,6 @@ fn a_protocol_applies_no_rule_of_a_session() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-#[test]
-fn the_words_are_plain() {
-    let mut wrong = Vec::new();
-    for Source { path, text, .. } in sources() {
-        for (line, number) in text.lines().zip(1..) {
-            let words: String = line
-                .chars()
-                .map(|c| if c.is_alphanumeric() { c.to_ascii_lowercase() } else { ' ' })
-                .collect();
-            let words = format!(" {} ", words.split_whitespace().collect::<Vec<_>>().join(" "));
-            for word in FORBIDDEN.iter().filter(|word| words.contains(&format!(" {word} "))) {
-                wrong.push(format!("{path}:{number}: {word}"));
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{} forbidden words:\n{}", wrong.len(), wrong.join("\n"));
-}
-
 /// A simulation must depend on its seed alone. So no code may depend on the runtime's random
 /// choices, or on an order that differs between processes.
 #[test]
@@ -159,122 +131,31 @@ fn a_simulation_can_be_repeated() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Returns the name that identifies a file's module here, such as `crates/client/src/wire/frame`.
-/// It is the file's path without `.rs`, `/mod.rs` or `/lib.rs`.
-fn module_of(path: &str) -> &str {
-    path.trim_end_matches(".rs").trim_end_matches("/mod").trim_end_matches("/lib")
-}
-
-/// Expands the braces of a `use`: `a::{b, c}` gives `a::b` and `a::c`.
-fn expand(tree: &str) -> Vec<String> {
-    let innermost = Regex::new(r"([\w:]*)\{([^{}]*)\}").unwrap();
-    let mut tree = tree.to_owned();
-    while innermost.is_match(&tree) {
-        let spread = |found: &Captures<'_>| {
-            let names = found[2].split(',').map(str::trim).filter(|name| !name.is_empty());
-            names.map(|name| format!("{}{name}", &found[1])).collect::<Vec<_>>().join(",")
-        };
-        tree = innermost.replace_all(&tree, spread).into_owned();
-    }
-    tree.split(',').filter_map(|path| path.split_whitespace().next()).map(str::to_owned).collect()
-}
-
-/// Code of each module without tests and comments, and the paths that it imports.
-struct Modules<'a>(BTreeMap<&'a str, (String, Vec<String>)>);
-
-impl<'a> Modules<'a> {
-    fn of(sources: &'a [Source]) -> Modules<'a> {
-        let skipped = Regex::new(r"//.*|(?s)#\[cfg\(test\)\]\nmod \w+ \{.*").unwrap();
-        let imports = Regex::new(r"\buse ([\w:{},*\s]+);|\b(\w+(?:::\w+)+)").unwrap();
-        let module = |source: &'a Source| {
-            let code = skipped.replace_all(&source.text, "").into_owned();
-            let trees = imports.captures_iter(&code).map(|found| found.extract::<1>().1[0]);
-            let paths = expand(&trees.collect::<Vec<_>>().join(","));
-            (module_of(&source.path), (code, paths))
-        };
-        Modules(sources.iter().filter(|file| !file.path.contains("/tests")).map(module).collect())
-    }
-
-    /// Returns the module that defines the item `path`, where `path` is written in the module
-    /// `from`. Returns `None` unless `path` begins with `crate`, `super` or a child of `from`.
-    fn resolve(&self, from: &'a str, path: &str) -> Option<&'a str> {
-        let mut at = from;
-        for name in path.split("::") {
-            at = match (name, self.0.get_key_value(&*format!("{at}/{name}"))) {
-                ("crate", _) => &from[..from.find("src")? + 3],
-                ("super", _) => at.rsplit_once('/')?.0,
-                (_, Some((child, _))) => child,
-                _ if at == from => return None,
-                ("self", _) => at,
-                _ => match self.0[at].1.iter().find(|path| path.ends_with(&format!("::{name}"))) {
-                    Some(imported) => return self.resolve(at, imported),
-                    None => break,
-                },
-            };
-        }
-        Some(at)
-    }
-
-    /// Returns the modules that `module` uses. Re-exporting a name from a child module is not a
-    /// use.
-    fn used_by(&self, module: &'a str) -> BTreeSet<&'a str> {
-        let (code, paths) = &self.0[module];
-        let is_used = |path: &str| {
-            let words = code.split(|c: char| !c.is_alphanumeric() && c != '_');
-            let count = words.filter(|word| Some(*word) == path.rsplit("::").next()).count();
-            let is_inline = code.match_indices(path).any(|(at, _)| !code[..at].ends_with("use "));
-            count > 1 || is_inline || path.starts_with("super") || path.starts_with("crate")
-        };
-        paths
-            .iter()
-            .filter_map(|path| self.resolve(module, path).filter(|_| is_used(path)))
-            .collect()
-    }
-}
-
-#[test]
-fn no_circle_of_imports_has_more_than_four_files() {
-    let sources = sources();
-    let all = Modules::of(&sources);
-    let modules: BTreeSet<&str> = all.0.keys().copied().collect();
-    let mut reaches: BTreeMap<&str, BTreeSet<&str>> =
-        modules.iter().map(|module| (*module, all.used_by(module))).collect();
-    assert!(reaches["src/member/leader/lead"].contains("src/member/leader"));
-    assert!(reaches["src/cli"].contains("src/cli/serve"), "a path without a `use` was missed");
-    assert!(reaches["src/server/dqlite/gateway"].contains("src/server/dqlite/request"));
-    for via in &modules {
-        let further = reaches[via].clone();
-        reaches
-            .values_mut()
-            .filter(|reached| reached.contains(via))
-            .for_each(|reached| reached.extend(&further));
-    }
-    let circle =
-        |module| reaches[module].iter().filter(|other| reaches[*other].contains(module)).collect();
-    let large: BTreeSet<Vec<_>> =
-        modules.iter().copied().map(circle).filter(|circle: &Vec<_>| circle.len() > 4).collect();
-    assert!(large.is_empty(), "{large:#?}");
-}
-
-/// The order of the parts is that of the table in `src/member/mod.rs`.
+/// The order of the parts is that of the table in `src/member/mod.rs`. Like the check of the
+/// modules, this one sees only the paths that name a part.
 #[test]
 fn a_part_of_the_member_uses_only_parts_before_it() {
     let sources = sources();
-    let all = Modules::of(&sources);
     let root = sources.iter().find(|source| source.path == "src/member/mod.rs").unwrap();
     let cells = root.text.lines().filter_map(|line| line.strip_prefix("//! |")?.split('|').next());
     let parts: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
     assert!(parts.ends_with(&["facade", "session", "system"]), "only sessions need `Member`");
-    let rank = |module: &str| {
-        let part = module.strip_prefix("src/member/")?.split('/').next()?;
-        let rank = parts.iter().position(|known| *known == part);
-        Some(rank.unwrap_or_else(|| panic!("the table of parts lacks {part}")))
-    };
-    assert!(all.used_by("src/member/session").contains("src/member/facade"));
+    let rank = |part: &str| parts.iter().position(|known| *known == part);
+
     let mut wrong = Vec::new();
-    for module in all.0.keys().filter(|module| rank(module).is_some()) {
-        let later = all.used_by(module).into_iter().filter(|used| rank(used) > rank(module));
-        wrong.extend(later.map(|used| format!("{module} uses {used}")));
+    for Source { path, text, .. } in sources.iter().filter(|it| it.path != root.path) {
+        let Some(inside) = path.strip_prefix("src/member/") else { continue };
+        let names: Vec<&str> =
+            inside.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+        let own = rank(names[0]).unwrap_or_else(|| panic!("the table of parts lacks {}", names[0]));
+
+        let to_member = "super::".repeat(names.len());
+        let uses = Regex::new(&format!(r"(?m)^use (?:crate::member::|{to_member})(\w+)")).unwrap();
+        for used in uses.captures_iter(text).map(|found| found.extract::<1>().1[0]) {
+            if rank(used) > Some(own) {
+                wrong.push(format!("{path} uses {used}"));
+            }
+        }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }

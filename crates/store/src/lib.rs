@@ -4,6 +4,7 @@
 //! The two share only a disk and the type [`log::LogId`]. Neither calls SQLite or Raft.
 
 #![warn(unreachable_pub)]
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 pub mod log;
 pub mod pages;

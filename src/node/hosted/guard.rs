@@ -13,6 +13,7 @@ pub(super) const NAME: &str = "metadata1";
 
 const CONTENT: &[u8; 32] = b"Quire has this data, in quire/.\n";
 
+#[allow(clippy::disallowed_methods, reason = "this file is in the host's directory")]
 pub(super) fn is_in(dir: &Path) -> bool {
     std::fs::read(dir.join(NAME)).is_ok_and(|content| content == CONTENT)
 }

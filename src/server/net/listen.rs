@@ -121,6 +121,7 @@ impl Descriptors {
 
 impl Listener {
     /// Listens at `address`. Replaces a Unix socket file that a crashed node has left behind.
+    #[allow(clippy::disallowed_methods, reason = "a socket has no data")]
     pub async fn bind(address: &str) -> io::Result<Listener> {
         match Kind::of(address) {
             Kind::Tcp => {
