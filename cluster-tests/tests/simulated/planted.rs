@@ -9,7 +9,7 @@
 //! - `vote-before-entries`, `last-group-unsynced`, `record-past-stage`: each fails a unit test.
 //! - `purge-past-record`, `record-ahead-of-log`, `fold-over-readers`, `repaired-too-early`,
 //!   `applied-by-version`, `connection-reused`: a second guard prevents the damage.
-//! - `lease-forgotten`, `leader-restored`: the reason is not known.
+//! - `lease-forgotten`, `leader-restored`: each fails a test in `src/raft`, which a test there proves.
 
 use std::collections::BTreeSet;
 use std::path::Path;
