@@ -1,10 +1,17 @@
 //! The size of a test that can run more or fewer cases. CONTRIBUTING.md describes the tiers.
 
-/// Returns `quick` by default, `full` with `QUIRE_TEST_FULL`, and `soak` with `QUIRE_LONG`.
+/// Returns `quick` by default, `full` with `QUIRE_TEST_FULL`, and `soak` with `QUIRE_TEST_SOAK`.
 pub fn size<T>(quick: T, full: T, soak: T) -> T {
-    match ["QUIRE_LONG", "QUIRE_TEST_FULL"].map(|name| std::env::var_os(name).is_some()) {
-        [true, _] => soak,
-        [false, true] => full,
-        [false, false] => quick,
+    if is_soak() {
+        soak
+    } else if std::env::var_os("QUIRE_TEST_FULL").is_some() {
+        full
+    } else {
+        quick
     }
+}
+
+/// True for the runs that are too long for any tier. `QUIRE_LONG` is the earlier name.
+pub fn is_soak() -> bool {
+    ["QUIRE_TEST_SOAK", "QUIRE_LONG"].iter().any(|name| std::env::var_os(name).is_some())
 }

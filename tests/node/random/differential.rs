@@ -23,7 +23,7 @@ use crate::trio::{Trio, shop};
 use generate::{SESSIONS, Step};
 use plain::Plain;
 
-/// Number of seeds in CI. `QUIRE_LONG=1` selects the longer run.
+/// Number of seeds in CI. `QUIRE_TEST_SOAK=1` selects the longer run.
 const SEEDS: u64 = 100;
 const SEEDS_LONG: u64 = 10_000;
 
@@ -345,7 +345,7 @@ fn a_node_answers_as_sqlite_does() {
     if let Some(seed) = number("QUIRE_SEED") {
         return run_seed(seed).unwrap_or_else(|found| panic!("{found}"));
     }
-    let long = std::env::var("QUIRE_LONG").is_ok();
+    let long = crate::tier::is_soak();
     let seeds = number("QUIRE_SEEDS").unwrap_or(if long { SEEDS_LONG } else { SEEDS });
     let found: Vec<String> = (0..seeds).filter_map(|seed| run_seed(seed).err()).take(3).collect();
     assert!(found.is_empty(), "\n{}", found.join("\n"));

@@ -55,7 +55,7 @@ async fn does(cluster: &mut Cluster, line: &str) -> Result<bool> {
     Ok(true)
 }
 
-/// Number of handovers and stops of the leader in CI. `QUIRE_LONG=1` selects the longer run.
+/// Number of handovers and stops of the leader in CI. `QUIRE_TEST_SOAK=1` selects the longer run.
 const MOVES: (usize, usize) = (10, 3);
 const MOVES_LONG: (usize, usize) = (100, 30);
 
@@ -72,7 +72,7 @@ async fn wait_for_rows(cluster: &Cluster, table: &str, more: i64) -> Result<()> 
 }
 
 async fn move_leadership(cluster: &mut Cluster) -> Result<()> {
-    let long = std::env::var_os("QUIRE_LONG").is_some();
+    let long = cluster_tests::tier::is_soak();
     let (handovers, stops) = if long { MOVES_LONG } else { MOVES };
     for _ in 0..handovers {
         wait_for_rows(cluster, "moves", 50).await?;
@@ -155,7 +155,7 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
 #[ignore = "long"]
 async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
     let mut options = Options::new(3);
-    if std::env::var_os("QUIRE_LONG").is_none() {
+    if !cluster_tests::tier::is_soak() {
         // Long election timeouts prevent unplanned elections while other tests load the machine.
         options = options.set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms");
     }

@@ -366,14 +366,14 @@ fn log_bytes(cluster: &Cluster) -> Result<u64> {
     Ok(most)
 }
 
-/// A read transaction stays open for at least 5 s (`QUIRE_LONG=1`: 60 s) while its rows change all
+/// A read transaction stays open for at least 5 s (`QUIRE_TEST_SOAK=1`: 60 s) while its rows change all
 /// the time. The reader always sees the version that it began with. Writes, checkpoints and the
 /// purging of the log do not wait for the reader.
 #[tokio::test]
 #[ignore = "long"]
 async fn a_reader_that_stays_long_holds_up_neither_writes_nor_the_purging_of_the_log() -> Result<()>
 {
-    let long = std::env::var_os("QUIRE_LONG").is_some();
+    let long = cluster_tests::tier::is_soak();
     let lasts = Duration::from_secs(if long { 60 } else { 5 });
     let options = Options::new(3).set("limits.log_keep_bytes", "32 MiB");
     let cluster = Cluster::start_with(options.set("limits.overlay_bytes", "8 MiB")).await?;

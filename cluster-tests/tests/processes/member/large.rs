@@ -1,5 +1,5 @@
 //! Large transactions and databases on three nodes. Other databases stay usable, memory stays below
-//! `limits::memory_bytes_max`, and a full disk refuses only writes. With `QUIRE_LONG=1` the data is
+//! `limits::memory_bytes_max`, and a full disk refuses only writes. With `QUIRE_TEST_SOAK=1` the data is
 //! ten times as large, except in the test of the full disk. `--nocapture` shows the measurements.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use quire_base::limits;
 const FULL: u64 = 13;
 
 fn scale() -> u64 {
-    if std::env::var_os("QUIRE_LONG").is_some() { 10 } else { 1 }
+    if cluster_tests::tier::is_soak() { 10 } else { 1 }
 }
 
 /// Progress and slowest calls of a second client, which runs during the large statements.

@@ -337,7 +337,7 @@ impl AsyncWrite for LosingStream {
 /// ignore names that begin with `QUIRE_TEST_` or `QUIRE_LONG`.
 fn moves() -> usize {
     let asked = std::env::var("QUIRE_TEST_MOVES").ok().and_then(|count| count.parse().ok());
-    let long = std::env::var_os("QUIRE_LONG").is_some();
+    let long = cluster_tests::tier::is_soak();
     asked.unwrap_or(if long { 1000 } else { 50 })
 }
 

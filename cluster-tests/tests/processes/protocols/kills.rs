@@ -1,5 +1,5 @@
 //! Clients repeat POSTs with keys until they are answered, and a consumer follows the changes,
-//! while the leader is killed every 3 s. They send 6,000 rows, or with `QUIRE_LONG=1` 100,000.
+//! while the leader is killed every 3 s. They send 6,000 rows, or with `QUIRE_TEST_SOAK=1` 100,000.
 
 mod repeats;
 
@@ -73,7 +73,7 @@ async fn consume(mut nodes: Vec<Http>, mut id: String) -> Result<(Vec<Value>, u6
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn each_row_is_there_once_and_the_consumer_has_seen_each_in_order() -> Result<()> {
-    let rows_min = if std::env::var_os("QUIRE_LONG").is_some() { 100_000 } else { 6_000 };
+    let rows_min = if cluster_tests::tier::is_soak() { 100_000 } else { 6_000 };
     let mut secure = Secure::start(Options::new(3)).await?;
     let mut admin = secure.as_admin().await?;
     admin.create("shop", "CREATE TABLE t(id INTEGER PRIMARY KEY, n)").await?;

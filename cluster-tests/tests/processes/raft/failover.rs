@@ -1,5 +1,5 @@
 //! Measures the time without writes after the leader is killed or hands over its leadership. Also
-//! checks that a healthy leader stays leader. `QUIRE_LONG=1` runs 100 changes of leader, and
+//! checks that a healthy leader stays leader. `QUIRE_TEST_SOAK=1` runs 100 changes of leader, and
 //! watches the healthy leader for an hour. `CHAOS_TIMES=30` runs 30 changes and watches for 30 s.
 //! `--nocapture` shows the measured times. The asserted limits are generous.
 
@@ -21,7 +21,7 @@ fn times(short: usize, long: usize) -> Result<usize> {
     if let Ok(times) = std::env::var("CHAOS_TIMES") {
         return Ok(times.parse()?);
     }
-    Ok(if std::env::var_os("QUIRE_LONG").is_some() { long } else { short })
+    Ok(if cluster_tests::tier::is_soak() { long } else { short })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,6 +1,6 @@
 //! Nodes are killed and paused while clients write. Acknowledged rows must be kept, and no row may
 //! appear that no client wrote. Reads must not be stale, and writes must succeed again soon.
-//! `QUIRE_LONG=1` runs more rounds.
+//! `QUIRE_TEST_SOAK=1` runs more rounds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const RECOVERY_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(5);
 
 fn rounds(short: usize) -> usize {
-    if std::env::var_os("QUIRE_LONG").is_some() { 10.max(short) } else { short }
+    if cluster_tests::tier::is_soak() { 10.max(short) } else { short }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
