@@ -147,7 +147,7 @@ fn note_down_sections(module: &Module) {
     let names: Vec<&str> = updates.map(Update::name).collect();
     if !names.is_empty() {
         eprintln!(
-            "not run: the down sections of {}; Quire 0.15 runs them, see docs/upgrades.md",
+            "not run: the down sections of {}; Quire 0.15 runs them, see docs/compatibility.md",
             names.join(", ")
         );
     }
