@@ -73,7 +73,7 @@ pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
 }
 
 async fn carry_out(member: &Member, job: Job) -> Result<()> {
-    let (database, destination, keep, recent_ms) = match job {
+    match job {
         Job::Probe { destination, witness: Some(number) } => {
             let witness = Witness::at(&Place::parse(&destination).await?, number);
             ensure!(
@@ -81,62 +81,26 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
                 "it does not see a file that the leader has just written there. An archive needs \
                  the same storage on all members, such as a bucket or a network file system"
             );
-            return Ok(());
+            Ok(())
         }
         Job::Probe { destination, witness: None } => {
             let name = format!(".quire-probe-{}-{:x}", member.id(), member.env().random.next_u64());
-            return listing::probe(&Place::parse(&destination).await?, &name).await;
+            listing::probe(&Place::parse(&destination).await?, &name).await
         }
         Job::Backup { database, destination, keep, recent_ms } => {
-            (database, destination, keep, recent_ms)
+            let _one_at_a_time = member.backup_permit.acquire().await?;
+            // The backups contain every write that was acknowledged before this moment.
+            member.check_level(Freshness::default()).await?;
+
+            let run = Run {
+                destination: Place::parse(&destination).await?,
+                schedule: schedule_name(&destination),
+                retention: Retention { keep, of_any_cluster: false },
+                recent: Duration::from_millis(recent_ms),
+                to: recipients(member).await?,
+            };
+            run.back_up_each(member, &database).await
         }
-    };
-    let _one_at_a_time = member.backup_permit.acquire().await?;
-    // The backups contain every write that was acknowledged before this moment.
-    member.check_level(Freshness::default()).await?;
-    let run = Run {
-        archive: Place::parse(&destination).await?,
-        schedule: schedule_name(&destination),
-        retention: Retention { keep, of_any_cluster: false },
-        recent: Duration::from_millis(recent_ms),
-        to: recipients(member).await?,
-    };
-    let names = match database.as_str() {
-        ALL => {
-            member.catalog().all().iter().map(|it| it.name()).filter(|it| !it.is_hidden()).collect()
-        }
-        name => vec![DatabaseName::new(name)?],
-    };
-    let (mut first, mut failed, mut made, mut not_removed) = (None, 0, 0, None);
-    for name in names {
-        // A database may be dropped while the others are copied.
-        if database == ALL && member.catalog().by_name(&name).is_none() {
-            continue;
-        }
-        match run.back_up(member, &name).await {
-            Ok(None) => {}
-            Ok(Some((header, earlier))) => {
-                made += 1;
-                not_removed = not_removed.or(run.remove_old(&header, earlier).await.err());
-            }
-            Err(error) => {
-                let is_down =
-                    error.is::<PlaceError>() && listing::databases(&run.archive).await.is_err();
-                let error = error.context(format!("database {name}"));
-                if is_down {
-                    return Err(error);
-                }
-                first.get_or_insert(error);
-                failed += 1;
-            }
-        }
-    }
-    match first {
-        Some(first) if failed == 1 => Err(first),
-        Some(first) => bail!("{failed} databases failed, first {first:#}"),
-        None if made > 0 => not_removed.map_or(Ok(()), Err),
-        None if database == ALL => bail!("no backup was made: no database has content"),
-        None => bail!("no backup was made: the database {database} is empty"),
     }
 }
 
@@ -147,7 +111,7 @@ pub(super) fn has_made_all(error: &str) -> bool {
 
 /// One run of a schedule.
 struct Run {
-    archive: Place,
+    destination: Place,
     schedule: String,
     retention: Retention,
     recent: Duration,
@@ -155,6 +119,55 @@ struct Run {
 }
 
 impl Run {
+    /// Backs up `database`, or each one for [`ALL`], and removes their old backups.
+    async fn back_up_each(&self, member: &Member, database: &str) -> Result<()> {
+        let names: Vec<DatabaseName> = if database == ALL {
+            member.catalog().all().iter().map(|it| it.name()).filter(|it| !it.is_hidden()).collect()
+        } else {
+            vec![DatabaseName::new(database)?]
+        };
+
+        let mut made = 0;
+        let mut failed = 0;
+        let mut first_error = None;
+        let mut first_retention_error = None;
+        for name in names {
+            // A database may be dropped while the others are copied.
+            if database == ALL && member.catalog().by_name(&name).is_none() {
+                continue;
+            }
+            match self.back_up(member, &name).await {
+                Ok(None) => {}
+                Ok(Some((header, earlier))) => {
+                    made += 1;
+                    if let Err(error) = self.remove_old(&header, earlier).await {
+                        first_retention_error.get_or_insert(error);
+                    }
+                }
+                // One database must not cost the others their backups. But if the whole destination
+                // is down, they would only fail one by one.
+                Err(error) => {
+                    let is_down = error.is::<PlaceError>()
+                        && listing::databases(&self.destination).await.is_err();
+                    let error = error.context(format!("database {name}"));
+                    if is_down {
+                        return Err(error);
+                    }
+                    first_error.get_or_insert(error);
+                    failed += 1;
+                }
+            }
+        }
+
+        match first_error {
+            Some(first) if failed == 1 => Err(first),
+            Some(first) => bail!("{failed} databases failed, first {first:#}"),
+            None if made > 0 => first_retention_error.map_or(Ok(()), Err),
+            None if database == ALL => bail!("no backup was made: no database has content"),
+            None => bail!("no backup was made: the database {database} is empty"),
+        }
+    }
+
     /// Makes a backup, unless a recent one is sound. Returns the header of that backup, and all
     /// other backups of the database. `None` if the database is empty.
     async fn back_up(
@@ -168,7 +181,7 @@ impl Run {
             // of it would push the useful ones out.
             return Ok(None);
         }
-        let mut earlier = listing::survey(&self.archive, name).await?;
+        let mut earlier = listing::survey(&self.destination, name).await?;
         if let Some(at) = self.find_recent(member, name, &earlier)
             && is_sound(&earlier[at].backup.file).await?
         {
@@ -183,7 +196,7 @@ impl Run {
         header.is_imported = is_imported(member, snapshot.store().id()).await;
         header.cluster_name = crate::member::naming::name(member).await?;
         let (file, bytes) = listing::add_after(
-            &self.archive,
+            &self.destination,
             &earlier,
             &mut header,
             pieces(snapshot).boxed(),
@@ -196,10 +209,11 @@ impl Run {
 
     /// Returns the position of this schedule's newest backup, if that backup is recent.
     fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[Found]) -> Option<usize> {
-        let (now, cluster) =
-            (UNIX_EPOCH + member.env().clock.unix(), cluster_name(member.network().cluster()));
+        let now = UNIX_EPOCH + member.env().clock.unix();
+        let cluster = cluster_name(member.network().cluster());
         let is_own = |header: &Header| {
-            (&header.cluster, header.schedule.as_ref()) == (&cluster, Some(&self.schedule))
+            header.cluster == cluster
+                && header.schedule.as_ref() == Some(&self.schedule)
                 && header.database == name.as_str()
         };
         all.iter().rposition(|it| {
@@ -212,7 +226,7 @@ impl Run {
         let count = self.retention.apply(newest, earlier).await?;
         if count > 0 {
             tracing::info!(
-                database = newest.database, archive = %self.archive, count,
+                database = newest.database, archive = %self.destination, count,
                 "backups that are not this schedule's stay"
             );
         }
@@ -220,12 +234,15 @@ impl Run {
     }
 }
 
+/// Returns the cluster's public encryption keys. Without any, files are not encrypted.
 pub(super) async fn recipients(member: &Member) -> Result<Recipients> {
     Recipients::parse(&archives::recipients(member).await?)
 }
 
+/// Returns the header for a backup of `snapshot`.
 pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseName) -> Header {
-    let (point, page_size) = (snapshot.point(), snapshot.store().page_size());
+    let point = snapshot.point();
+    let page_size = snapshot.store().page_size();
     let size = (u32::try_from(page_size).unwrap_or(0), point.page_count);
     let now = member.env().clock.unix();
     let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
@@ -234,9 +251,11 @@ pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseNam
     header
 }
 
+/// Returns the pages of `snapshot`, some at a time.
 pub(crate) fn pieces(snapshot: Snapshot) -> impl Stream<Item = Result<Bytes>> {
-    let (pages, page_size) = (snapshot.point().page_count, snapshot.store().page_size());
-    let (snapshot, step) = (Arc::new(snapshot), limits::PART_BYTES_MAX / page_size);
+    let pages = snapshot.point().page_count;
+    let step = limits::PART_BYTES_MAX / snapshot.store().page_size();
+    let snapshot = Arc::new(snapshot);
     futures::stream::iter((1..=pages).step_by(step)).then(move |first| {
         let count = (pages - first + 1).min(u32::try_from(step).unwrap_or(1));
         let snapshot = snapshot.clone();

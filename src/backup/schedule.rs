@@ -102,7 +102,8 @@ fn status(row: &[Value]) -> Option<ScheduleStatus> {
         Value::Integer(it) => Some(it.cast_unsigned()),
         _ => None,
     };
-    let (database, destination) = (text(0)?, text(1)?);
+    let database = text(0)?;
+    let destination = text(1)?;
     let schedule = Schedule { database, destination, every_ms: number(2)?, keep: number(3)? };
     Some(ScheduleStatus { schedule, succeeded_ms: number(4)?, member: number(5)?, error: text(6)? })
 }
@@ -129,7 +130,9 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     // The test comes first, because it makes the directory that a link or `..` may lead to.
     test_destination(member, &destination::plain(to)).await?;
     let schedules = list(member).await?;
-    let (count, here) = (schedules.len(), find_at(schedules, to).await);
+    let count = schedules.len();
+    let here = find_at(schedules, to).await;
+
     let overlaps = |other: &&Schedule| {
         let names = [database, &other.database].map(Text::as_str);
         names[0] != names[1] && names.contains(&Some(ALL))
@@ -156,7 +159,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
 pub(super) fn check_destination(to: &str) -> Result<(), Failure> {
     let is_valid = (to.starts_with('/') || to.starts_with("s3://")) && to.len() <= TEXT_MAX;
     let why = "the destination must be an absolute path, or s3://bucket/prefix";
-    is_valid.then_some(()).ok_or_else(|| Failure::Refused(why.to_owned()))
+    if is_valid { Ok(()) } else { Err(Failure::Refused(why.to_owned())) }
 }
 
 /// Fails if a member that answers cannot use the destination `to`.
@@ -186,7 +189,7 @@ async fn probe_everywhere(member: &Arc<Member>, probe: &Job) -> Result<(), Failu
                 let why = format!("node {} cannot use the destination: {why}", runner.id);
                 return Err(Failure::Refused(why));
             }
-            Err(JobError::Away(why)) => {
+            Err(JobError::Unreachable(why)) => {
                 tracing::warn!(
                     node = runner.id,
                     why,
@@ -220,8 +223,7 @@ pub(crate) async fn rename(member: &Arc<Member>, from: &str, to: &str) -> Result
 }
 
 enum JobError {
-    /// The member cannot be reached.
-    Away(String),
+    Unreachable(String),
     Failed(String),
 }
 
@@ -241,7 +243,7 @@ async fn give(
         match network.call_patiently(&runner.address, Question::Backup, body, RUN_MAX).await {
             Ok(_) => Ok(()),
             Err(CallError::Refused(refusal)) => Err(JobError::Failed(refusal.reason)),
-            Err(error) => Err(JobError::Away(error.to_string())),
+            Err(error) => Err(JobError::Unreachable(error.to_string())),
         }
     };
     let late = |_| Err(JobError::Failed("the destination does not answer".to_owned()));
@@ -321,7 +323,8 @@ struct LastRun {
 }
 
 fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> bool {
-    let (clock, every) = (&member.env().clock, Duration::from_millis(status.schedule.every_ms));
+    let clock = &member.env().clock;
+    let every = Duration::from_millis(status.schedule.every_ms);
     let has_paused = last.is_none_or(|last| {
         let pause = if last.failing_for.is_none() { every } else { every.min(RETRY_PAUSE_MAX) };
         clock.monotonic().saturating_sub(last.at) >= pause
@@ -336,8 +339,12 @@ fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> b
 async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<Duration>) -> bool {
     let Schedule { database, destination, every_ms, keep } = &status.schedule;
     let clock = &member.env().clock;
-    let (began, began_ms) = (clock.monotonic(), millis(clock.unix()));
-    let (mut made_by, mut error) = (None::<NodeId>, String::new());
+    let began = clock.monotonic();
+    let began_ms = millis(clock.unix());
+
+    // Give the job to one member after the other, until one has made the backups.
+    let mut made_by: Option<NodeId> = None;
+    let mut error = String::new();
     for runner in runners(member) {
         // Only a backup of an earlier attempt at this run counts. Its time has whole seconds.
         let since = failing_for.unwrap_or_default() + clock.monotonic().saturating_sub(began);
@@ -350,12 +357,13 @@ async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<
         };
         let why = match give(member, &runner, &job, RUN_MAX).await {
             Ok(()) => {
-                (made_by, error) = (Some(runner.id), String::new());
+                made_by = Some(runner.id);
+                error.clear();
                 break;
             }
-            Err(JobError::Away(why) | JobError::Failed(why)) => why,
+            Err(JobError::Unreachable(why) | JobError::Failed(why)) => why,
         };
-        // The last error is the leader's own, so it is never just a member that is away.
+        // The last error is the leader's own, so it is never just an unreachable member.
         error = format!("node {}: {why}", runner.id).chars().take(TEXT_MAX).collect();
         if job::has_made_all(&why) {
             made_by = Some(runner.id);
@@ -364,6 +372,7 @@ async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<
         }
         tracing::warn!(%database, %destination, error, "a scheduled backup failed on a member");
     }
+
     let (sql, result) = match made_by {
         Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id), error.into()]),
         None => {
@@ -381,7 +390,8 @@ async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<
 
 /// Returns the members in the order in which they get a run: followers by lag, then this node.
 fn runners(member: &Member) -> Vec<MemberInfo> {
-    let (mut members, lags) = (member.core().view().members, member.core().lags());
+    let mut members = member.core().view().members;
+    let lags = member.core().lags();
     let lag = |id| lags.get(&id).copied().unwrap_or(u64::MAX);
     members.sort_by_key(|it| (it.id == member.id(), lag(it.id), it.id));
     members

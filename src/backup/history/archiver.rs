@@ -1,5 +1,11 @@
-//! On the leader: writes the commits of one database to its archive. After any error it begins again
-//! from what the destination has.
+//! On the leader: writes the commits of one database to its archive.
+//!
+//! The work is three loops, one inside the other:
+//!
+//! 1. [`Archiver::run`] begins again after any error, from the files that the destination has.
+//! 2. [`Archiver::write_runs`] begins a run, and another one after each gap.
+//! 3. [`Archiver::copy_commits`] calls [`Archiver::catch_up`] once a second. That has the cursor
+//!    fill a batch from the log, and [`Archiver::append`] writes the batch as a segment.
 //!
 //! *Invariant*: the log is released only up to commits that were read back. A line that has lost
 //! files is followed by a new one, and the names of that one say that there is a gap.
@@ -10,7 +16,7 @@ use anyhow::{Context as _, Result};
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::Instant;
 
-use super::cursor::{Cursor, Pause, Stage, name_before_next_change, read_part};
+use super::cursor::{Cursor, LargeDelta, Pause, Rename, Scan, name_before_next_change, read_part};
 use super::upkeep::Upkeep;
 use crate::backup::job::recipients;
 use crate::member::{ArchiveState, Parked, archives};
@@ -29,20 +35,22 @@ const EXPIRY_EVERY: Duration = Duration::from_secs(10);
 /// The start of page 1, which ends with the schema cookie.
 type PageStart = [u8; 44];
 
+/// The task that writes one archive.
 pub(super) struct Archiver {
-    pub files: Upkeep,
+    pub upkeep: Upkeep,
 }
 
 /// A run that is being written.
-struct Open {
+struct OpenRun {
     writer: Writer,
     cursor: Cursor,
+    /// The end of the last file, and so the start of the next batch.
     position: Position,
     /// Unknown from the start of a run until it has caught up.
     page_use: Option<PageUse>,
 }
 
-impl Open {
+impl OpenRun {
     fn next_batch(&self) -> Batch {
         let mut batch = Batch::after(self.position);
         batch.page_use = self.page_use;
@@ -50,7 +58,9 @@ impl Open {
     }
 }
 
+/// Why a run has ended without an error.
 enum Ending {
+    /// The database was dropped or replaced.
     Dropped,
     /// Commits or files are missing.
     Gap,
@@ -58,16 +68,31 @@ enum Ending {
     OtherHistory,
 }
 
+/// What one call of [`Archiver::catch_up`] must bring the archive up to.
+struct Goal {
+    /// Index after the last applied entry of the log.
+    log_end: u64,
+    /// The database at that entry. `None` after a drop.
+    database: Option<(Point, DatabaseName)>,
+    /// The size of the database at that entry. It is read only if the run does not know it yet.
+    page_use: Option<PageUse>,
+}
+
+/// True when the archive at `position` has exactly the database at `point`. The version alone would
+/// not do, because another history can have the same number of commits.
 fn is_at(position: &Position, point: Point) -> bool {
-    (position.version, position.digest, position.delta)
-        == (point.version, point.digest, (point.delta.term, point.delta.sequence))
+    position.version == point.version
+        && position.digest == point.digest
+        && position.delta == (point.delta.term, point.delta.sequence)
 }
 
 impl Archiver {
+    /// Writes the archive until its database is dropped and its files have expired.
     pub(super) async fn run(self) {
-        let Upkeep { archive, state, .. } = &self.files;
+        let Upkeep { archive, state, .. } = &self.upkeep;
         let mut expired_at: Option<Instant> = None;
-        while let Err(error) = self.follow().boxed().await {
+        while let Err(error) = self.write_runs().boxed().await {
+            // Log each error once, and fail the requests that waited for this attempt.
             let error = Some(format!("{error:#}"));
             if state.borrow().error != error {
                 tracing::warn!(database = archive.database, error, "an archive fails");
@@ -77,84 +102,102 @@ impl Archiver {
                 state.failed = state.tried;
             });
 
+            // Try again after a pause, or at once for a new request.
             let pause = async {
-                // If the place is full, only this makes room. Its error would be the same one.
+                // If the destination is full, only this makes room. Its error would be the same.
                 if expired_at.is_none_or(|at| at.elapsed() >= EXPIRY_EVERY) {
-                    let _ = tokio::time::timeout(EXPIRY_EVERY, self.files.expire()).await;
+                    let _ = tokio::time::timeout(EXPIRY_EVERY, self.upkeep.expire()).await;
                     expired_at = Some(Instant::now());
                 }
                 tokio::time::sleep(EVERY).await;
             };
-            let asked = async { drop(state.subscribe().wait_for(|it| it.asked > it.failed).await) };
+            let new_request = self.upkeep.wait_until(|state| state.asked > state.failed);
             tokio::select! {
                 biased;
-                () = asked => {}
+                () = new_request => {}
                 () = pause.boxed() => {}
             }
         }
     }
 
-    async fn follow(&self) -> Result<()> {
-        let Upkeep { member, archive, state, storage, tenure } = &self.files;
+    /// Writes one run after the other. After a drop of the database, waits until its files expire.
+    async fn write_runs(&self) -> Result<()> {
+        let Upkeep { member, archive, state, storage, tenure } = &self.upkeep;
         state.send_modify(|state| state.tried = state.asked);
-        let directory = self.files.checked_directory().await?;
+        let directory = self.upkeep.checked_directory().await?;
+
+        // The link of the next run, if the last one has ended with a gap.
         let mut gap = None;
         loop {
+            // Only the files say how far the archive has got. The cluster does not store that.
             let listed = storage.list(&directory).await?;
             let end = listed.end().await?;
-            let has_ended = end.as_ref().is_some_and(|end| end.is_dropped);
-            if gap.is_none() && has_ended && member.catalog().by_id(archive.id).is_none() {
+            let ends_with_drop = end.as_ref().is_some_and(|end| end.is_dropped);
+            if gap.is_none() && ends_with_drop && member.catalog().by_id(archive.id).is_none() {
                 break;
             }
+
             let link = match gap {
                 Some(link) => link,
-                None => self.link_to(&listed, end.as_ref()).await?,
+                None => self.choose_link(&listed, end.as_ref()).await?,
             };
-            let run = Run::begin(&listed, link, self.files.now_ms(), tenure.random);
+            let run = Run::begin(&listed, link, self.upkeep.now_ms(), tenure.random);
             // A leader that was deposed during a pause would take the files of its successor for
             // another history, and begin a second line beside them.
             member.confirm_by_quorum().await?;
-            self.files.note_gaps(listed.gaps());
+            self.upkeep.note_gaps(listed.gaps());
             state.send_modify(|state| state.version = None);
 
-            let open = match end.filter(|_| matches!(link, Link::Continues(_))) {
-                Some(end) => Some(self.resume(&run, &listed, end)),
-                None => self.begin(&run).await?,
+            // Go on after the last segment if that is possible. Otherwise a backup comes first.
+            let open = match (link, end) {
+                (Link::Continues(_), Some(end)) => Some(self.resume_line(&run, &listed, end)),
+                _ => self.begin_line(&run).await?,
             };
             if matches!(link, Link::Gap(_)) {
-                self.files.note_gaps(vec![run.id]);
+                self.upkeep.note_gaps(vec![run.id]);
             }
             let Some(open) = open else { break };
-            self.files.note_start().await?;
+            self.upkeep.note_start().await?;
 
+            // The upkeep never returns. It runs beside the copying, and ends with it.
             let ending = tokio::select! {
                 biased;
-                ending = self.copy(&run, open).boxed() => ending?,
-                () = self.files.keep_up(&run).boxed() => continue,
+                ending = self.copy_commits(&run, open).boxed() => ending?,
+                () = self.upkeep.keep_up(&run).boxed() => continue,
             };
-            gap = Some(match ending {
+            gap = match ending {
                 Ending::Dropped => break,
-                Ending::Gap => Link::Gap(self.last_run(&directory, &run).await?),
+                Ending::Gap => Some(Link::Gap(self.replaced_run(&directory, &run).await?)),
                 // A gap that names no run leaves the files of the other history where they are.
-                Ending::OtherHistory => Link::Gap(0),
-            });
+                Ending::OtherHistory => Some(Link::Gap(0)),
+            };
             tracing::error!(database = archive.database, "an archive has a gap, and begins again");
         }
-        self.files.wait_for_expiry().await
+
+        self.upkeep.wait_for_expiry().await
     }
 
     /// Decides how a new run joins the files that are there.
-    async fn link_to(&self, listed: &Directory, end: Option<&End>) -> Result<Link> {
-        let Upkeep { member, archive, .. } = &self.files;
-        if let Some(end) = end.filter(|end| end.position.index > archive.since) {
+    async fn choose_link(&self, listed: &Directory, end: Option<&End>) -> Result<Link> {
+        let Upkeep { member, archive, state, .. } = &self.upkeep;
+
+        // Go on from a segment that was written since the archive was turned on. An older one does
+        // not serve, because no log was held while the archive was off.
+        if let Some(end) = end
+            && end.position.index > archive.since
+        {
             return Ok(Link::Continues(end.run));
         }
+
+        // A new line begins. If commits are missing before it, its names must say so, or an
+        // operator would take the archive as complete.
         let has_damaged_end = end.is_none() && listed.has_segments();
-        let has_lost_end = archives::has_started(member, archive, &self.files.cluster()?).await?;
-        // The first backup comes late, so the commits from the time of the failure are not in it.
+        let has_lost_end = archives::has_started(member, archive, &self.upkeep.cluster()?).await?;
+        // After an error the first backup comes late, so the times before it cannot be restored.
         let has_commits =
-            member.catalog().by_id(archive.id).is_some_and(|it| it.applied().version > 0);
-        let is_late = has_commits && self.files.state.borrow().error.is_some();
+            member.catalog().by_id(archive.id).is_some_and(|store| store.applied().version > 0);
+        let is_late = has_commits && state.borrow().error.is_some();
+
         if has_damaged_end || has_lost_end || is_late {
             Ok(Link::Gap(listed.last_run()))
         } else {
@@ -163,177 +206,109 @@ impl Archiver {
     }
 
     /// Returns the run that the line after `run` replaces. Later runs are another cluster's.
-    async fn last_run(&self, directory: &Place, run: &Run) -> Result<u64> {
-        Ok(match self.files.storage.list(directory).await?.last_run() {
-            0 => run.id,
-            last => last.min(run.id),
-        })
+    async fn replaced_run(&self, directory: &Place, run: &Run) -> Result<u64> {
+        let last_run = self.upkeep.storage.list(directory).await?.last_run();
+        let is_empty = last_run == 0;
+        Ok(if is_empty { run.id } else { last_run.min(run.id) })
     }
 
     /// Goes on after the last segment of an earlier run.
-    fn resume(&self, run: &Run, listed: &Directory, end: End) -> Open {
+    fn resume_line(&self, run: &Run, listed: &Directory, end: End) -> OpenRun {
         let End { position, database, file, .. } = end;
         let condition = Condition::of(run, listed);
-        self.files.state.send_modify(|state| {
+        self.upkeep.state.send_modify(|state| {
             state.replay = position.replay;
             state.has_backup = condition.can_restore(position.version);
-            if condition.has_lost_history(position.version, self.files.start_ms()) {
+            // New segments are of no use without the files before them. The check comes after the
+            // first `catch_up`, and ends this run if those files are really lost.
+            if condition.has_lost_history(position.version, self.upkeep.start_ms()) {
                 state.ask_for_check();
             }
         });
-        let cursor = Cursor::new(self.files.archive.id, position.index);
-        Open { writer: Writer::new(run.clone(), database, file), cursor, position, page_use: None }
+
+        OpenRun {
+            writer: Writer::new(run.clone(), database, file),
+            cursor: Cursor::new(self.upkeep.archive.id, position.index),
+            position,
+            page_use: None,
+        }
     }
 
-    async fn read_page_start(&self, snapshot: Snapshot) -> Result<(PageStart, Snapshot)> {
-        let read = move || {
-            let mut start = [0; size_of::<PageStart>()];
-            snapshot.read(1, 0, &mut start).map(|_| (start, snapshot))
-        };
-        let executor = self.files.member.env().executor;
-        Ok(executor.blocking(read).await.context("the node is stopping")??)
-    }
-
-    /// Begins a line with a backup. `None` if the database is gone.
-    async fn begin(&self, run: &Run) -> Result<Option<Open>> {
-        let Upkeep { archive, state, storage, .. } = &self.files;
+    /// Begins a line with a backup and an empty segment. Returns `None` if the database is gone.
+    async fn begin_line(&self, run: &Run) -> Result<Option<OpenRun>> {
+        let Upkeep { archive, state, storage, .. } = &self.upkeep;
         state.send_modify(|state| state.has_backup = false);
-        let turn = storage.wait_for_turn_to_back_up().await?;
-        let moment = self.files.moment().await?;
+
+        // The snapshot and the cursor are of one moment, so no commit falls between them.
+        let backup_permit = storage.wait_for_turn_to_back_up().await?;
+        let moment = self.upkeep.moment().await?;
         let cursor = Cursor::at(archive.id, &moment);
         let Some((snapshot, name)) = moment.database else { return Ok(None) };
 
-        let (start, snapshot) = self.read_page_start(snapshot).await?;
+        let (page_start, snapshot) = self.read_page_start(snapshot).await?;
         let Point { version, digest, delta, page_count, .. } = snapshot.point();
         let position = Position {
             version,
             digest,
             delta: (delta.term, delta.sequence),
             page_size: snapshot.store().page_size(),
-            cookie: start.last_chunk().copied().unwrap_or_default(),
+            cookie: page_start.last_chunk().copied().unwrap_or_default(),
             time: Time { ms: moment.time_ms, is_known: true },
             index: cursor.needs(),
             replay: 0,
         };
-        let file = self.files.back_up(run, (snapshot, name.clone()), moment.time_ms).await?;
-        drop(turn);
+        let file = self.upkeep.back_up(run, snapshot, &name, moment.time_ms).await?;
+        drop(backup_permit);
 
-        let writer = Writer::new(run.clone(), name.to_string(), file);
-        let page_use = PageUse::read(page_count, &start);
-        let mut open = Open { writer, cursor, position, page_use };
-        let batch = open.next_batch();
-        self.append(&mut open, batch).await?;
-        // Without this segment, the next leader could not go on from the backup.
+        // A backup has no index of the log. Without this segment, which has one, the next leader
+        // could not go on from the backup.
+        let mut open = OpenRun {
+            writer: Writer::new(run.clone(), name.to_string(), file),
+            cursor,
+            position,
+            page_use: PageUse::read(page_count, &page_start),
+        };
+        let empty = open.next_batch();
+        self.append(&mut open, empty).await?;
         state.send_modify(|state| state.has_backup = true);
         Ok(Some(open))
     }
 
-    /// Checks that the last file that we wrote still exists. Without it, a restore cannot reach the
-    /// next segment.
-    async fn check_last_file(&self, open: &Open) -> Result<()> {
-        let Some(file) = open.writer.missing_file().await? else { return Ok(()) };
-        self.files.checked_directory().await?;
-        tracing::warn!(database = self.files.archive.database, file, "an archive has lost a file");
-        self.files.state.send_modify(|state| {
-            state.ask_for_check();
-        });
-        Ok(())
+    /// Reads the start of page 1 on a thread that may block, and gives the snapshot back.
+    async fn read_page_start(&self, snapshot: Snapshot) -> Result<(PageStart, Snapshot)> {
+        let read = move || {
+            let mut start = [0; size_of::<PageStart>()];
+            snapshot.read(1, 0, &mut start).map(|_| (start, snapshot))
+        };
+        let executor = self.upkeep.member.env().executor;
+        Ok(executor.blocking(read).await.context("the node is stopping")??)
     }
 
-    /// Lists the files, while no merge changes them. Returns true if some are lost.
-    async fn has_lost_history(&self, run: &Run, open: &Open) -> Result<bool> {
-        let condition = Condition::of(run, &self.files.storage.list(&run.directory).await?);
-        let version = open.position.version;
-        // The time is read after the listing, so what has expired meanwhile is not missed.
-        let has_lost = condition.has_lost_history(version, self.files.start_ms());
-        if has_lost {
-            // An empty mount point has lost nothing.
-            self.files.checked_directory().await?;
-        }
-        self.files.state.send_modify(|state| state.has_backup = !has_lost);
-        Ok(has_lost)
-    }
-
-    /// Completes the end of a batch.
-    fn close(&self, cursor_needs: u64, batch: &mut Batch) {
-        let state = &self.files.state;
-        state.send_modify(|state| state.replay += batch.pages);
-        batch.end.index = cursor_needs;
-        batch.end.replay = state.borrow().replay;
-    }
-
-    fn note_written(&self, open: &mut Open, end: Position, page_use: Option<PageUse>) {
-        open.position = end;
-        open.page_use = page_use;
-        self.files.state.send_modify(|state| state.needs = state.needs.max(end.index));
-    }
-
-    async fn append(&self, open: &mut Open, batch: Batch) -> Result<()> {
-        self.append_before(open, open.cursor.needs(), batch).await
-    }
-
-    async fn append_before(&self, open: &mut Open, index: u64, mut batch: Batch) -> Result<()> {
-        self.close(index, &mut batch);
-        let to = recipients(&self.files.member).await?;
-        self.check_last_file(open).await?;
-
-        let (end, page_use) = (batch.end, batch.page_use);
-        open.writer.append(batch, &to).await?;
-        self.note_written(open, end, page_use);
-
-        open.writer.merge_nothing_before(self.files.start_ms());
-        if let Err(error) = open.writer.merge(&to).await {
-            let database = &self.files.archive.database;
-            tracing::warn!(database, %error, "cannot merge an archive's files");
-        }
-        Ok(())
-    }
-
-    async fn append_large(
-        &self,
-        open: &mut Open,
-        before: Batch,
-        stage: Stage,
-        time: Option<u64>,
-    ) -> Result<()> {
-        let (member, first) = (self.files.member.clone(), stage.parts[0]);
-        if !before.is_empty() {
-            self.append_before(open, first, before).await?;
-        }
-        let mut batch = open.next_batch();
-        batch.note(&stage.header, &read_part(member.clone(), first).await?, time);
-        self.close(open.cursor.needs(), &mut batch);
-        let to = recipients(&member).await?;
-        self.check_last_file(open).await?;
-
-        let count = stage.parts.len();
-        let parts =
-            futures::stream::iter(stage.parts).then(move |index| read_part(member.clone(), index));
-        open.writer.append_parts(&batch, (count, parts.boxed()), &to).await?;
-        self.note_written(open, batch.end, batch.page_use);
-        Ok(())
-    }
-
-    /// Writes the new commits once a second, and when it is asked to.
-    async fn copy(&self, run: &Run, mut open: Open) -> Result<Ending> {
-        let Upkeep { member, state, .. } = &self.files;
+    /// Writes the new commits once a second, and when it is asked to, until the run must end.
+    async fn copy_commits(&self, run: &Run, mut open: OpenRun) -> Result<Ending> {
+        let Upkeep { member, state, .. } = &self.upkeep;
         let mut changes = state.subscribe();
         loop {
             let began = member.env().clock.monotonic();
-            let next = Instant::now() + EVERY;
+            let next_round = Instant::now() + EVERY;
             let version_before = open.position.version;
+
+            // This round answers only the requests so far. A later one may want a later commit.
             let asked = state.borrow().asked;
             state.send_modify(|state| state.tried = asked);
-
-            let marks = asked > state.borrow().answered;
-            if let Some(ending) = self.catch_up(&mut open, marks).await? {
+            let is_segment_wanted = asked > state.borrow().answered;
+            if let Some(ending) = self.catch_up(&mut open, is_segment_wanted).await? {
                 return Ok(ending);
             }
+
             let checks_asked = state.borrow().checks_asked;
-            let checks = checks_asked > state.borrow().checks_done;
-            if checks && self.has_lost_history(run, &open).await? {
+            let is_check_wanted = checks_asked > state.borrow().checks_done;
+            if is_check_wanted && self.has_lost_history(run, &open).await? {
                 return Ok(Ending::Gap);
             }
+
+            // The archive has every commit that the cursor has passed. Release that part of the
+            // log, and answer the requests.
             state.send_modify(|state| {
                 state.needs = open.cursor.needs();
                 state.version = Some(open.position.version);
@@ -343,138 +318,317 @@ impl Archiver {
                 state.error = None;
             });
 
-            let is_asked = changes.wait_for(ArchiveState::has_requests).map(drop);
-            let is_asked = tokio::time::timeout_at(next, is_asked).await.is_ok();
-            if !is_asked && open.position.version == version_before {
+            let new_request = changes.wait_for(ArchiveState::has_requests).map(drop);
+            let is_asked = tokio::time::timeout_at(next_round, new_request).await.is_ok();
+            let was_idle = open.position.version == version_before;
+            if was_idle && !is_asked {
                 self.park(&mut open).await;
             }
         }
     }
 
-    /// Waits until the database changes, or a request comes. One task watches all idle databases,
-    /// and releases the log for them.
-    async fn park(&self, open: &mut Open) {
-        let Upkeep { archive, state, .. } = &self.files;
-        let database = open.writer.database().to_owned();
-        let version = open.position.version;
-        let parked = Parked { database, version, quiet_until: None, has_changed: false };
+    /// Lists the files, and returns true if a restore would miss some. No merge can change them
+    /// meanwhile, because this task makes the merges.
+    async fn has_lost_history(&self, run: &Run, open: &OpenRun) -> Result<bool> {
+        let condition = Condition::of(run, &self.upkeep.storage.list(&run.directory).await?);
+        // The time is read after the listing, so what has expired meanwhile is not missed.
+        let has_lost = condition.has_lost_history(open.position.version, self.upkeep.start_ms());
+        if has_lost {
+            // An empty mount point has lost nothing. That is an error to wait out, and no gap.
+            self.upkeep.checked_directory().await?;
+        }
+
+        self.upkeep.state.send_modify(|state| state.has_backup = !has_lost);
+        Ok(has_lost)
+    }
+
+    /// Waits until the database changes, or a request comes. Meanwhile the task of `watch` looks at
+    /// all idle databases, and releases the log for them.
+    async fn park(&self, open: &mut OpenRun) {
+        let Upkeep { archive, state, .. } = &self.upkeep;
+        let parked = Parked {
+            database: open.writer.database().to_owned(),
+            version: open.position.version,
+            quiet_until: None,
+            has_changed: false,
+        };
         state.send_modify(|state| state.parked = Some(parked));
 
         let is_woken = |state: &ArchiveState| {
-            state.has_requests() || state.parked.as_ref().is_none_or(|it| it.has_changed)
+            state.has_requests() || state.parked.as_ref().is_none_or(|parked| parked.has_changed)
         };
-        drop(state.subscribe().wait_for(is_woken).await);
+        self.upkeep.wait_until(is_woken).await;
 
+        // Skip the log that was released meanwhile. It has nothing for us, and may be purged.
         let mut quiet_until = None;
-        state.send_modify(|state| quiet_until = state.parked.take().and_then(|it| it.quiet_until));
-        if let Some(end) = quiet_until.filter(|end| end.index > open.cursor.needs()) {
-            open.cursor = Cursor::after(archive.id, end);
+        state.send_modify(|state| {
+            quiet_until = state.parked.take().and_then(|parked| parked.quiet_until);
+        });
+        if let Some(quiet_until) = quiet_until
+            && quiet_until.index > open.cursor.needs()
+        {
+            open.cursor = Cursor::after(archive.id, quiet_until);
         }
     }
 
-    /// Writes all applied commits. With `marks`, the archive also learns that there are no others.
-    async fn catch_up(&self, open: &mut Open, marks: bool) -> Result<Option<Ending>> {
-        let Upkeep { member, archive, state, .. } = &self.files;
-        let asked_ms = self.files.now_ms();
-        if marks {
-            member.confirm_by_quorum().await?;
-        }
-        let mut moment = self.files.moment().await?;
-        let mut database = None;
-        let mut page_use = None;
-        if let Some((snapshot, name)) = moment.database.take() {
-            let point = snapshot.point();
-            if open.page_use.is_none() {
-                page_use =
-                    PageUse::read(point.page_count, &self.read_page_start(snapshot).await?.0);
-            }
-            // Only the log has the time of a rename. During a failure, one may have been undone.
-            let may_be_renamed =
-                name.as_str() != open.writer.database() || state.borrow().error.is_some();
-            if is_at(&open.position, point) && moment.staged_from.is_none() && !may_be_renamed {
-                open.cursor = Cursor::at(archive.id, &moment);
-            }
-            database = Some((point, name));
+    /// Writes all applied commits. Returns the reason if the run cannot go on.
+    ///
+    /// If a segment is wanted, one is written even without commits. It tells a restore that the
+    /// database had no further commit until now.
+    async fn catch_up(
+        &self,
+        open: &mut OpenRun,
+        is_segment_wanted: bool,
+    ) -> Result<Option<Ending>> {
+        // Only a leader that is confirmed after this time knows all commits up to this time.
+        let began_ms = self.upkeep.now_ms();
+        if is_segment_wanted {
+            self.upkeep.member.confirm_by_quorum().await?;
         }
 
-        let (mut batch, dropped_ms) = loop {
-            let mut batch = open.next_batch();
-            let range = (state.borrow().needs, moment.end);
-            match open.cursor.read(member, &mut batch, range, database.is_none()).await? {
-                Pause::Full => self.append(open, batch).await?,
-                Pause::Large(stage, time) => self.append_large(open, batch, stage, time).await?,
-                Pause::Renamed { from, name, time_ms } => {
-                    // The log also has the renames that were refused.
-                    let later = open.cursor.position()..moment.end;
-                    let next = name_before_next_change(member, archive.id, later).await?;
-                    let after = next.as_ref().or(database.as_ref().map(|(_, name)| name));
-                    if after == Some(&name) && from.as_str() == open.writer.database() {
-                        batch.pass_time(time_ms);
-                        self.append(open, batch).await?;
-                        self.rename(open, &name).await?;
-                    } else if !batch.is_empty() {
-                        self.append(open, batch).await?;
-                    }
-                }
-                Pause::End => break (batch, None),
-                Pause::Dropped(time) => break (batch, time),
-            }
-        };
-        let Some((point, name)) = database else {
+        let goal = self.find_goal(open).await?;
+        let (mut batch, dropped_ms) = self.read_log(open, &goal).await?;
+        let Some((point, name)) = goal.database else {
             self.append_last(open, batch, dropped_ms).await?;
             return Ok(Some(Ending::Dropped));
         };
 
-        let is_whole = is_at(&batch.end, point);
+        // Write the last batch. An archive that lacks commits must not say that it is complete
+        // until now: a restore to that time would return old data.
+        let is_complete = is_at(&batch.end, point);
         let is_renamed = name.as_str() != open.writer.database();
-        let marks = is_whole && (marks || is_renamed);
-        if marks {
-            batch.pass_time(asked_ms);
+        let records_time = is_complete && (is_segment_wanted || is_renamed);
+        if records_time {
+            batch.pass_time(began_ms);
         }
-        if marks || !batch.is_empty() {
+        if records_time || !batch.is_empty() {
             self.append(open, batch).await?;
         }
-        if !is_whole {
-            let has_skipped = open.cursor.has_skipped;
-            return Ok(Some(if has_skipped { Ending::Gap } else { Ending::OtherHistory }));
+
+        // The log has not led to the database, so only a new backup can.
+        if !is_complete {
+            let ending = if open.cursor.has_skipped { Ending::Gap } else { Ending::OtherHistory };
+            return Ok(Some(ending));
         }
 
-        open.cursor.note_whole();
-        open.page_use = open.page_use.or(page_use);
+        open.cursor.note_complete();
+        open.page_use = open.page_use.or(goal.page_use);
         if is_renamed {
-            // The log had no time for this rename.
+            // The log had no time for this rename, so the new name holds from now on.
             self.rename(open, &name).await?;
         }
         Ok(None)
     }
 
+    /// Looks at the database as it is now. If the archive has all of that already, this moves the
+    /// cursor to the end of the log, so that the commits of other databases need not be read.
+    async fn find_goal(&self, open: &mut OpenRun) -> Result<Goal> {
+        let Upkeep { archive, state, .. } = &self.upkeep;
+        let mut moment = self.upkeep.moment().await?;
+        let Some((snapshot, name)) = moment.database.take() else {
+            return Ok(Goal { log_end: moment.end, database: None, page_use: None });
+        };
+
+        let point = snapshot.point();
+        let mut page_use = None;
+        if open.page_use.is_none() {
+            let (page_start, _) = self.read_page_start(snapshot).await?;
+            page_use = PageUse::read(point.page_count, &page_start);
+        }
+
+        // Only the log has the time of a rename. During a failure, one may have been undone.
+        let may_be_renamed =
+            name.as_str() != open.writer.database() || state.borrow().error.is_some();
+        let has_large_delta = moment.staged_from.is_some();
+        if is_at(&open.position, point) && !has_large_delta && !may_be_renamed {
+            open.cursor = Cursor::at(archive.id, &moment);
+        }
+
+        Ok(Goal { log_end: moment.end, database: Some((point, name)), page_use })
+    }
+
+    /// Reads the log up to the goal, and writes each batch but the last one. Returns the last
+    /// batch, and the time of the database's drop if the log has one.
+    async fn read_log(&self, open: &mut OpenRun, goal: &Goal) -> Result<(Batch, Option<u64>)> {
+        let Upkeep { member, state, .. } = &self.upkeep;
+        loop {
+            let mut batch = open.next_batch();
+            let archive_needs = state.borrow().needs;
+            let scan =
+                Scan { end: goal.log_end, archive_needs, is_dropped: goal.database.is_none() };
+
+            match open.cursor.read(member, &mut batch, scan).await? {
+                Pause::Full => self.append(open, batch).await?,
+                Pause::Large { delta, time_ms } => {
+                    self.append_large(open, batch, delta, time_ms).await?;
+                }
+                Pause::Renamed(rename) => self.follow_rename(open, batch, rename, goal).await?,
+                Pause::End => return Ok((batch, None)),
+                Pause::Dropped { time_ms } => return Ok((batch, time_ms)),
+            }
+        }
+    }
+
+    /// Writes the commits before a rename, and then takes the new name if the rename has succeeded.
+    async fn follow_rename(
+        &self,
+        open: &mut OpenRun,
+        mut before: Batch,
+        rename: Rename,
+        goal: &Goal,
+    ) -> Result<()> {
+        let Upkeep { member, archive, .. } = &self.upkeep;
+
+        // The log also has the renames that were refused. So look which name the database had
+        // afterwards: at its next change, or else now.
+        let later = open.cursor.next_index()..goal.log_end;
+        let name_at_next_change = name_before_next_change(member, archive.id, later).await?;
+        let name_now = goal.database.as_ref().map(|(_, name)| name);
+        let name_after = name_at_next_change.as_ref().or(name_now);
+        let has_succeeded =
+            name_after == Some(&rename.to) && rename.from.as_str() == open.writer.database();
+
+        if has_succeeded {
+            before.pass_time(rename.time_ms);
+            self.append(open, before).await?;
+            self.rename(open, &rename.to).await?;
+        } else if !before.is_empty() {
+            self.append(open, before).await?;
+        }
+        Ok(())
+    }
+
     /// Writes the first segment with a new name, which holds from the end of the last one.
-    async fn rename(&self, open: &mut Open, name: &DatabaseName) -> Result<()> {
+    async fn rename(&self, open: &mut OpenRun, name: &DatabaseName) -> Result<()> {
         open.writer.rename(name.to_string());
+        let mut empty = open.next_batch();
+        empty.pass_time(open.position.time.ms + 1);
+        self.append(open, empty).await
+    }
+
+    /// Writes a batch that has every commit that the cursor has passed.
+    async fn append(&self, open: &mut OpenRun, batch: Batch) -> Result<()> {
+        let resume_index = open.cursor.needs();
+        self.write_segment(open, batch, resume_index).await
+    }
+
+    /// Writes a batch as a segment, releases the log before `resume_index`, and merges small
+    /// segments. A later leader that goes on after this segment reads the log from that index.
+    async fn write_segment(
+        &self,
+        open: &mut OpenRun,
+        mut batch: Batch,
+        resume_index: u64,
+    ) -> Result<()> {
+        debug_assert_eq!(batch.begin, open.position, "a segment begins where the last file ends");
+        self.finish_batch(&mut batch, resume_index);
+        let keys = recipients(&self.upkeep.member).await?;
+        self.check_last_file(open).await?;
+
+        // The writer returns only after it has read the file back.
+        let end = batch.end;
+        let page_use = batch.page_use;
+        open.writer.append(batch, &keys).await?;
+        self.release_log(open, end, page_use);
+
+        // The commits are safe. A merge that fails only leaves more files.
+        open.writer.merge_nothing_before(self.upkeep.start_ms());
+        if let Err(error) = open.writer.merge(&keys).await {
+            let database = &self.upkeep.archive.database;
+            tracing::warn!(database, %error, "cannot merge an archive's files");
+        }
+        Ok(())
+    }
+
+    /// Writes the commits before a large delta, and then the delta as a segment of its own. Its
+    /// parts are read from the log again one by one, so that it is never in memory as a whole.
+    async fn append_large(
+        &self,
+        open: &mut OpenRun,
+        before: Batch,
+        delta: LargeDelta,
+        time_ms: Option<u64>,
+    ) -> Result<()> {
+        let member = self.upkeep.member.clone();
+        let first_part = delta.parts[0];
+
+        // The cursor is past the large delta already. Its parts must stay in the log until they
+        // are written too.
+        if !before.is_empty() {
+            self.write_segment(open, before, first_part).await?;
+        }
+
         let mut batch = open.next_batch();
-        batch.pass_time(open.position.time.ms + 1);
-        self.append(open, batch).await
+        debug_assert!(batch.is_followed_by(&delta.header), "the cursor has checked the fence");
+        batch.note(&delta.header, &read_part(member.clone(), first_part).await?, time_ms);
+        self.finish_batch(&mut batch, open.cursor.needs());
+        let keys = recipients(&member).await?;
+        self.check_last_file(open).await?;
+
+        let count = delta.parts.len();
+        let parts =
+            futures::stream::iter(delta.parts).then(move |index| read_part(member.clone(), index));
+        open.writer.append_parts(&batch, (count, parts.boxed()), &keys).await?;
+        self.release_log(open, batch.end, batch.page_use);
+        Ok(())
     }
 
     /// Ends the line of a database that was dropped or replaced at `dropped_ms`.
     async fn append_last(
         &self,
-        open: &mut Open,
+        open: &mut OpenRun,
         mut batch: Batch,
         dropped_ms: Option<u64>,
     ) -> Result<()> {
-        let Upkeep { member, archive, state, .. } = &self.files;
+        let Upkeep { member, archive, state, .. } = &self.upkeep;
         if open.cursor.has_skipped {
+            // No database is left to compare with, so the skipped entries may have had commits.
+            // The segment must not say that it is complete until the drop.
             let database = &archive.database;
             tracing::error!(database, "an archive may lack the last commits before a drop");
-            state.send_modify(|state| state.add_gaps([self.files.now_ms()]));
-        } else if let Some(ms) = dropped_ms {
-            batch.pass_time(ms);
+            state.send_modify(|state| state.add_gaps([self.upkeep.now_ms()]));
+        } else if let Some(dropped_ms) = dropped_ms {
+            batch.pass_time(dropped_ms);
         }
-        if let Some(name) = &open.cursor.renamed {
+        if let Some(name) = &open.cursor.last_name {
             open.writer.rename(name.to_string());
         }
-        self.files.checked_directory().await?;
-        open.writer.append_last(&batch, &recipients(member).await?).await.map(drop)
+
+        // The log is released after this file, so the file must not go to an empty mount point.
+        self.upkeep.checked_directory().await?;
+        let keys = recipients(member).await?;
+        open.writer.append_last(&batch, &keys).await?;
+        Ok(())
+    }
+
+    /// Adds to the end of a batch what a later leader needs to go on from there.
+    fn finish_batch(&self, batch: &mut Batch, resume_index: u64) {
+        let state = &self.upkeep.state;
+        state.send_modify(|state| state.replay += batch.pages);
+        batch.end.index = resume_index;
+        batch.end.replay = state.borrow().replay;
+    }
+
+    /// Checks that the last file that we wrote still exists. Without it, a restore cannot reach the
+    /// next segment.
+    async fn check_last_file(&self, open: &OpenRun) -> Result<()> {
+        let Some(file) = open.writer.missing_file().await? else { return Ok(()) };
+
+        // If the storage is not mounted, this fails, and the commits stay in the log.
+        self.upkeep.checked_directory().await?;
+
+        // The check after this round decides whether a new line must begin.
+        tracing::warn!(database = self.upkeep.archive.database, file, "an archive has lost a file");
+        self.upkeep.state.send_modify(|state| {
+            state.ask_for_check();
+        });
+        Ok(())
+    }
+
+    /// Moves the run to the `end` of a segment that was read back, and releases the log before it.
+    fn release_log(&self, open: &mut OpenRun, end: Position, page_use: Option<PageUse>) {
+        open.position = end;
+        open.page_use = page_use;
+        self.upkeep.state.send_modify(|state| state.needs = state.needs.max(end.index));
     }
 }

@@ -1,5 +1,9 @@
 //! Finds the commits of one database in the log, with their times.
 //!
+//! A commit is a delta. A small delta shares an entry with others, and a large one comes in parts,
+//! one to an entry. A delta has no time of its own: it gets that of the last *stamp*, an entry in
+//! which the leader notes its clock.
+//!
 //! *Invariant*: it takes the deltas that the state machine has applied, by the same rules. The log
 //! also has refused deltas, and parts that never became a commit.
 
@@ -37,45 +41,64 @@ pub(super) struct Moment {
 }
 
 impl Moment {
+    /// Takes a snapshot of the database `id`, together with the place of that snapshot in the log.
     pub(super) async fn now(member: &Arc<Member>, id: DatabaseId) -> Result<Moment> {
-        let of = member.clone();
+        let executor = member.env().executor;
+        let member = member.clone();
         let look = move || {
-            // Nothing is applied meanwhile.
-            let applied = of.catalog().applied();
+            // This guard stops the state machine, so all that follows is of the same entry.
+            let applied = member.catalog().applied();
             let (end, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
-            let store = of.catalog().by_id(id);
-            let before = store.as_ref().and_then(|store| store.stage()?.1.last);
-            let database =
-                store.map(|it| it.snapshot_applied().map(|snapshot| (snapshot, it.name())));
-            let (time_ms, staged_from) =
-                (millis(of.env().clock.unix()), before.map(|it| it.index + 1));
-            Ok(Moment { end, term, time_ms, database: database.transpose()?, staged_from })
+
+            let store = member.catalog().by_id(id);
+            let before_first_part = store.as_ref().and_then(|store| store.stage()?.1.last);
+            let database = match store {
+                Some(store) => Some((store.snapshot_applied()?, store.name())),
+                None => None,
+            };
+
+            Ok(Moment {
+                end,
+                term,
+                time_ms: millis(member.env().clock.unix()),
+                database,
+                staged_from: before_first_part.map(|entry| entry.index + 1),
+            })
         };
-        member.env().executor.blocking(look).await.context("the node is stopping")?
+        executor.blocking(look).await.context("the node is stopping")?
     }
+}
+
+/// Returns the first index that this member's log has not purged.
+fn first_index(member: &Member) -> u64 {
+    member.log().state().purged.map_or(0, |purged| purged.index + 1)
 }
 
 /// Reads applied entries from the start of `wanted`, here or at another member. Returns none only
 /// if no member that answers has them.
 async fn read_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>> {
-    let is_purged = || member.log().state().purged.is_some_and(|it| it.index >= wanted.start);
-    if !is_purged() {
-        let (log, Range { start, end }) = (member.log().clone(), wanted);
-        let read = move || log.read(start, end, limits::LOG_READ_BYTES_MAX);
-        let entries =
-            member.env().executor.blocking(read).await.context("the node is stopping")??;
-        if entries.first().is_none_or(|first| first.id.index != start) {
-            bail!("the log has lost its entry {start} meanwhile");
-        }
-        return Ok(entries);
+    if wanted.start < first_index(member) {
+        return fetch_entries(member, wanted).await;
     }
+
+    let log = member.log().clone();
+    let Range { start, end } = wanted;
+    let read = move || log.read(start, end, limits::LOG_READ_BYTES_MAX);
+    let entries = member.env().executor.blocking(read).await.context("the node is stopping")??;
+
+    // A purge came first. That is an error and no gap, because another member may have the entry.
+    if entries.first().is_none_or(|first| first.id.index != start) {
+        bail!("the log has lost its entry {start} meanwhile");
+    }
+    Ok(entries)
+}
+
+/// Asks the other members in turn for entries that this member has purged.
+async fn fetch_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>> {
     for other in member.core().view().members.into_iter().filter(|it| it.id != member.id()) {
         let body = encode_entries_wanted(&wanted);
-        match member
-            .network()
-            .call(other.id, &other.address, Question::Entries, body, ANSWER_MAX)
-            .await
-        {
+        let network = member.network();
+        match network.call(other.id, &other.address, Question::Entries, body, ANSWER_MAX).await {
             Ok(answer) => {
                 let entries = decode_entries(answer)?;
                 if entries.first().is_some_and(|first| first.id.index == wanted.start) {
@@ -84,7 +107,7 @@ async fn read_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>>
             }
             Err(CallError::Refused(_) | CallError::Unreachable(_)) => {}
             Err(error) => {
-                tracing::warn!(node = other.id, %error, "cannot get entries for an archive")
+                tracing::warn!(node = other.id, %error, "cannot get entries for an archive");
             }
         }
     }
@@ -94,13 +117,15 @@ async fn read_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>>
 /// Reads a part of a large delta again.
 pub(super) async fn read_part(member: Arc<Member>, index: u64) -> Result<Bytes> {
     let entries = read_entries(&member, index..index + 1).await?;
-    match entries.first().map(|entry| (decode(&entry.payload), &entry.payload)) {
-        Some((Ok(Decoded::Part(part)), payload)) => Ok(payload.slice_ref(part.bytes)),
-        _ => bail!("the log has lost its entry {index} meanwhile"),
+    if let Some(entry) = entries.first()
+        && let Ok(Decoded::Part(part)) = decode(&entry.payload)
+    {
+        return Ok(entry.payload.slice_ref(part.bytes));
     }
+    bail!("the log has lost its entry {index} meanwhile")
 }
 
-/// Returns the name that the first rename or drop of the database in `range` has found.
+/// Returns the name that the database had at its first rename, drop or replacement in `range`.
 pub(super) async fn name_before_next_change(
     member: &Member,
     database: DatabaseId,
@@ -112,11 +137,10 @@ pub(super) async fn name_before_next_change(
         range.start = last.id.index + 1;
 
         for entry in entries.iter().filter(|it| it.kind == EntryKind::Command) {
-            match decode(&entry.payload)? {
-                Decoded::Change(
-                    Change::Rename { id, from: name, .. } | Change::Drop { id, name },
-                ) if id == database => return Ok(Some(name)),
-                Decoded::Change(Change::Rename { replaces: Some(id), name, .. })
+            let Decoded::Change(change) = decode(&entry.payload)? else { continue };
+            match change {
+                Change::Rename { id, from, .. } if id == database => return Ok(Some(from)),
+                Change::Drop { id, name } | Change::Rename { replaces: Some(id), name, .. }
                     if id == database =>
                 {
                     return Ok(Some(name));
@@ -128,29 +152,46 @@ pub(super) async fn name_before_next_change(
     Ok(None)
 }
 
-/// A large delta.
-pub(super) struct Stage {
+/// A delta that comes in parts. Their bytes stay in the log until they are written.
+pub(super) struct LargeDelta {
     pub header: DeltaHeader,
-    /// Indexes of its parts so far.
+    /// Indexes of its parts so far. There is at least one.
     pub parts: Vec<u64>,
 }
 
-/// Why [`Cursor::read`] has returned.
-pub(super) enum Pause {
-    End,
-    Full,
-    /// A large delta follows the batch, with this time.
-    Large(Stage, Option<u64>),
-    /// A rename follows the batch. It may have been refused.
-    Renamed {
-        from: DatabaseName,
-        name: DatabaseName,
-        time_ms: u64,
-    },
-    /// The database was dropped or replaced, at this time.
-    Dropped(Option<u64>),
+/// A rename in the log. It may have been refused.
+pub(super) struct Rename {
+    pub from: DatabaseName,
+    pub to: DatabaseName,
+    pub time_ms: u64,
 }
 
+/// What [`Cursor::read`] must know of the archive and its database.
+#[derive(Clone, Copy)]
+pub(super) struct Scan {
+    /// Index before which the reading ends.
+    pub end: u64,
+    /// No commit that the archive lacks is before this index.
+    pub archive_needs: u64,
+    /// True when the database no longer exists at `end`.
+    pub is_dropped: bool,
+}
+
+/// Why [`Cursor::read`] has returned. A time is `None` if the entry had no stamp.
+pub(super) enum Pause {
+    /// The cursor has reached [`Scan::end`].
+    End,
+    /// The batch is large enough for a segment.
+    Full,
+    /// A large delta follows the batch.
+    Large { delta: LargeDelta, time_ms: Option<u64> },
+    /// A rename follows the batch.
+    Renamed(Rename),
+    /// The database was dropped or replaced after the batch.
+    Dropped { time_ms: Option<u64> },
+}
+
+/// The time of the entries after `index` in one term.
 #[derive(Clone, Copy)]
 struct Stamp {
     term: u64,
@@ -158,158 +199,223 @@ struct Stamp {
     ms: u64,
 }
 
+/// Reads the log forwards for one database.
 pub(super) struct Cursor {
-    id: DatabaseId,
+    database: DatabaseId,
+    /// Index of the next entry to look at.
     next: u64,
+    /// Entries from `next` on that are in memory already.
     unread: VecDeque<Entry>,
     stamp: Option<Stamp>,
-    stage: Option<Stage>,
+    /// A large delta that lacks its last part.
+    staged: Option<LargeDelta>,
     /// The name from the last rename. A drop under another name was refused.
-    pub renamed: Option<DatabaseName>,
-    /// True after it has passed entries that no member has.
+    pub last_name: Option<DatabaseName>,
+    /// True after it has skipped entries that no member has.
     pub has_skipped: bool,
-    /// True when those may have had commits of this database.
-    has_lost: bool,
+    /// True when the skipped entries may have had commits of this database.
+    may_lack_commits: bool,
 }
 
 impl Cursor {
-    pub(super) fn new(id: DatabaseId, next: u64) -> Cursor {
+    /// Returns a cursor at the index `next`. It knows no time until it meets a stamp.
+    pub(super) fn new(database: DatabaseId, next: u64) -> Cursor {
         Cursor {
-            id,
+            database,
             next,
             unread: VecDeque::new(),
             stamp: None,
-            stage: None,
-            renamed: None,
+            staged: None,
+            last_name: None,
             has_skipped: false,
-            has_lost: false,
+            may_lack_commits: false,
         }
     }
 
-    /// Notes that the archive has all commits so far, whatever was skipped.
-    pub(super) fn note_whole(&mut self) {
-        self.has_skipped = false;
-        self.has_lost = false;
-    }
-
-    /// A delta that has no stamp after `moment` was proposed no later than a stamp of that moment
-    /// can say.
-    pub(super) fn at(id: DatabaseId, moment: &Moment) -> Cursor {
+    /// Returns a cursor for the commits after `moment`. If a large delta is on its way, the cursor
+    /// begins at its first part.
+    pub(super) fn at(database: DatabaseId, moment: &Moment) -> Cursor {
         let index = moment.staged_from.unwrap_or(moment.end);
-        Cursor::after(id, AppliedEnd { index, term: moment.term, time_ms: moment.time_ms })
+        Cursor::after(database, AppliedEnd { index, term: moment.term, time_ms: moment.time_ms })
     }
 
     /// Like [`Cursor::at`], for a database without a large delta on its way.
-    pub(super) fn after(id: DatabaseId, end: AppliedEnd) -> Cursor {
-        let ms = end.time_ms + STAMP_LEAD_MAX_MS;
-        let stamp = Some(Stamp { term: end.term, index: end.index, ms });
-        Cursor { stamp, ..Cursor::new(id, end.index) }
+    pub(super) fn after(database: DatabaseId, end: AppliedEnd) -> Cursor {
+        // The stamp of the next deltas may stand before `end`, where the cursor does not see it.
+        // So assume the latest time that such a stamp can have.
+        let stamp = Stamp { term: end.term, index: end.index, ms: end.time_ms + STAMP_LEAD_MAX_MS };
+        Cursor { stamp: Some(stamp), ..Cursor::new(database, end.index) }
     }
 
-    /// Returns the index of the next entry to read.
-    pub(super) fn position(&self) -> u64 {
+    /// Notes that the archive has all commits so far, whatever was skipped.
+    pub(super) fn note_complete(&mut self) {
+        self.has_skipped = false;
+        self.may_lack_commits = false;
+    }
+
+    /// Returns the index of the next entry to look at.
+    pub(super) fn next_index(&self) -> u64 {
         self.next
     }
 
-    /// Returns the index at which another cursor would have to begin.
+    /// Returns the index at which another cursor would have to begin, to go on from here. It would
+    /// need the last stamp again, and all parts of an unfinished large delta.
     pub(super) fn needs(&self) -> u64 {
-        let first_part = self.stage.as_ref().and_then(|stage| stage.parts.first().copied());
-        self.stamp.map(|it| it.index).into_iter().chain(first_part).fold(self.next, u64::min)
+        let mut index = self.next;
+        if let Some(stamp) = self.stamp {
+            index = index.min(stamp.index);
+        }
+        if let Some(first_part) = self.staged.as_ref().and_then(|delta| delta.parts.first()) {
+            index = index.min(*first_part);
+        }
+        index
     }
 
-    /// Adds the commits before the index `end` to `batch`. No commit that the archive lacks is
-    /// before `needs`, so that is the next place to try if the entries are gone.
+    /// Adds commits to `batch`, until the caller must write it.
     pub(super) async fn read(
         &mut self,
         member: &Member,
         batch: &mut Batch,
-        (needs, end): (u64, u64),
-        is_gone: bool,
+        scan: Scan,
     ) -> Result<Pause> {
-        while self.next < end {
+        while self.next < scan.end {
             if batch.is_full() {
                 return Ok(Pause::Full);
             }
+
             let Some(entry) = self.unread.pop_front() else {
-                self.unread = read_entries(member, self.next..end).await?.into();
+                self.unread = read_entries(member, self.next..scan.end).await?.into();
                 if self.unread.is_empty() {
-                    let first = member.log().state().purged.map_or(0, |it| it.index + 1);
-                    let next = if self.next < needs { needs.min(first) } else { first };
-                    let has_lost = self.has_lost || next > needs;
-                    *self = Cursor { has_skipped: true, has_lost, ..Cursor::new(self.id, next) };
+                    self.skip_purged(first_index(member), scan.archive_needs);
                 }
                 continue;
             };
+
             self.next = entry.id.index + 1;
-            if let Some(pause) = self.pass(&entry, batch, is_gone)? {
+            if let Some(pause) = self.take_entry(&entry, batch, scan)? {
                 return Ok(pause);
             }
         }
         Ok(Pause::End)
     }
 
-    fn pass(&mut self, entry: &Entry, batch: &mut Batch, is_gone: bool) -> Result<Option<Pause>> {
-        let (term, index) = (entry.id.term, entry.id.index);
-        self.stage.take_if(|stage| stage.header.id.term < term);
-        self.stamp.take_if(|stamp| stamp.term != term);
+    /// Moves past entries that no member has. This member's log begins at `first_index`.
+    ///
+    /// If a commit is skipped, the fence refuses all later ones. So the archive gets no wrong
+    /// commit, and the archiver sees that it has not reached the database.
+    fn skip_purged(&mut self, first_index: u64, archive_needs: u64) {
+        // Skipping to `archive_needs` loses nothing, and another member may have that entry.
+        let next =
+            if self.next < archive_needs { archive_needs.min(first_index) } else { first_index };
+        let may_lack_commits = self.may_lack_commits || next > archive_needs;
+        *self = Cursor { has_skipped: true, may_lack_commits, ..Cursor::new(self.database, next) };
+    }
+
+    /// Adds the commits of one entry to `batch`. Returns a pause if the caller must act.
+    fn take_entry(
+        &mut self,
+        entry: &Entry,
+        batch: &mut Batch,
+        scan: Scan,
+    ) -> Result<Option<Pause>> {
+        let term = entry.id.term;
+        let index = entry.id.index;
+
+        // A new leader does not finish the large delta of the old one, and has another clock.
+        if self.staged.as_ref().is_some_and(|delta| delta.header.id.term < term) {
+            self.staged = None;
+        }
+        if self.stamp.is_some_and(|stamp| stamp.term != term) {
+            self.stamp = None;
+        }
         if entry.kind != EntryKind::Command {
             return Ok(None);
         }
-        let time = self.stamp.map(|stamp| stamp.ms);
+
+        let time_ms = self.stamp.map(|stamp| stamp.ms);
         match decode(&entry.payload)? {
             Decoded::Deltas(deltas) => {
                 for delta in deltas {
-                    let header = DeltaHeader::decode(&mut Reader::new(delta))?;
-                    if header.database == self.id {
-                        self.stage = None;
-                        if batch.is_followed_by(&header) {
-                            batch.push(&header, delta, time);
-                        }
-                    }
+                    self.take_delta(delta, batch, time_ms)?;
                 }
             }
-            Decoded::Part(part) if part.database == self.id => {
-                self.stage = self.stage_part(&part, index, batch)?;
-                return Ok(self
-                    .stage
-                    .take_if(|_| part.last)
-                    .map(|stage| Pause::Large(stage, time)));
+            Decoded::Part(part) if part.database == self.database => {
+                self.take_part(&part, index, batch)?;
+                if part.last
+                    && let Some(delta) = self.staged.take()
+                {
+                    return Ok(Some(Pause::Large { delta, time_ms }));
+                }
             }
+            // A stamp has the form of a discard, with the time in place of the sequence.
             Decoded::Discard { database: STAMP, id } => {
                 self.stamp = Some(Stamp { term, index, ms: id.sequence });
             }
-            Decoded::Discard { database, id } if database == self.id => {
-                self.stage.take_if(|stage| stage.header.id == id);
+            // The leader has given up a large delta.
+            Decoded::Discard { database, id } if database == self.database => {
+                let is_staged = self.staged.as_ref().is_some_and(|delta| delta.header.id == id);
+                if is_staged {
+                    self.staged = None;
+                }
             }
-            Decoded::Change(Change::Rename { id, from, name, .. }) if id == self.id => {
-                self.renamed = Some(name.clone());
-                let time = time.filter(|_| !self.has_lost);
-                return Ok(time.map(|time_ms| Pause::Renamed { from, name, time_ms }));
-            }
-            Decoded::Change(
-                Change::Drop { id, name } | Change::Rename { replaces: Some(id), name, .. },
-            ) if id == self.id && is_gone && self.renamed.as_ref().is_none_or(|it| *it == name) => {
-                return Ok(Some(Pause::Dropped(time)));
-            }
+            Decoded::Change(change) => return Ok(self.take_change(change, time_ms, scan)),
             _ => {}
         }
         Ok(None)
     }
 
-    fn stage_part(&mut self, part: &Part<'_>, index: u64, batch: &Batch) -> Result<Option<Stage>> {
-        let mut stage = match part.number {
-            0 => Some(Stage {
-                header: DeltaHeader::decode(&mut Reader::new(part.bytes))?,
-                parts: Vec::new(),
-            }),
-            _ => self.stage.take(),
-        };
-        stage.take_if(|it| {
-            it.header.id != part.id
-                || it.parts.len() != part.number as usize
-                || !batch.is_followed_by(&it.header)
-        });
-        stage.iter_mut().for_each(|it| it.parts.push(index));
-        Ok(stage)
+    /// Adds a small delta to `batch`, if it is the next commit of our database.
+    fn take_delta(&mut self, delta: &[u8], batch: &mut Batch, time_ms: Option<u64>) -> Result<()> {
+        let header = DeltaHeader::decode(&mut Reader::new(delta))?;
+        if header.database != self.database {
+            return Ok(());
+        }
+
+        // The parts of a large delta have no other delta of their database between them.
+        self.staged = None;
+        // The fence leaves out refused deltas, and those that the archive has already.
+        if batch.is_followed_by(&header) {
+            batch.push(&header, delta, time_ms);
+        }
+        Ok(())
+    }
+
+    /// Notes a part of a large delta. Forgets the delta if it cannot become the next commit.
+    fn take_part(&mut self, part: &Part<'_>, index: u64, batch: &Batch) -> Result<()> {
+        if part.number == 0 {
+            let header = DeltaHeader::decode(&mut Reader::new(part.bytes))?;
+            self.staged = Some(LargeDelta { header, parts: Vec::new() });
+        }
+        let Some(delta) = &mut self.staged else { return Ok(()) };
+
+        let is_next_part = delta.header.id == part.id && delta.parts.len() == part.number as usize;
+        if is_next_part && batch.is_followed_by(&delta.header) {
+            delta.parts.push(index);
+        } else {
+            self.staged = None;
+        }
+        Ok(())
+    }
+
+    /// Returns a pause if a change of the catalog renames or removes our database.
+    fn take_change(&mut self, change: Change, time_ms: Option<u64>, scan: Scan) -> Option<Pause> {
+        match change {
+            Change::Rename { id, from, name, .. } if id == self.database => {
+                self.last_name = Some(name.clone());
+                // The archiver would note that the archive is complete until the rename.
+                if self.may_lack_commits {
+                    return None;
+                }
+                time_ms.map(|time_ms| Pause::Renamed(Rename { from, to: name, time_ms }))
+            }
+            Change::Drop { id, name } | Change::Rename { replaces: Some(id), name, .. }
+                if id == self.database =>
+            {
+                // The log also has the drops that were refused, and commits may follow those.
+                let has_right_name = self.last_name.as_ref().is_none_or(|last| *last == name);
+                (scan.is_dropped && has_right_name).then_some(Pause::Dropped { time_ms })
+            }
+            _ => None,
+        }
     }
 }

@@ -76,22 +76,25 @@ async fn watch(member: Arc<Member>, cluster: String, forked: Arc<Mutex<Option<St
             let ArchiveState { version, keep, database, .. } = state.borrow().clone();
             let last = listings.get(&key);
             let mut forked_until_ms = last.map_or(0, |last| last.forked_until_ms);
+            // An idle archive must cause no requests, so only a commit makes a listing due.
+            let is_due = |version| {
+                last.is_none_or(|last| last.version != version && last.at.elapsed() >= last.pause)
+            };
             if let Some(version) = version
-                && last
-                    .is_none_or(|last| last.version != version && last.at.elapsed() >= last.pause)
+                && is_due(version)
             {
-                // The archiver reports a place that fails.
+                // The archiver reports a destination that fails.
                 let mut files = 0;
                 if let Ok(listed) = list(&cluster, &key).await {
                     forked_until_ms = forked_until(&listed);
                     files = u32::try_from(listed.count_files()).unwrap_or(u32::MAX);
                 }
                 let pause = PAUSE_MAX.min(PAUSE_MIN + PAUSE_PER_FILE.saturating_mul(files));
-                listings
-                    .insert(key, Listing { at: Instant::now(), pause, version, forked_until_ms });
+                let listing = Listing { at: Instant::now(), pause, version, forked_until_ms };
+                listings.insert(key, listing);
             }
 
-            // An older fork stays in the place, but no time that is kept is in doubt.
+            // An older fork stays in the files, but no time that is kept is in doubt.
             if forked_until_ms > millis(member.env().clock.unix().saturating_sub(keep)) {
                 names.push(database);
             }

@@ -1,16 +1,39 @@
 //! Continuous archives. The leader reads its log, and `quire_backup::history` writes the files.
 //!
+//! An archive has backups of one database, and *segments* with the commits between them. A *run* is
+//! what one leader writes without a break. A *line* is a run with the runs that it continues: one
+//! unbroken history. The *destination* is the directory or bucket, which messages call a place.
+//!
+//! # The path of one commit
+//!
+//! Read the files in this order. Those with a path are in `crates/backup/src`.
+//!
+//! 1. **Log.** A commit is a delta in the Raft log, and its client has its answer already.
+//!    `watch.rs` has started an archiver for the database, and wakes it if it was idle.
+//! 2. **Round.** Once a second, `catch_up` in `archiver.rs` brings the archive up to the database.
+//! 3. **Cursor.** `cursor.rs` finds the database's deltas in the log, and gives each its time.
+//! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.
+//! 5. **Segment.** `history/writer.rs` writes the batch as a file, and reads the file back.
+//! 6. **Merge.** The same writer replaces 16 small segments by one.
+//! 7. **Release of the log.** Once the segment is read back, the archiver raises the index that it
+//!    `needs`. `watch.rs` takes the lowest of all archives, and followers ask for it. A checkpoint
+//!    purges the log up to there (`purge` in `src/node/checkpoints.rs`). If an archive falls too
+//!    far behind, the log is purged anyway. Then the archive has a *gap*, and begins a new line.
+//! 8. **Restore.** `history/directory.rs` joins the names of the files to lines, and
+//!    `history/choice.rs` finds the version that an operator means. `history/rebuild.rs` applies
+//!    the segments to a backup, and checks the digest. The result is imported like any SQLite file.
+//! 9. **Expiry.** `upkeep.rs` adds newer backups, and removes the files that no restore within the
+//!    kept time needs.
+//!
+//! # The other files
+//!
 //! | file | content |
 //! |---|---|
-//! | `cursor` | finds the commits of one database in the log |
 //! | `storage` | what the archives at one destination share |
-//! | `archiver` | writes the commits of one archive, and begins a new line after a gap |
-//! | `upkeep` | checks one archive, renews its files, and removes the expired ones |
-//! | `facts` | writes the cluster's name and its list of databases into each place |
+//! | `facts` | writes the cluster's name and its list of databases to each destination |
 //! | `tenure` | the token that tells this leader's files from those of a copy of the cluster |
 //! | `forks` | notices a copy of the cluster that writes to the same archives |
 //! | `status` | lag, gaps and errors, for operators |
-//! | `watch` | each member's task: starts and wakes archivers, or asks the leader what they need of the log |
 //! | `waiting` | how a request waits for an archiver |
 //! | `finish` | writes the last commits when the leader stops |
 //! | `settings` | turns archives and encryption on and off |

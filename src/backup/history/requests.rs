@@ -182,7 +182,8 @@ async fn replay(member: &Member, mut report: Report, lines: Vec<Line>) -> anyhow
     let work = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
-            let (keys, directory) = (Identities::default(), std::env::temp_dir());
+            let keys = Identities::default();
+            let directory = std::env::temp_dir();
             let added = add_details(&mut report, &lines, &keys, &directory, REPLAYED_BYTES_MAX);
             if tokio::time::timeout(REPLAY_MAX, added).await.is_err() {
                 report.note(TOO_SLOW.to_owned());

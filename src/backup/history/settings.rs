@@ -184,6 +184,7 @@ fn exists(member: &Member, archive: &Archive) -> bool {
     member.catalog().by_id(archive.id).is_some()
 }
 
+/// Begins the archive of one database, or changes the time that it keeps.
 pub(crate) async fn turn_on(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -197,7 +198,9 @@ pub(crate) async fn turn_on(
     let is_on = is_on_at(&all, id, &setting.destination)?;
 
     let shortened_ms = setting.shortened_ms(all.iter().filter(has_name));
-    if let Some(kept_ms) = shortened_ms.filter(|_| wish.keeps_history) {
+    if wish.keeps_history
+        && let Some(kept_ms) = shortened_ms
+    {
         return Ok(Outcome::unchanged(kept_ms));
     }
     let only_shortens = is_on && shortened_ms.is_some();
@@ -230,7 +233,7 @@ pub(crate) async fn turn_on(
     Ok(Outcome { warning: warn_of_members(member).await, ..Outcome::default() })
 }
 
-/// Fails if the database `id` has an archive at another destination.
+/// True when the database `id` has an archive at `destination`. Fails if it has one elsewhere.
 fn is_on_at(all: &[Archive], id: DatabaseId, destination: &str) -> Result<bool, Failure> {
     match all.iter().find(|it| it.id == id) {
         Some(Archive { database, destination: other, .. }) if other != destination => {
@@ -271,7 +274,9 @@ pub(crate) async fn turn_all_on(
     let mut target = setting.target(kept_ms);
 
     let shortened_ms = setting.shortened_ms(all.iter());
-    if let Some(kept_ms) = shortened_ms.filter(|_| wish.keeps_history) {
+    if wish.keeps_history
+        && let Some(kept_ms) = shortened_ms
+    {
         return Ok(Outcome::unchanged(kept_ms));
     }
     let only_shortens = kept_ms.is_some() && shortened_ms.is_some();
@@ -286,7 +291,9 @@ pub(crate) async fn turn_all_on(
     {
         target.keep_ms = target.keep_ms.max(*earlier_ms);
     }
-    if let Some(system) = system.as_ref().filter(|_| wish.keeps_history && is_unused)
+    if wish.keeps_history
+        && is_unused
+        && let Some(system) = &system
         && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
     {
         return Ok(Outcome::unchanged(age_ms));
@@ -316,7 +323,7 @@ pub(crate) async fn turn_all_on(
     edits.extend(setting.change_times(settings.archives.iter()));
     settings.edit(edits).await?;
 
-    let elsewhere = warn_of_other_places(member, &settings.archives, &setting.destination);
+    let elsewhere = warn_of_other_destinations(member, &settings.archives, &setting.destination);
     drop(settings);
     let warnings: Vec<String> =
         elsewhere.into_iter().chain(warn_of_members(member).await).collect();
@@ -333,7 +340,11 @@ fn kept_for_all(rules: &Rules, destination: &str) -> Result<Option<u64>, Failure
     }
 }
 
-fn warn_of_other_places(member: &Member, all: &[Archive], destination: &str) -> Option<String> {
+fn warn_of_other_destinations(
+    member: &Member,
+    all: &[Archive],
+    destination: &str,
+) -> Option<String> {
     let is_elsewhere =
         |it: &&Archive| !it.is_system() && it.destination != destination && exists(member, it);
     let names: Vec<&str> = all.iter().filter(is_elsewhere).map(|it| &*it.database).collect();
@@ -348,8 +359,8 @@ fn warn_of_other_places(member: &Member, all: &[Archive], destination: &str) -> 
     ))
 }
 
-/// The files stay. Under a rule, the name becomes an exception. Returns a warning if the files may
-/// lack the last commits.
+/// Ends the archive of one database. The files stay. Under a rule, the name becomes an exception.
+/// Returns a warning if the files may lack the last commits.
 pub(crate) async fn turn_off(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -408,7 +419,8 @@ async fn finish_ending(member: &Member, ended: &[Archive], lack: Option<String>)
     (!warnings.is_empty()).then(|| warnings.join("; "))
 }
 
-/// The next `turn_on` must find no file that is newer than itself.
+/// Waits until the archivers have stopped. The next `turn_on` must find no file that is newer than
+/// itself.
 async fn wait_until_stopped(member: &Member, ended: &[Archive]) {
     let stopped = async {
         while ended.iter().any(|archive| running(member, archive).is_some()) {
@@ -425,7 +437,9 @@ pub(crate) async fn encrypt(member: &Arc<Member>, keys: &[String]) -> Result<(),
     Recipients::parse(keys).or_else(|error| refuse(error.to_string()))?;
     member.confirm_by_quorum().await?;
     // As the leader, an earlier build would write plain backups.
-    match doubtful_members(member).await.first().filter(|_| !keys.is_empty()) {
+    let doubtful = doubtful_members(member).await;
+    let obstacle = if keys.is_empty() { None } else { doubtful.first() };
+    match obstacle {
         Some((id, CallError::Refused(_))) => {
             refuse(format!("node {id} runs an earlier version of quire: upgrade all members first"))
         }

@@ -1,6 +1,9 @@
 //! On the leader: checks one archive, renews its files, and removes those that have expired. An
 //! idle database needs that too, because a bucket may remove files by their age.
 //!
+//! One round of this work is a *look*. The upkeep writes backups itself. For a segment, or to learn
+//! if files are lost, it asks the archiver through their shared [`ArchiveState`].
+//!
 //! *Invariant*: no restore within the kept time needs a file that is older than twice that time. A
 //! look at an idle archive is one listing.
 
@@ -32,6 +35,9 @@ const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
 const PAUSE_WHILE_BUSY: Duration = Duration::from_secs(600);
 const PAUSE_WHILE_IDLE: Duration = Duration::from_secs(3600);
 
+/// Longest pause while the files of a dropped database are overdue, and have not gone yet.
+const PAUSE_WHILE_OVERDUE_MS: u64 = 60_000;
+
 /// A bucket answers a listing with one request for this many files. An idle archive with more gets
 /// a longer pause, and so no more requests.
 const FILES_PER_REQUEST: usize = 1000;
@@ -47,7 +53,7 @@ fn idle_pause(keep: Duration, files: usize) -> Duration {
     PAUSE_WHILE_IDLE.saturating_mul(requests).min(keep / 4)
 }
 
-/// The files of one archive.
+/// One archive, with all that is needed to look after its files. The archiver uses it too.
 pub(super) struct Upkeep {
     pub member: Arc<Member>,
     pub archive: Archive,
@@ -66,8 +72,15 @@ impl Upkeep {
         self.now_ms().saturating_sub(self.archive.keep_ms)
     }
 
+    /// Returns the cluster's id, as the names of the archive's directories have it.
     pub(super) fn cluster(&self) -> Result<String> {
         cluster_name(self.member.network().cluster()).context("there is no cluster")
+    }
+
+    /// Waits until the archive's state meets a condition.
+    pub(super) async fn wait_until(&self, is_met: impl FnMut(&ArchiveState) -> bool) {
+        // This cannot fail, because we hold the sender.
+        let _ = self.state.subscribe().wait_for(is_met).await;
     }
 
     /// Returns the database as it is now. Fails once a later leader's entries are applied.
@@ -77,30 +90,34 @@ impl Upkeep {
         Ok(moment)
     }
 
-    /// Returns the archive's directory. Fails for a place without its mark: commits that went there
-    /// would be lost with it.
+    /// Returns the archive's directory. Fails for a destination without its mark, which may be a
+    /// mount point without its storage. Commits that went there would be hidden by the next mount.
     pub(super) async fn checked_directory(&self) -> Result<Place> {
-        let place = self.storage.place().await?;
-        let directory = directory_of(place, &self.cluster()?, self.archive.id);
-        check_storage(place, &directory).await?;
+        let destination = self.storage.place().await?;
+        let directory = directory_of(destination, &self.cluster()?, self.archive.id);
+        check_storage(destination, &directory).await?;
         Ok(directory)
     }
 
-    /// Returns the name of the file.
+    /// Adds a backup of `snapshot`, which was the newest version at `time_ms`. Returns the name of
+    /// the file.
     pub(super) async fn back_up(
         &self,
         run: &Run,
-        (snapshot, name): (Snapshot, DatabaseName),
+        snapshot: Snapshot,
+        name: &DatabaseName,
         time_ms: u64,
     ) -> Result<String> {
-        let header = header_of(&self.member, &snapshot, &name);
-        let to = recipients(&self.member).await?;
+        let header = header_of(&self.member, &snapshot, name);
+        let keys = recipients(&self.member).await?;
         // The listing that showed no backup may have been of an empty mount point.
         self.checked_directory().await?;
 
-        let replay = self.state.borrow().replay;
-        let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &to).await?;
-        self.state.send_modify(|state| state.replay -= replay);
+        // The pages that the archiver counts during the backup are changes after it, and stay.
+        let replay_before = self.state.borrow().replay;
+        let file = run.back_up(&header, time_ms, pieces(snapshot).boxed(), &keys).await?;
+        self.state.send_modify(|state| state.replay -= replay_before);
+
         tracing::info!(database = %name, version = header.version, "an archive has a new backup");
         Ok(file)
     }
@@ -108,49 +125,57 @@ impl Upkeep {
     /// Looks at the archive at the start of `run`, and then from time to time. Never returns.
     pub(super) async fn keep_up(&self, run: &Run) {
         let keep = Duration::from_millis(self.archive.keep_ms);
-        let mut changes = self.state.subscribe();
-        let mut marked_at = None;
-        // Until then, the files may be those of another history.
-        drop(changes.wait_for(|state| state.version.is_some()).await);
+        let mut mark_renewed_at = None;
+
+        // Until the archiver has reached the database, the files may be those of another history.
+        self.wait_until(|state| state.version.is_some()).await;
 
         loop {
             let began = Instant::now();
-            let after = |pause: Duration| began + pause.min(keep / 4);
-            let seen = self.state.borrow().version;
+            let deadline = |pause: Duration| began + pause.min(keep / 4);
+            let seen_version = self.state.borrow().version;
 
-            let looked = self.look(run, &mut marked_at).await;
+            let looked = self.look(run, &mut mark_renewed_at).await;
             let error = looked.as_ref().err().map(|error| format!("{error:#}"));
             self.state.send_modify(|state| state.upkeep_error = error);
-            let Ok(files) = looked else {
+            let Ok(file_count) = looked else {
                 tokio::time::sleep(PAUSE_AFTER_ERROR.min(keep / 4)).await;
                 continue;
             };
 
-            tokio::time::sleep_until(after(PAUSE_MIN)).await;
+            // New encryption keys and a long replay call for a backup soon.
+            tokio::time::sleep_until(deadline(PAUSE_MIN)).await;
             let is_urgent = |state: &ArchiveState| {
-                state.keys.as_ref() != Some(&state.wanted_keys) || self.is_replay_long(state)
+                let has_new_keys = state.keys.as_ref() != Some(&state.wanted_keys);
+                has_new_keys || self.is_replay_long(state)
             };
-            let urgent = async { drop(changes.wait_for(is_urgent).await) };
-            if timeout_at(after(PAUSE_WHILE_BUSY), urgent).await.is_err() {
-                let is_due = |state: &ArchiveState| is_urgent(state) || state.version != seen;
-                let due = async { drop(changes.wait_for(is_due).await) };
-                let _ = timeout_at(after(idle_pause(keep, files)), due).await;
+            if timeout_at(deadline(PAUSE_WHILE_BUSY), self.wait_until(is_urgent)).await.is_ok() {
+                continue;
             }
+
+            // A database that has changed gets its look now. An idle one must cause few requests.
+            let is_due = |state: &ArchiveState| is_urgent(state) || state.version != seen_version;
+            let idle_deadline = deadline(idle_pause(keep, file_count));
+            let _ = timeout_at(idle_deadline, self.wait_until(is_due)).await;
         }
     }
 
+    /// True when a restore would replay so many changed pages that a new backup pays.
     fn is_replay_long(&self, state: &ArchiveState) -> bool {
         let store = self.member.catalog().by_id(self.archive.id);
-        let pages = store.map_or(0, |it| it.applied().page_count);
+        let pages = store.map_or(0, |store| store.applied().page_count);
         state.replay > REPLAY_MIN.max(REPLAY_PER_PAGE * u64::from(pages))
     }
 
-    /// Returns the number of the archive's files.
-    async fn look(&self, run: &Run, marked_at: &mut Option<Instant>) -> Result<usize> {
+    /// Checks the archive, renews its files, and removes the expired ones. Returns the number of
+    /// files that it found.
+    async fn look(&self, run: &Run, mark_renewed_at: &mut Option<Instant>) -> Result<usize> {
+        // Each destination has one archive of the node's own database, which looks after the mark.
         if self.archive.is_system() {
-            self.keep_place(marked_at).await?;
+            self.keep_mark(mark_renewed_at).await?;
         }
 
+        // The version is read first, so the listing must have all commits up to it.
         let version = self.state.borrow().version.unwrap_or(0);
         let listed = self.storage.list(&run.directory).await?;
         let mut condition = Condition::of(run, &listed);
@@ -161,94 +186,105 @@ impl Upkeep {
             condition = Condition::of(run, &self.storage.list(&run.directory).await?);
         }
 
-        // On a full disk no backup succeeds until old files have gone.
+        // On a full disk no backup succeeds until old files have gone. So the error waits.
         let renewed = self.renew(run, &condition, version).await;
         if listed.has_expired_files(self.start_ms()) {
             self.expire().await?;
         }
-        renewed.map(|()| listed.count_files())
+        renewed?;
+        Ok(listed.count_files())
     }
 
-    /// Each destination has one archive of the node's own database, which keeps the files that
-    /// belong to the place as a whole.
-    async fn keep_place(&self, marked_at: &mut Option<Instant>) -> Result<()> {
+    /// Writes the destination's mark again, before a rule for old files could remove it.
+    async fn keep_mark(&self, renewed_at: &mut Option<Instant>) -> Result<()> {
+        // An empty mount point must not get a mark.
         self.checked_directory().await?;
+
         let every = Duration::from_millis(self.archive.keep_ms / 2);
-        if marked_at.is_none_or(|at| at.elapsed() >= every) {
+        if renewed_at.is_none_or(|at| at.elapsed() >= every) {
             renew_mark(self.storage.place().await?).await?;
-            *marked_at = Some(Instant::now());
+            *renewed_at = Some(Instant::now());
         }
         Ok(())
     }
 
     /// Writes the backup and the segment that are due. The archive has the commits up to `version`.
     async fn renew(&self, run: &Run, condition: &Condition, version: u64) -> Result<()> {
+        // The files are read for their encryption keys only once after each change of the keys.
         let keys = recipients(&self.member).await?;
         let is_checked = self.state.borrow().keys.as_deref() == Some(keys.fingerprint());
         let backup_has_other_keys = !is_checked && !condition.is_backup_for(&keys).await?;
         let segment_has_other_keys = !is_checked && !condition.is_segment_for(&keys).await?;
 
-        // The next look may be a quarter of the kept time away.
+        // Even an idle archive renews its files within the kept time. The next look may be a
+        // quarter of that time away.
+        let busy_age_max = self.archive.keep_ms / 4;
         let idle_age_max = self.archive.keep_ms / 4 * 3;
+
         let (backup_version, backup_ms) = condition.newest_backup().unwrap_or_default();
-        let age_max =
-            if backup_version < version { self.archive.keep_ms / 4 } else { idle_age_max };
-        let is_old = condition.backup_age_ms(self.now_ms()).is_none_or(|age| age > age_max);
+        let has_changed = backup_version < version;
+        let age_max = if has_changed { busy_age_max } else { idle_age_max };
+        let is_backup_old = condition.backup_age_ms(self.now_ms()).is_none_or(|age| age > age_max);
         let is_replay_long = self.is_replay_long(&self.state.borrow());
 
-        if is_old || is_replay_long || backup_has_other_keys {
-            let _turn = self.storage.wait_for_turn_to_back_up().await?;
+        if is_backup_old || is_replay_long || backup_has_other_keys {
+            let _backup_permit = self.storage.wait_for_turn_to_back_up().await?;
             let moment = self.moment().await?;
-            let Some(database) = moment.database else { return Ok(()) };
+            let Some((snapshot, name)) = moment.database else { return Ok(()) };
             // A late file of a leader that was frozen and deposed would look like a fork.
             self.member.confirm_by_quorum().await?;
 
             // Of two backups of a version, a restore takes that with the later time. After the
             // clock was set back, that must still be the one for the new keys.
             let earliest_ms = if backup_has_other_keys { backup_ms + 1 } else { 0 };
-            self.back_up(run, database, moment.time_ms.max(earliest_ms)).await?;
+            self.back_up(run, snapshot, &name, moment.time_ms.max(earliest_ms)).await?;
         }
 
         // The next leader goes on from the newest segment, and a restore to a time needs it too.
-        let is_old = condition.segment_age_ms(self.now_ms()).is_none_or(|age| age > idle_age_max);
-        if is_old || segment_has_other_keys {
+        let is_segment_old =
+            condition.segment_age_ms(self.now_ms()).is_none_or(|age| age > idle_age_max);
+        if is_segment_old || segment_has_other_keys {
             self.wait_for_segment().await;
         }
+
         self.state.send_modify(|state| state.keys = Some(keys.fingerprint().to_owned()));
         Ok(())
     }
 
     /// Has the archiver write a segment. If that fails, the run ends, and this wait with it.
     async fn wait_for_segment(&self) {
-        let mut asked = 0;
-        self.state.send_modify(|state| asked = state.ask_for_segment());
-        drop(self.state.subscribe().wait_for(|state| state.answered >= asked).await);
+        let mut request = 0;
+        self.state.send_modify(|state| request = state.ask_for_segment());
+        self.wait_until(|state| state.answered >= request).await;
     }
 
+    /// Has the archiver look for lost files. If it finds some, the run ends, and this wait with it.
     async fn wait_for_check(&self) {
-        let mut asked = 0;
-        self.state.send_modify(|state| asked = state.ask_for_check());
-        drop(self.state.subscribe().wait_for(|state| state.checks_done >= asked).await);
+        let mut request = 0;
+        self.state.send_modify(|state| request = state.ask_for_check());
+        self.wait_until(|state| state.checks_done >= request).await;
     }
 
     /// Removes the expired files. Returns those that are left.
     pub(super) async fn expire(&self) -> Result<Directory> {
         let directory = self.checked_directory().await?;
-        let left =
-            Directory::expire(directory, self.now_ms(), self.longest_keep_ms().await?).await?;
+        let now_ms = self.now_ms();
+        let keep_ms = self.longest_keep_ms().await?;
+        let left = Directory::expire(directory, now_ms, keep_ms).await?;
         self.note_gaps(left.gaps());
         Ok(left)
     }
 
-    /// Returns the longest time that any copy of the cluster keeps. They share the older files.
+    /// Returns the longest time that any copy of the cluster keeps. They share the older files, so
+    /// we must not remove what another copy still needs.
     async fn longest_keep_ms(&self) -> Result<u64> {
         let all = Facts::read_all(self.storage.place().await?, &self.cluster()?).await?;
-        let rivals = all.iter().filter(|it| it.is_rival_of(self.tenure.token(), &all));
-        let times = rivals.filter_map(|it| it.database(self.archive.id)?.keep_ms);
+        let rivals = all.iter().filter(|facts| facts.is_rival_of(self.tenure.token(), &all));
+        let times = rivals.filter_map(|facts| facts.database(self.archive.id)?.keep_ms);
         Ok(times.fold(self.archive.keep_ms, u64::max))
     }
 
-    /// `runs` are those that began after a gap.
+    /// Shows gaps in the archive's status. `runs` are those that began after a gap.
     pub(super) fn note_gaps(&self, runs: Vec<u64>) {
         self.state.send_modify(|state| state.add_gaps(runs.into_iter().map(began_ms)));
     }
@@ -257,19 +293,23 @@ impl Upkeep {
     pub(super) async fn wait_for_expiry(&self) -> Result<()> {
         let keep_ms = self.archive.keep_ms;
         loop {
-            let line = self.expire().await?.lines().pop();
+            let newest_line = self.expire().await?.lines().pop();
             self.state.send_modify(|state| {
-                state.version = line.as_ref().map(|line| line.last_version());
+                state.version = newest_line.as_ref().map(|line| line.last_version());
                 state.is_dropped = true;
                 state.error = None;
                 state.upkeep_error = None;
+                // No commit can follow. So the log is not needed, and no request has to wait.
                 state.needs = u64::MAX;
                 state.answered = u64::MAX;
             });
+
             // A line that lacks its end may be another cluster's, so it stays.
-            let Some(line) = line.filter(|line| line.is_dropped()) else { break };
+            let Some(line) = newest_line.filter(|line| line.is_dropped()) else { break };
+
+            // Files can be overdue by our clock, and not yet by that of the destination.
             let left_ms = line.latest_ms().saturating_add(keep_ms).saturating_sub(self.now_ms());
-            let pause_ms = if left_ms > 0 { left_ms } else { keep_ms.min(60_000) };
+            let pause_ms = if left_ms > 0 { left_ms } else { keep_ms.min(PAUSE_WHILE_OVERDUE_MS) };
             tokio::time::sleep(Duration::from_millis(pause_ms) + PAUSE_MIN).await;
         }
 

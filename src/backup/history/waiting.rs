@@ -23,6 +23,7 @@ pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
     Err(Failure::Refused(why.into()))
 }
 
+/// Returns all archives, as the confirmed leader has them now.
 pub(super) async fn listed(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
     member.confirm_by_quorum().await?;
     archives::follow_catalog(member).await
@@ -45,6 +46,7 @@ pub(super) async fn named(
     }
 }
 
+/// Returns the state of the archiver of `archive`, if one runs here.
 pub(super) fn running(member: &Member, archive: &Archive) -> Option<State> {
     member.archiving().states.lock().get(&(archive.id, archive.destination.clone())).cloned()
 }
@@ -55,8 +57,9 @@ pub(super) async fn state_of(member: &Member, archive: &Archive) -> Result<State
         member.leading_term()?;
         let state = running(member, archive);
         let is_current = |it: &ArchiveState| {
-            (quire_base::millis(it.keep), it.since, &it.database)
-                == (archive.keep_ms, archive.since, &archive.database)
+            quire_base::millis(it.keep) == archive.keep_ms
+                && it.since == archive.since
+                && it.database == archive.database
         };
         if let Some(state) = state.filter(|it| is_current(&it.borrow())) {
             return Ok(state);
@@ -70,7 +73,8 @@ pub(super) async fn while_leading(
     member: &Member,
     work: impl Future<Output = Result<(), Failure>>,
 ) -> Result<Option<()>, Failure> {
-    let (term, mut leadership) = (member.leading_term()?, member.watch_leadership());
+    let term = member.leading_term()?;
+    let mut leadership = member.watch_leadership();
     tokio::select! {
         biased;
         _ = leadership.wait_for(|now| now.open_term != Some(term)) => Err(Failure::NotLeader),

@@ -3,6 +3,7 @@
 //! may be the next to lead.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use super::archiver::Archiver;
 use super::storage::Storage;
 use super::tenure::Tenure;
 use super::upkeep::Upkeep;
+use super::waiting::State;
 use super::{facts, status};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive};
@@ -23,6 +25,7 @@ use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
+/// Time between two rounds of the task.
 const LOOK: Duration = Duration::from_millis(250);
 
 /// Databases that are looked at while the state machine waits.
@@ -31,7 +34,7 @@ const WATCHED_AT_ONCE: usize = 256;
 /// Time limit of a member's answer.
 pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// An archiver ends when this is dropped.
+/// An archiver, with the settings that it was started with. It ends when this is dropped.
 struct Running {
     tenure: Tenure,
     keep_ms: u64,
@@ -40,29 +43,50 @@ struct Running {
     _task: RemoteHandle<()>,
 }
 
-/// Runs until the node stops.
+impl Running {
+    fn start(upkeep: Upkeep) -> Running {
+        let tenure = upkeep.tenure;
+        let Archive { keep_ms, since, .. } = upkeep.archive;
+        let storage = upkeep.storage.clone();
+
+        let (task, handle) = Archiver { upkeep }.run().remote_handle();
+        tokio::spawn(task);
+        Running { tenure, keep_ms, since, storage, _task: handle }
+    }
+
+    fn has_settings_of(&self, archive: &Archive) -> bool {
+        self.keep_ms == archive.keep_ms && self.since == archive.since
+    }
+}
+
+/// Follows the settings of the archives and the leadership, until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
-    let mut keys = String::new();
-    let mut seen = None;
+    let mut key_fingerprint = String::new();
     let mut running = BTreeMap::new();
     let mut facts = facts::Keeper::default();
+    // What the settings were last read for. While this differs, each round reads them again.
+    let mut seen = None;
     loop {
-        let (catalog, term) = (member.catalog(), member.leading_term().ok());
-        let system =
-            catalog.by_name(&DatabaseName::system()).map(|it| (it.id(), it.applied().version));
-        let now = Some((system, catalog.last_change(), catalog.count(), term));
-        let has_changed = seen != now;
+        // The settings are rows of the node's own database, and follow the catalog.
+        let catalog = member.catalog();
+        let term = member.leading_term().ok();
+        let system = catalog.by_name(&DatabaseName::system());
+        let system_version = system.map(|store| (store.id(), store.applied().version));
+        let current = Some((system_version, catalog.last_change(), catalog.count(), term));
+
+        let has_changed = seen != current;
         if has_changed {
             if let Ok(listed) = archives::list(&member).await {
                 member.archiving().turn(!listed.is_empty());
                 all = listed;
+                // Only the leader can bring the rows up to date with the catalog.
                 if term.is_none() || archives::follow_catalog(&member).await.is_ok() {
-                    seen = now;
+                    seen = current;
                 }
             }
             match recipients(&member).await {
-                Ok(recipients) => keys = recipients.fingerprint().to_owned(),
+                Ok(keys) => key_fingerprint = keys.fingerprint().to_owned(),
                 Err(_) => seen = None,
             }
         }
@@ -70,115 +94,140 @@ pub(crate) async fn keep(member: Arc<Member>) {
         // A drop waits for its archiver, so the facts miss no archived database.
         facts.follow(&member, &all, term).await;
         if has_changed {
-            run_archivers(&member, &mut running, &all, &keys, facts.tenure());
+            run_archivers(&member, &mut running, &all, &key_fingerprint, facts.tenure());
         }
 
-        match term {
-            _ if all.is_empty() => member.concerns().report(Concern::Archive, None),
-            Some(_) => {
-                let of = member.clone();
-                // It waits for the lock of the state machine.
-                member.env().executor.blocking(move || watch_idle_databases(&of)).await;
-                member.concerns().report(Concern::Archive, facts.concern(status::concern(&member)));
-            }
-            None => ask_leader(&member).await,
+        // Find out how much of the log the archives need, and whether one of them fails.
+        if all.is_empty() {
+            member.concerns().report(Concern::Archive, None);
+        } else if term.is_some() {
+            // This waits for the lock of the state machine, so it needs a thread that may block.
+            let leader = member.clone();
+            member.env().executor.blocking(move || release_log(&leader)).await;
+            member.concerns().report(Concern::Archive, facts.concern(status::concern(&member)));
+        } else {
+            ask_leader(&member).await;
         }
+
         tokio::time::sleep(LOOK).await;
     }
 }
 
-/// `keys` is the fingerprint of the cluster's public keys.
+/// Stops and starts archivers, so that one runs for each of `all`. Without a tenure, none runs.
 fn run_archivers(
     member: &Arc<Member>,
     running: &mut BTreeMap<ArchiveKey, Running>,
     all: &[Archive],
-    keys: &str,
+    key_fingerprint: &str,
     tenure: Option<Tenure>,
 ) {
-    let wanted: BTreeMap<_, _> =
-        all.iter().map(|it| ((it.id, it.destination.clone()), it)).collect();
-    running.retain(|key, it| {
-        Some(it.tenure) == tenure
-            && wanted.get(key).is_some_and(|row| (row.keep_ms, row.since) == (it.keep_ms, it.since))
+    let wanted: BTreeMap<ArchiveKey, &Archive> =
+        all.iter().map(|archive| ((archive.id, archive.destination.clone()), archive)).collect();
+
+    // An archiver of an earlier tenure, or with old settings, is stopped and started again.
+    running.retain(|key, archiver| {
+        Some(archiver.tenure) == tenure
+            && wanted.get(key).is_some_and(|archive| archiver.has_settings_of(archive))
     });
     let mut states = member.archiving().states.lock();
     states.retain(|key, _| running.contains_key(key));
     let Some(tenure) = tenure else { return };
 
-    let mut storages: BTreeMap<String, Arc<Storage>> =
-        running.iter().map(|((_, to), it)| (to.clone(), it.storage.clone())).collect();
+    let mut storages = BTreeMap::new();
+    for ((_, destination), archiver) in running.iter() {
+        storages.insert(destination.clone(), archiver.storage.clone());
+    }
+
     for (key, archive) in wanted {
-        let state = states.entry(key.clone()).or_insert_with(|| {
-            let (needs, complete_at) = (member.archiving().needs(), member.env().clock.monotonic());
-            let keep = Duration::from_millis(archive.keep_ms);
-            // If only archives of dropped databases ran, the log was not held.
-            let needs = if needs == u64::MAX { 0 } else { needs };
-            Arc::new(watch::Sender::new(ArchiveState {
-                keep,
-                since: archive.since,
-                needs,
-                complete_at,
-                ..Default::default()
-            }))
-        });
+        let state = states
+            .entry(key.clone())
+            .or_insert_with(|| Arc::new(watch::Sender::new(first_state(member, archive))));
+        // Only new encryption keys need to wake the upkeep.
         state.send_if_modified(|state| {
             state.database.clone_from(&archive.database);
-            let has_new_keys = state.wanted_keys != keys;
-            keys.clone_into(&mut state.wanted_keys);
+            let has_new_keys = state.wanted_keys != key_fingerprint;
+            key_fingerprint.clone_into(&mut state.wanted_keys);
             has_new_keys
         });
 
-        running.entry(key).or_insert_with(|| {
-            let storage = storages.entry(archive.destination.clone());
-            let storage = storage.or_insert_with_key(|to| Arc::new(Storage::new(to.clone())));
-            let files = Upkeep {
+        if let Entry::Vacant(vacant) = running.entry(key) {
+            let storage = storages
+                .entry(archive.destination.clone())
+                .or_insert_with_key(|destination| Arc::new(Storage::new(destination.clone())));
+            vacant.insert(Running::start(Upkeep {
                 member: member.clone(),
                 archive: archive.clone(),
                 state: state.clone(),
                 storage: storage.clone(),
                 tenure,
-            };
-            let (task, _task) = Archiver { files }.run().remote_handle();
-            tokio::spawn(task);
-            let Archive { keep_ms, since, .. } = *archive;
-            Running { tenure, keep_ms, since, storage: storage.clone(), _task }
-        });
+            }));
+        }
     }
 }
 
-/// Wakes the parked archivers of databases that have changed. For the others, it notes that the log
-/// has nothing for them. Then it releases the log that no archive needs.
-fn watch_idle_databases(member: &Member) {
+/// Returns the state of an archiver that has not looked at its files yet. Until it has, it needs
+/// all of the log that this member has held for the archives.
+fn first_state(member: &Member, archive: &Archive) -> ArchiveState {
+    let held_from = member.archiving().needs();
+    // If only archives of dropped databases ran, the log was not held.
+    let needs = if held_from == u64::MAX { 0 } else { held_from };
+
+    ArchiveState {
+        keep: Duration::from_millis(archive.keep_ms),
+        since: archive.since,
+        needs,
+        complete_at: member.env().clock.monotonic(),
+        ..Default::default()
+    }
+}
+
+/// On the leader: lets checkpoints purge the part of the log that no archive needs.
+fn release_log(member: &Member) {
     let states = member.archiving().states.lock();
     let all: Vec<_> = states.iter().map(|((id, _), state)| (*id, state.clone())).collect();
     drop(states);
 
     for some in all.chunks(WATCHED_AT_ONCE) {
-        // Nothing is applied meanwhile.
-        let applied = member.catalog().applied();
-        let (index, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
-        let end = AppliedEnd { index, term, time_ms: millis(member.env().clock.unix()) };
-        let now = member.env().clock.monotonic();
-
-        for (id, state) in some {
-            state.send_if_modified(|state| {
-                let Some(parked) = state.parked.as_mut().filter(|it| !it.has_changed) else {
-                    return false;
-                };
-                parked.has_changed = has_changed(member, *id, parked);
-                if !parked.has_changed {
-                    parked.quiet_until = Some(end);
-                    state.needs = state.needs.max(end.index);
-                    state.complete_at = now;
-                }
-                parked.has_changed
-            });
-        }
+        watch_idle_databases(member, some);
     }
+
+    // If no archiver has started yet, the whole log is needed.
     let needs = all.iter().map(|(_, state)| state.borrow().needs).min();
     member.archiving().set_needs(needs.unwrap_or(0));
 }
 
+/// Wakes the parked archivers of databases that have changed. For the other parked ones, it notes
+/// that the log has nothing for them.
+fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
+    // This guard stops the state machine. Otherwise a commit could come before `end` unnoticed.
+    let applied = member.catalog().applied();
+    let (index, term) = applied.last.map_or((0, 0), |last| (last.index + 1, last.term));
+    let end = AppliedEnd { index, term, time_ms: millis(member.env().clock.unix()) };
+    let now = member.env().clock.monotonic();
+
+    for (id, state) in archives {
+        // The closure returns true to wake the archiver.
+        state.send_if_modified(|state| {
+            let Some(parked) = &mut state.parked else { return false };
+            if parked.has_changed {
+                // It is woken already, and needs the log from its last quiet moment on.
+                return false;
+            }
+            if has_changed(member, *id, parked) {
+                parked.has_changed = true;
+                return true;
+            }
+
+            parked.quiet_until = Some(end);
+            state.needs = state.needs.max(end.index);
+            state.complete_at = now;
+            false
+        });
+    }
+}
+
+/// True when the log has something for a parked archiver: a drop, a part of a large delta, a
+/// commit or a rename.
 fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
     let Some(store) = member.catalog().by_id(id) else { return true };
     store.stage().is_some()
@@ -186,26 +235,28 @@ fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
         || store.name().as_str() != parked.database
 }
 
-/// Answers [`Inquiry::Archive`].
+/// Answers [`Inquiry::Archive`] with the first index that the archives need, and their concern.
 pub(crate) fn answer(member: &Member) -> Bytes {
     let concern = member.concerns().text(Concern::Archive).unwrap_or_default();
     [&member.archiving().needs().to_le_bytes(), concern.as_bytes()].concat().into()
 }
 
+/// On a follower: holds as much of the log as the leader does, and repeats the leader's concern.
+/// Without an answer, both stay as they are.
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
-    let concern = match member
-        .network()
-        .inquire(leader, &address, Inquiry::Archive, ANSWER_MAX)
-        .await
-    {
+    let answer = member.network().inquire(leader, &address, Inquiry::Archive, ANSWER_MAX).await;
+
+    let concern = match answer {
         Ok(answer) => {
             let Some((needs, concern)) = answer.split_first_chunk() else { return };
-            // A leader that has not seen the setting yet needs nothing.
-            let needs =
-                u64::from_le_bytes(*needs).min(member.core().applied_index().unwrap_or(0) + 1);
-            member.archiving().set_needs(needs);
-            Some(String::from_utf8_lossy(concern).into_owned()).filter(|it| !it.is_empty())
+
+            // A leader that has not seen the setting yet needs nothing. That must not release the
+            // entries that are still to come.
+            let next_index = member.core().applied_index().unwrap_or(0) + 1;
+            member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
+
+            (!concern.is_empty()).then(|| String::from_utf8_lossy(concern).into_owned())
         }
         Err(CallError::Refused(_)) => Some(format!(
             "the archives wait for the upgrade of node {leader}, which leads with an earlier version \
