@@ -39,9 +39,9 @@ use lone::{Lone, Lost};
 use order::{Order, Turn};
 use transport::{Closing, Reader, Reply};
 
-/// Limit of the unanswered requests of a socket. Each [`PLACE_BYTES`] of a request count as one.
-const PLACES: usize = 1024;
-const PLACE_BYTES: usize = 4 << 10;
+/// Limit of the unanswered requests of a socket. Each [`PERMIT_BYTES`] of a request count as one.
+const PERMITS: usize = 1024;
+const PERMIT_BYTES: usize = 4 << 10;
 
 #[derive(Deserialize)]
 struct ClientMessage {
@@ -97,6 +97,7 @@ pub(in crate::server) async fn upgrade(
     Ok(response)
 }
 
+/// A stream, as the reader of the socket knows it.
 struct OpenStream {
     queue: mpsc::UnboundedSender<Job>,
     lone: Lone,
@@ -109,17 +110,20 @@ struct Socket {
     /// The request that has opened the socket, with the token of the last hello.
     call: HttpRequest,
     account: Arc<Account>,
-    places: Arc<Semaphore>,
+    /// Limits the unanswered requests.
+    permits: Arc<Semaphore>,
     open: BTreeMap<i32, OpenStream>,
     lost: Lost,
     order: Order,
     /// The stream of each open cursor.
     cursors: BTreeMap<i32, i32>,
+    /// The SQL texts that the client has stored, and the memory that is charged for them.
     texts: BTreeMap<i32, String>,
     texts_held: Held,
 }
 
 impl Socket {
+    /// Checks the first message, which must be a hello.
     async fn open(
         streams: Arc<Streams>,
         call: &HttpRequest,
@@ -135,7 +139,7 @@ impl Socket {
             streams,
             call: identify(call, hello.jwt).await?,
             account: account.clone(),
-            places: Arc::new(Semaphore::new(PLACES)),
+            permits: Arc::new(Semaphore::new(PERMITS)),
             open: BTreeMap::new(),
             lost: Lost::default(),
             order: Order::default(),
@@ -147,7 +151,10 @@ impl Socket {
 
     /// Serves until the socket must close. Its streams then end, and roll back.
     async fn serve(mut self, mut reader: Reader, replies: mpsc::UnboundedSender<Reply>) -> Closing {
-        let (call, places) = (self.call.clone(), self.places.clone());
+        let call = self.call.clone();
+        let permits = self.permits.clone();
+
+        // One future runs the lanes of all streams. The reader adds a lane for each new stream.
         let (add, mut added) = mpsc::unbounded::<BoxFuture<'static, ()>>();
         let mut run = pin!(async {
             let mut lanes = FuturesUnordered::new();
@@ -160,103 +167,119 @@ impl Socket {
                 }
             }
         });
+
+        // The other future reads. Without a free permit it waits, and so does the client.
         let read = async move {
             let _ = replies.unbounded_send(Reply::new(HELLO_OK.into(), None));
             loop {
                 let message = reader.next().await?;
-                let count = (1 + message.as_payload().len() / PLACE_BYTES).min(PLACES) as u32;
-                let place = places.clone().acquire_many_owned(count).await;
-                let place = place.map_err(|_| Closing::Gone)?;
-                let reply = match message.is_text() {
-                    true => self.take(message, place, &replies, &add).await?,
-                    // The writer gives the place back when it has sent the answer to a ping.
-                    false => Some(Reply::new(Vec::new(), Some(place))),
+                let count = (1 + message.as_payload().len() / PERMIT_BYTES).min(PERMITS) as u32;
+                let permit = permits.clone().acquire_many_owned(count).await;
+                let permit = permit.map_err(|_| Closing::Gone)?;
+
+                let reply = if message.is_text() {
+                    self.take(message, permit, &replies, &add).await?
+                } else {
+                    // The writer gives the permit back when it has sent the answer to a ping.
+                    Some(Reply::new(Vec::new(), Some(permit)))
                 };
-                reply.into_iter().for_each(|reply| drop(replies.unbounded_send(reply)));
+                if let Some(reply) = reply {
+                    let _ = replies.unbounded_send(reply);
+                }
             }
         };
         let read: BoxFuture<'_, Result<(), Closing>> = Box::pin(read);
+
         let closing = tokio::select! {
             biased;
             read = read => return read.err().unwrap_or(Closing::Gone),
             () = &mut run => return Closing::Gone,
             closing = call.must_close() => Closing::Away(closing),
         };
+
         // The queues were dropped with `read`. The requests that have begun get a moment for their
         // answers.
         let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, run).await;
         closing
     }
 
-    /// Answers a message, or passes it on to its stream.
+    /// Returns the answer to a message, or passes the message on to its stream.
     async fn take(
         &mut self,
         message: Message,
-        place: OwnedSemaphorePermit,
+        mut permit: OwnedSemaphorePermit,
         replies: &mpsc::UnboundedSender<Reply>,
         lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
     ) -> Result<Option<Reply>, Closing> {
         let json = Bytes::from(message.into_payload());
         let (message, parsed) = match self.call.parse_message::<ClientMessage>(&json).await {
             Ok(parsed) => parsed,
-            Err(problem) => return Box::pin(self.refuse(&json, problem, place)).await.map(Some),
+            Err(problem) => return Box::pin(self.refuse(&json, problem, permit)).await.map(Some),
         };
         let bytes = json.len();
         drop(json);
-        let (id, mut request) = match (message.kind, message.request_id.zip(message.request)) {
-            (MessageKind::Hello, _) => {
-                self.call = identify(&self.call, message.jwt).await?;
-                return Ok(Some(Reply::new(HELLO_OK.into(), Some(place))));
-            }
-            (_, Some(request)) => request,
-            (_, None) => return Err(Closing::wrong("a request lacks its id or its content")),
+
+        // A later hello changes the token, for the requests after it.
+        if message.kind == MessageKind::Hello {
+            self.call = identify(&self.call, message.jwt).await?;
+            return Ok(Some(Reply::new(HELLO_OK.into(), Some(permit))));
+        }
+        let Some((id, mut request)) = message.request_id.zip(message.request) else {
+            return Err(Closing::wrong("a request lacks its id or its content"));
         };
-        let (mut place, mut held) = (place, parsed.unwrap_or_else(|| self.account.hold_nothing()));
+        let mut held = parsed.unwrap_or_else(|| self.account.hold_nothing());
+
+        // This is read before the request is noted. So `open_stream` itself is not the first one.
         let stream = request.stream_id.and_then(|id| self.open.get(&id));
         let is_first = stream.is_some_and(|stream| !stream.has_request);
-        let queued = match request.kind {
-            RequestKind::StoreSql => self.store(&mut request)?.map(|()| None),
-            RequestKind::CloseSql => self.forget(&request)?.map(|()| None),
+
+        // Stored texts belong to the socket. All other requests go to a stream.
+        match request.kind {
+            RequestKind::StoreSql => {
+                let stored = self.store(&mut request)?;
+                return Ok(Some(reply_to(id, request.kind, stored, permit)));
+            }
+            RequestKind::CloseSql => {
+                let forgotten = self.forget(&request)?;
+                return Ok(Some(reply_to(id, request.kind, forgotten, permit)));
+            }
             RequestKind::Close => {
                 return Err(Closing::wrong("a socket ends streams by close_stream"));
             }
-            _ => {
-                if request.kind == RequestKind::OpenStream {
-                    self.open_stream(&request, replies, lanes)?;
-                }
-                let (queue, lone) = self.stream_of(&request)?;
-                let resolved = self.resolve(&mut request, bytes, &mut held);
-                match resolved.and_then(|more| self.lost.check(&request, &lone).map(|()| more)) {
-                    Ok(more) => {
-                        let more = (more / PLACE_BYTES).min(PLACES - place.num_permits()) as u32;
-                        let more = self.places.clone().acquire_many_owned(more).await;
-                        more.into_iter().for_each(|more| place.merge(more));
-                        Ok(Some(queue))
-                    }
-                    Err(problem) => Err(problem),
-                }
-            }
+            RequestKind::OpenStream => self.open_stream(&request, replies, lanes)?,
+            _ => {}
+        }
+        let (queue, lone) = self.stream_of(&request)?;
+
+        let text_bytes = match self.resolve(&mut request, bytes, &mut held) {
+            Ok(text_bytes) => text_bytes,
+            Err(problem) => return Ok(Some(refusal(id, &problem, permit))),
         };
-        Ok(match queued {
-            Ok(Some(queue)) => {
-                let call = self.call.clone();
-                let turn = if is_first { self.order.add(&request) } else { Turn::default() };
-                // A stream reads its queue until the queue is closed.
-                let _ = queue.unbounded_send(Job { id, request, call, place, held, turn });
-                None
-            }
-            Ok(None) => Some(lane::done(id, request.kind, place)),
-            Err(problem) => Some(Reply::new(lane::failed(id, &json!(problem)), Some(place))),
-        })
+        // A write must not run without a setting that has ended, unused, with an earlier stream.
+        if let Err(problem) = self.lost.check(&request, &lone) {
+            return Ok(Some(refusal(id, &problem, permit)));
+        }
+
+        // The stored texts have made the request larger, so it needs more permits.
+        let count = (text_bytes / PERMIT_BYTES).min(PERMITS - permit.num_permits()) as u32;
+        if let Ok(more) = self.permits.clone().acquire_many_owned(count).await {
+            permit.merge(more);
+        }
+
+        let call = self.call.clone();
+        let turn = if is_first { self.order.add(&request) } else { Turn::default() };
+        // A stream reads its queue until the queue is closed.
+        let _ = queue.unbounded_send(Job { id, request, call, permit, held, turn });
+        Ok(None)
     }
 
-    /// Answers a message that could not be parsed. A bad value, such as half of an emoji, fails only
-    /// its request. Anything else closes the socket.
+    /// Answers a message that could not be parsed. A bad value, such as half of an emoji, fails
+    /// only its request. Anything else closes the socket.
     async fn refuse(
         &mut self,
         json: &Bytes,
         problem: Problem,
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
     ) -> Result<Reply, Closing> {
         let envelope = self.call.parse_message::<Envelope>(json).await;
         let Ok((Envelope { kind: MessageKind::Request, request_id, request: head }, _)) = envelope
@@ -278,24 +301,28 @@ impl Socket {
             }
             _ => return Err(Closing::Wrong(problem.message)),
         }
-        Ok(Reply::new(lane::failed(request_id, &json!(problem)), Some(place)))
+        Ok(refusal(request_id, &problem, permit))
     }
 
+    /// Starts the lane of a new stream.
     fn open_stream(
         &mut self,
         request: &StreamRequest,
         replies: &mpsc::UnboundedSender<Reply>,
         lanes: &mpsc::UnboundedSender<BoxFuture<'static, ()>>,
     ) -> Result<(), Closing> {
-        let (id, (queue, jobs)) = (needed(request.stream_id)?, mpsc::unbounded());
+        let id = needed(request.stream_id)?;
         if self.open.len() >= limits::STREAMS_MAX {
             return Err(Closing::wrong("too many streams are open: close each after its use"));
         }
+
+        let (queue, jobs) = mpsc::unbounded();
         let lone = Lone::default();
         let stream = OpenStream { queue, lone: lone.clone(), has_request: false };
         if self.open.insert(id, stream).is_some() {
             return Err(Closing::wrong("a stream with this stream_id is open"));
         }
+
         let lane = Lane::new(self.streams.clone(), self.call.clone(), self.account.clone(), lone);
         lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| Closing::Gone)
     }
@@ -335,18 +362,25 @@ impl Socket {
         Ok(found)
     }
 
+    /// Stores an SQL text. The outer error closes the socket, and the inner one fails the request.
     fn store(&mut self, request: &mut StreamRequest) -> Result<Result<(), Problem>, Closing> {
-        let (id, sql) = (needed(request.sql_id)?, needed(request.sql.take())?);
+        let id = needed(request.sql_id)?;
+        let sql = needed(request.sql.take())?;
         if self.texts.contains_key(&id) {
             return Err(Closing::wrong("an SQL text is already stored with this sql_id"));
         }
         if self.texts.len() >= limits::PREPARED_STATEMENTS_MAX {
             return Ok(Err(Problem::bad("SQL_STORE_TOO_MANY", "too many texts are stored")));
         }
-        let charged = self.texts_held.resize(self.texts_held.bytes() + sql.len() as u64);
-        Ok(charged.map(|()| drop(self.texts.insert(id, sql))).map_err(Problem::from))
+
+        if let Err(error) = self.texts_held.resize(self.texts_held.bytes() + sql.len() as u64) {
+            return Ok(Err(Problem::from(error)));
+        }
+        self.texts.insert(id, sql);
+        Ok(Ok(()))
     }
 
+    /// Removes a stored SQL text. The errors are those of [`Socket::store`].
     fn forget(&mut self, request: &StreamRequest) -> Result<Result<(), Problem>, Closing> {
         let freed = self.texts.remove(&needed(request.sql_id)?).map_or(0, |sql| sql.len() as u64);
         Ok(self.texts_held.resize(self.texts_held.bytes() - freed).map_err(Problem::from))
@@ -360,20 +394,43 @@ impl Socket {
         bytes: usize,
         held: &mut Held,
     ) -> Result<usize, Problem> {
-        let (parsed, mut more) = (held.bytes(), 0);
+        let parsed = held.bytes();
         let mut charge = |bytes| held.resize(parsed + request_charge(bytes).unwrap_or(0));
+
+        let mut more = 0;
         for (sql, id) in request.texts().filter(|(sql, _)| sql.is_none()) {
             // The stream reports an unknown id, as the error of that statement.
             let Some(text) = id.and_then(|id| self.texts.get(&id)) else { continue };
             more += text.len();
             charge(bytes + more)?;
-            (*sql, *id) = (Some(text.clone()), None);
+            *sql = Some(text.clone());
+            *id = None;
         }
-        Ok(charge(bytes + more).map(|()| more)?)
+
+        charge(bytes + more)?;
+        Ok(more)
     }
 }
 
 const HELLO_OK: &str = r#"{"type":"hello_ok"}"#;
+
+/// Returns the answer to a request that has no result: its receipt, or its error.
+fn reply_to(
+    id: i32,
+    kind: RequestKind,
+    result: Result<(), Problem>,
+    permit: OwnedSemaphorePermit,
+) -> Reply {
+    match result {
+        Ok(()) => lane::done(id, kind, permit),
+        Err(problem) => refusal(id, &problem, permit),
+    }
+}
+
+/// Returns the answer to a request that has not reached its stream.
+fn refusal(id: i32, problem: &Problem, permit: OwnedSemaphorePermit) -> Reply {
+    Reply::new(lane::failed(id, &json!(problem)), Some(permit))
+}
 
 fn needed<T>(field: Option<T>) -> Result<T, Closing> {
     field.ok_or_else(|| Closing::wrong("a request lacks a field that its type needs"))

@@ -1,6 +1,12 @@
-//! One stream of a WebSocket. On the leader it has its own session. Elsewhere, after a change of
-//! leader, and from its first cursor on, it is a client of Hrana over HTTP, with a baton. So the
-//! socket outlives an election, by the rules of batons.
+//! Runs the requests of one stream of a WebSocket, one after the other.
+//!
+//! On the leader, the stream has a session of its own. In three cases it becomes a client of Hrana
+//! over HTTP instead: on a follower, after a change of leader, and from its first cursor on. It
+//! then holds a *baton*, the text by which each HTTP request names its stream. So the socket
+//! outlives an election, by the rules of batons.
+//!
+//! A request passes [`Lane::run`], [`Lane::answer`] and [`Lane::execute`]. With a baton, it goes on
+//! to [`Lane::relay`]. The futures of the rarer paths are boxed, to keep an idle stream small.
 //!
 //! *Invariant*: after a request has failed as a whole, the stream runs no further one. The client
 //! may have sent the rest of its transaction already.
@@ -40,32 +46,38 @@ use super::transport::Reply;
 /// Interval of the empty requests that keep a baton valid.
 const RENEW_EVERY: Duration = Duration::from_secs(limits::STREAM_IDLE_MAX.as_secs() / 3);
 
+/// A request in the queue of its stream.
 pub(super) struct Job {
     pub id: i32,
     pub request: StreamRequest,
     /// Has the token that the client had shown when the request arrived.
     pub call: HttpRequest,
-    pub place: OwnedSemaphorePermit,
+    /// Counts the request among the socket's unanswered ones, until its answer is sent.
+    pub permit: OwnedSemaphorePermit,
+    /// The memory that is charged for the request.
     pub held: Held,
     pub turn: Turn,
 }
 
 /// Returns the answer to a request that has no result.
-pub(super) fn done(id: i32, kind: RequestKind, place: OwnedSemaphorePermit) -> Reply {
+pub(super) fn done(id: i32, kind: RequestKind, permit: OwnedSemaphorePermit) -> Reply {
     let mut out =
         format!(r#"{{"type":"response_ok","request_id":{id},"response":{{"type":"#).into();
     crate::sqlite::json::put(&mut out, &kind);
     out.extend_from_slice(b"}}");
-    Reply::receipt(out, place)
+    Reply::receipt(out, permit)
 }
 
+/// Returns the message that answers a request with an error.
 pub(super) fn failed(id: i32, error: &Value) -> Vec<u8> {
     format!(r#"{{"type":"response_error","request_id":{id},"error":{error}}}"#).into()
 }
 
 /// An error as JSON, because it may come from another member.
 enum Fault {
+    /// Only this request has failed, and the stream goes on.
     OfRequest(Value),
+    /// The stream ends. Each later request gets the same error.
     OfStream(Value),
 }
 
@@ -75,24 +87,26 @@ impl<E: Into<Problem>> From<E> for Fault {
     }
 }
 
+/// Where the stream's session is.
 enum State {
-    /// A new session would behave like this stream.
+    /// There is none. A new session would behave like this stream.
     Blank,
-    Here {
-        run: Box<Run>,
-        _permit: Option<ConnectionPermit>,
-    },
+    /// This lane has it, on the leader.
+    Here { run: Box<Run>, _permit: Option<ConnectionPermit> },
+    /// It is reached by HTTP requests with this baton.
     Baton(String),
+    /// It has ended with this error.
     Failed(Value),
 }
 
+/// One stream of a socket.
 pub(super) struct Lane {
     streams: Arc<Streams>,
     call: HttpRequest,
     account: Arc<Account>,
     state: State,
     /// The lines of an open cursor.
-    entries: Option<Collected>,
+    cursor: Option<AnswerBody>,
     lone: Lone,
 }
 
@@ -103,9 +117,10 @@ impl Lane {
         account: Arc<Account>,
         lone: Lone,
     ) -> Lane {
-        Lane { streams, call, account, state: State::Blank, entries: None, lone }
+        Lane { streams, call, account, state: State::Blank, cursor: None, lone }
     }
 
+    /// Answers requests until their queue is closed.
     pub(super) async fn run(
         mut self,
         mut jobs: mpsc::UnboundedReceiver<Job>,
@@ -113,38 +128,47 @@ impl Lane {
     ) {
         let mut next = None;
         loop {
-            let Some(mut job) = (if next.is_some() { next } else { self.wait(&mut jobs).await })
-            else {
-                return;
-            };
-            next = jobs.try_recv().ok();
+            if next.is_none() {
+                next = self.wait(&mut jobs).await;
+            }
+            let Some(mut job) = next else { return };
 
-            let left = &job.turn.left;
-            if !left.is_empty() && next.is_none() {
+            // Look one request ahead. A setting has no effect if the stream closes right after it,
+            // so such a request waits briefly for a `close_stream` that is still on its way.
+            next = jobs.try_recv().ok();
+            let leaves_state = !job.turn.leftovers.is_empty();
+            if leaves_state && next.is_none() {
                 next = tokio::time::timeout(CLOSE_WAIT_MAX, jobs.next()).await.ok().flatten();
             }
+            let closes_next =
+                next.as_ref().is_some_and(|next| next.request.kind == RequestKind::CloseStream);
 
-            let closes =
-                next.as_ref().is_some_and(|it| it.request.kind == RequestKind::CloseStream);
-            if !left.is_empty() && !closes {
-                self.lone.note(left);
+            // If the stream closes later with this state unused, the socket's next write must fail.
+            if leaves_state && !closes_next {
+                self.lone.note(&job.turn.leftovers);
                 job.turn.note_open();
             }
-            let _ = replies.unbounded_send(self.answer(job, closes).await);
+
+            let reply = self.answer(job, closes_next).await;
+            // The socket may have closed meanwhile.
+            let _ = replies.unbounded_send(reply);
         }
     }
 
     /// Waits for the next request. Keeps the stream, within the limits of its transaction.
     async fn wait(&mut self, jobs: &mut mpsc::UnboundedReceiver<Job>) -> Option<Job> {
-        let (limit, mut idle) =
-            (self.call.member().config().timeouts.idle_transaction, RENEW_EVERY);
+        let idle_max = self.call.member().config().timeouts.idle_transaction;
+        let mut idle_at_renewal = RENEW_EVERY;
         loop {
-            let renews = self.entries.is_none() && (limit.is_zero() || idle < limit);
+            // A renewal must not keep an idle transaction beyond its limit.
+            let is_within_limit = idle_max.is_zero() || idle_at_renewal < idle_max;
+            let may_renew = self.cursor.is_none() && is_within_limit;
+
             let state = &mut self.state;
-            let is_due = async {
+            let needs_care = async {
                 match state {
                     State::Here { run, .. } => run.supervise_idle().await,
-                    State::Baton(baton) if renews && !is_replaceable(baton) => {
+                    State::Baton(baton) if may_renew && !is_replaceable(baton) => {
                         tokio::time::sleep(RENEW_EVERY).await;
                     }
                     _ => std::future::pending().await,
@@ -153,127 +177,175 @@ impl Lane {
             tokio::select! {
                 biased;
                 job = jobs.next() => return job,
-                () = is_due => idle += RENEW_EVERY,
+                () = needs_care => idle_at_renewal += RENEW_EVERY,
             }
+
             if let State::Here { .. } = self.state {
+                // The supervision of a session returns only when an operator has ended it.
                 self.state = State::Failed(json!(StreamEnd::ByOperator.problem()));
-            } else if let Err(Fault::OfStream(error)) = Box::pin(self.send(&[])).await {
+                continue;
+            }
+            // An empty pipeline renews the baton.
+            if let Err(Fault::OfStream(error)) = Box::pin(self.send(&[])).await {
                 self.state = State::Failed(error);
             }
         }
     }
 
-    /// `closes`: the stream's next request is `close_stream`.
-    async fn answer(&mut self, job: Job, closes: bool) -> Reply {
-        let Job { id, request, call, place, held, mut turn } = job;
+    /// Runs a request, and returns its answer. `closes_next` is true when the stream's next request
+    /// is `close_stream`.
+    async fn answer(&mut self, job: Job, closes_next: bool) -> Reply {
+        let Job { id, request, call, permit, held, mut turn } = job;
+
+        // After a new hello, the request runs with the rights of the new token.
         if !call.is_same(&self.call) {
             if let State::Here { run, .. } = &mut self.state {
                 run.authenticate(&call.client);
             }
             self.call = call;
         }
+
+        // The field `type` comes last, because the request can still fail after its first rows.
         let mut out = Output::whole(self.account.hold_nothing());
         out.put_json(r#"{"request_id":"#, &id, ",");
+
         let refusal = turn.wait().await.err();
         let ran = match (request.kind, &self.state) {
+            // These requests succeed even on a stream that has failed.
             (RequestKind::CloseStream, _) => {
                 if let Some(close) = self.close() {
                     Box::pin(close).await;
                 }
-                return done(id, request.kind, place);
+                return done(id, request.kind, permit);
             }
             (RequestKind::OpenStream | RequestKind::CloseCursor, _) => {
-                self.entries = None;
-                return done(id, request.kind, place);
+                self.cursor = None;
+                return done(id, request.kind, permit);
             }
+
+            // A write must not run without the setting that its client has sent before it.
             _ if refusal.is_some() => Err(Fault::OfRequest(json!(refusal))),
+            // In a new session, the rest of a lost transaction would commit statement by statement.
             (_, State::Failed(error)) => Err(Fault::OfRequest(error.clone())),
+
             (RequestKind::FetchCursor, _) => Box::pin(self.fetch(&request, &mut out)).await,
-            _ if self.entries.is_some() => {
+            _ if self.cursor.is_some() => {
                 Err(Fault::OfRequest(json!(Problem::bad("BAD_REQUEST", "close the cursor first"))))
             }
             (RequestKind::OpenCursor, _) => Box::pin(self.open_cursor(&request, &mut out)).await,
-            _ => self.execute(&request, closes, &mut out).await,
+            _ => self.execute(&request, closes_next, &mut out).await,
         };
-        drop((request, held));
+        drop(request);
+        drop(held);
+
         if ran.is_err() {
-            // The client hears of this failure, so no later write has to tell it.
+            // The client hears of this failure, so no later write has to tell it. But the writes
+            // that it has sent already must fail.
             self.lone.note_use();
             turn.note_failure();
         }
+
         out.put(r#""type":"response_ok"}"#);
         let (json, held) = match ran.and_then(|()| Ok(out.into_whole()?)) {
             Ok(whole) => whole,
             Err(Fault::OfRequest(error)) => (failed(id, &error), None),
             Err(Fault::OfStream(error)) => {
                 let json = failed(id, &error);
-                self.close().map(quire_base::spawn);
+                if let Some(close) = self.close() {
+                    quire_base::spawn(close);
+                }
                 self.state = State::Failed(error);
                 (json, None)
             }
         };
-        let mut reply = Reply::new(json, Some(place));
+        let mut reply = Reply::new(json, Some(permit));
         reply.held = held;
         reply
     }
 
-    /// Runs a request. Writes its field `response`, with a comma.
+    /// Runs a request here if that is possible, and else with a baton. Writes its field `response`,
+    /// with a comma.
     async fn execute(
         &mut self,
         request: &StreamRequest,
-        closes: bool,
+        closes_next: bool,
         out: &mut Output,
     ) -> Result<(), Fault> {
-        let (call, start) = (&self.call, out.bytes.len());
-        if matches!(self.state, State::Blank)
-            && (call.is_local() || call.member().leading_term().is_ok())
-        {
-            let (permit, name) = (call.permit_for_stream()?, call.database()?);
-            match JsonSession::open(&call.client, &name, call.session_options()).await {
-                Ok(mut session) => {
-                    session.serve(call);
-                    let run = Box::new(Run::new(Stream::new(session, None), true));
-                    self.state = State::Here { run, _permit: permit };
-                }
-                // The way through a baton finds the leader, or gives the error.
-                Err(_) => drop(permit),
-            }
+        let start = out.bytes.len();
+        if matches!(self.state, State::Blank) {
+            self.try_open_here().await?;
         }
+
         if let State::Here { run, .. } = &mut self.state {
-            self.state = match run.baton_after_lost_leader() {
-                Some(baton) => State::Baton(baton),
-                None => match run.alone(request, closes, out).await {
-                    Err(problem) if problem.code == NOT_LEADER => State::Blank,
-                    ran => return ran?.map_err(|problem| Fault::OfRequest(json!(problem))),
-                },
-            };
+            if let Some(baton) = run.baton_after_lost_leader() {
+                // The baton tells the next leader what the session had, such as a transaction.
+                self.state = State::Baton(baton);
+            } else {
+                let ran = run.alone(request, closes_next, out).await;
+                match ran {
+                    Ok(Ok(())) => return Ok(()),
+                    Ok(Err(problem)) => return Err(Fault::OfRequest(json!(problem))),
+                    // Nothing has run, so the request can begin again at the leader.
+                    Err(problem) if problem.code == NOT_LEADER => self.state = State::Blank,
+                    Err(problem) => return Err(Fault::from(problem)),
+                }
+            }
             out.bytes.truncate(start);
         }
-        Box::pin(self.relay(request, closes, out)).await
+
+        Box::pin(self.relay(request, closes_next, out)).await
     }
 
+    /// Gives a blank stream a session of its own, if this member can run its requests.
+    async fn try_open_here(&mut self) -> Result<(), Fault> {
+        let call = &self.call;
+        if !call.is_local() && call.member().leading_term().is_err() {
+            return Ok(());
+        }
+
+        let permit = call.permit_for_stream()?;
+        let name = call.database()?;
+        // After an error the stream stays blank. The relay finds the leader, or gives the error.
+        if let Ok(mut session) =
+            JsonSession::open(&call.client, &name, call.session_options()).await
+        {
+            session.serve(call);
+            let is_new = true;
+            let run = Box::new(Run::new(Stream::new(session, None), is_new));
+            self.state = State::Here { run, _permit: permit };
+        }
+        Ok(())
+    }
+
+    /// Runs a request as a pipeline of Hrana over HTTP, which finds the leader.
     async fn relay(
         &mut self,
         request: &StreamRequest,
-        closes: bool,
+        closes_next: bool,
         out: &mut Output,
     ) -> Result<(), Fault> {
-        let was_replaceable = !matches!(&self.state, State::Baton(it) if !is_replaceable(it));
+        let was_replaceable = match &self.state {
+            State::Baton(baton) => is_replaceable(baton),
+            _ => true,
+        };
+
+        // With the close in the same pipeline, the leader can refuse a setting that has no effect.
         let close = StreamRequest::of_kind(RequestKind::Close);
-        let requests = [request, &close];
-        let (outcome, _held) = self.send(&requests[..1 + usize::from(closes)]).await?;
-        match outcome.unwrap_or_default() {
-            Outcome { error: Some(error), .. } => {
-                let lost = [OUTCOME_UNKNOWN, TRANSACTION_LOST, NOT_LEADER];
-                // The request may have held a BEGIN, of which the new baton knows nothing.
-                let is_fatal = was_replaceable && lost.iter().any(|code| error["code"] == *code);
-                Err(if is_fatal { Fault::OfStream(error) } else { Fault::OfRequest(error) })
-            }
-            Outcome { response, .. } => {
-                out.put_json(r#""response":"#, &response, ",");
-                Ok(())
-            }
+        let with_close = [request, &close];
+        let requests = if closes_next { &with_close[..] } else { &with_close[..1] };
+        let (outcome, _held) = self.send(requests).await?;
+        let Outcome { response, error } = outcome.unwrap_or_default();
+
+        if let Some(error) = error {
+            // The request may have held a BEGIN, of which the new baton knows nothing. The requests
+            // after it would then run outside of a transaction, so the stream must end.
+            let lost = [OUTCOME_UNKNOWN, TRANSACTION_LOST, NOT_LEADER];
+            let is_fatal = was_replaceable && lost.iter().any(|code| error["code"] == *code);
+            return Err(if is_fatal { Fault::OfStream(error) } else { Fault::OfRequest(error) });
         }
+
+        out.put_json(r#""response":"#, &response, ",");
+        Ok(())
     }
 
     /// Sends a pipeline with the stream's baton. Returns the outcome of its first request.
@@ -285,8 +357,10 @@ impl Lane {
         let answer =
             pipeline(extract::State(self.streams.clone()), self.call.post("v3/pipeline", &body))
                 .await;
-        let mut body = Collected::of(answer, &self.account).await?;
-        while body.read_on().await? {}
+        let mut body = AnswerBody::of(answer, &self.account).await?;
+        body.read_to_end().await?;
+
+        // Each answer has the next baton, or none if the stream is closed.
         let Results { baton, results } = parse(&body.unread)?;
         self.state = baton.map_or(State::Blank, State::Baton);
         Ok((results.into_iter().next(), body.held))
@@ -297,11 +371,17 @@ impl Lane {
         if let State::Here { .. } = self.state
             && let State::Here { run, .. } = std::mem::replace(&mut self.state, State::Blank)
         {
-            self.state = State::Baton(run.into_baton(self.streams.reserve(&self.call.client)?));
+            let ticket = self.streams.reserve(&self.call.client)?;
+            self.state = State::Baton(run.into_baton(ticket));
         }
-        Ok(if let State::Baton(baton) = &self.state { Some(baton.clone()) } else { None })
+
+        match &self.state {
+            State::Baton(baton) => Ok(Some(baton.clone())),
+            _ => Ok(None),
+        }
     }
 
+    /// Begins a cursor over HTTP, and keeps the body of its answer for [`Lane::fetch`].
     async fn open_cursor(
         &mut self,
         request: &StreamRequest,
@@ -310,23 +390,32 @@ impl Lane {
         let body = json!({ "baton": self.baton()?, "batch": request.batch });
         let answer =
             cursor(extract::State(self.streams.clone()), self.call.post("v3/cursor", &body)).await;
-        let mut entries = Collected::of(answer, &self.account).await?;
+        let mut entries = AnswerBody::of(answer, &self.account).await?;
+
+        // The first line has the next baton, and each later line has an entry.
         let Results { baton, .. } = parse(entries.line().await?.unwrap_or_default())?;
-        (self.state, self.entries) = (baton.map_or(State::Blank, State::Baton), Some(entries));
+        self.state = baton.map_or(State::Blank, State::Baton);
+        self.cursor = Some(entries);
+
         out.put(r#""response":{"type":"open_cursor"},"#);
         Ok(())
     }
 
+    /// Writes the next entries of the open cursor, until they are enough or fill a piece of output.
     async fn fetch(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Fault> {
         let not_open = || Problem::bad("BAD_REQUEST", "the cursor is not open");
-        let (entries, mut is_done) = (self.entries.as_mut().ok_or_else(not_open)?, false);
+        let entries = self.cursor.as_mut().ok_or_else(not_open)?;
+
+        let mut is_done = false;
         out.put(r#""response":{"type":"fetch_cursor","entries":["#);
         for at in 0..request.max_count.unwrap_or(u32::MAX) {
             let Some(line) = entries.line().await? else {
                 is_done = true;
                 break;
             };
-            out.bytes.extend((at > 0).then_some(b','));
+            if at > 0 {
+                out.bytes.push(b',');
+            }
             out.bytes.extend_from_slice(line);
             if out.bytes.len() >= PIECE_BYTES {
                 break;
@@ -338,21 +427,23 @@ impl Lane {
 
     /// Ends the stream. Returns the work that ends it at the leader, if it has a baton.
     fn close(&mut self) -> Option<impl Future<Output = ()> + use<>> {
-        self.entries = None;
+        self.cursor = None;
         let State::Baton(baton) = std::mem::replace(&mut self.state, State::Blank) else {
             return None;
         };
         let body = json!({ "baton": baton, "requests": [{ "type": "close" }] });
         let close =
             pipeline(extract::State(self.streams.clone()), self.call.post("v3/pipeline", &body));
-        // After a failure, the stream expires.
+        // If this request fails, the stream expires at the leader.
         Some(async { drop(close.await) })
     }
 }
 
 impl Drop for Lane {
     fn drop(&mut self) {
-        if let Some((close, runtime)) = self.close().zip(tokio::runtime::Handle::try_current().ok())
+        // Without this, the leader would keep the stream's transaction until the baton expires.
+        if let Some(close) = self.close()
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
             runtime.spawn(close);
         }
@@ -383,7 +474,7 @@ fn parse<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, Problem> {
 }
 
 /// The body of an answer over HTTP, as far as it is read.
-struct Collected {
+struct AnswerBody {
     body: Body,
     unread: Vec<u8>,
     /// Bytes of `unread` that were returned as lines.
@@ -391,20 +482,25 @@ struct Collected {
     held: Held,
 }
 
-impl Collected {
+impl AnswerBody {
     /// Fails with the error of an answer that is no success.
-    async fn of(answer: Answer, account: &Arc<Account>) -> Result<Collected, Fault> {
+    async fn of(answer: Answer, account: &Arc<Account>) -> Result<AnswerBody, Fault> {
         let (head, body) = answer?.into_parts();
         let mut body =
-            Collected { body, unread: Vec::new(), used: 0, held: account.hold_nothing() };
+            AnswerBody { body, unread: Vec::new(), used: 0, held: account.hold_nothing() };
         if head.status.is_success() {
             return Ok(body);
         }
-        while body.read_on().await? {}
+        body.read_to_end().await?;
         Err(Fault::OfStream(parse(&body.unread)?))
     }
 
-    /// Returns false at the end of the body.
+    async fn read_to_end(&mut self) -> Result<(), Problem> {
+        while self.read_on().await? {}
+        Ok(())
+    }
+
+    /// Reads the next piece, and drops the lines that are used. Returns false at the end.
     async fn read_on(&mut self) -> Result<bool, Problem> {
         let Some(frame) = self.body.frame().await else { return Ok(false) };
         let piece = frame.map_err(Problem::unknown)?.into_data().unwrap_or_default();
@@ -415,6 +511,7 @@ impl Collected {
         Ok(true)
     }
 
+    /// Returns the next line without its end, or `None` at the end of the body.
     async fn line(&mut self) -> Result<Option<&[u8]>, Problem> {
         let mut searched = 0;
         loop {

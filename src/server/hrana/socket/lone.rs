@@ -53,12 +53,14 @@ struct Noted {
 }
 
 impl Lone {
+    /// Notes the state that the stream's first request leaves, if a write could rely on it.
     pub(super) fn note(&self, leftovers: &[Leftover]) {
         // The leader stores an OFF for all sockets, and no write depends on `auto_vacuum`.
         let matters = |it: &&Leftover| !matches!(it, Leftover::KeysOff | Leftover::AutoVacuum);
         self.0.lock().leftover = leftovers.iter().find(matters).copied();
     }
 
+    /// Notes that the state needs no warning when its stream closes.
     pub(super) fn note_use(&self) {
         self.0.lock().is_used = true;
     }
@@ -74,6 +76,7 @@ impl Lone {
 pub(super) struct Lost(Option<Leftover>);
 
 impl Lost {
+    /// Notes that a stream closes, and loses the state that no request has used.
     pub(super) fn note_close(&mut self, stream: &Lone) {
         self.0 = stream.unused().or(self.0);
     }
@@ -94,6 +97,7 @@ impl Lost {
     }
 }
 
+/// True when a statement of the request may change the database.
 pub(super) fn may_write(request: &StreamRequest) -> bool {
     request.statements(|_| None).any(|sql| {
         Verb::of(sql) != Verb::Pragma

@@ -17,7 +17,7 @@ use super::lone::{leftovers, may_write, without};
 /// state that the request has failed to leave.
 type Unanswered = watch::Receiver<Option<Leftover>>;
 
-/// The unanswered first requests of a socket's streams. The socket's places limit their number.
+/// The unanswered first requests of a socket's streams. The socket's permits limit their number.
 #[derive(Default)]
 pub(super) struct Order {
     lone: Vec<Unanswered>,
@@ -27,23 +27,26 @@ pub(super) struct Order {
 impl Order {
     /// Adds the first request of a stream.
     pub(super) fn add(&mut self, request: &StreamRequest) -> Turn {
-        let left = leftovers(request);
+        let leftovers = leftovers(request);
         let writes = may_write(request);
-        let sets_keys = left.contains(&Leftover::KeysOff) || has_lone_on(request);
-        let is_lone = sets_keys || !left.is_empty();
+        let sets_foreign_keys = leftovers.contains(&Leftover::KeysOff) || has_lone_on(request);
+        let is_lone = sets_foreign_keys || !leftovers.is_empty();
         if !is_lone && !writes {
             return Turn::default();
         }
 
+        // Forget the requests that are answered.
         for requests in [&mut self.lone, &mut self.writes] {
             requests.retain(|request| request.has_changed().is_ok());
         }
+
+        // A write may rely on an earlier setting, so it waits to hear whether that has succeeded.
         let mut earlier = Vec::new();
-        if writes || sets_keys {
+        if writes || sets_foreign_keys {
             earlier.extend_from_slice(&self.lone);
         }
         // An ON must not end the protection of a write that was sent before it.
-        if sets_keys {
+        if sets_foreign_keys {
             earlier.extend_from_slice(&self.writes);
         }
 
@@ -53,34 +56,35 @@ impl Order {
         } else {
             self.writes.push(unanswered);
         }
-        Turn { left, writes, sets_keys, earlier, later: Some(later) }
+        Turn { leftovers, writes, sets_foreign_keys, earlier, later: Some(later) }
     }
 }
 
 /// True if the request ends with an ON that closes no OFF of its own, unlike that of `migrate()`.
 fn has_lone_on(request: &StreamRequest) -> bool {
-    let keys_of = |sql: &str| {
+    let foreign_keys_of = |sql: &str| {
         pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on)
     };
-    request.statements(|_| None).last().and_then(keys_of) == Some(true)
-        && !request.statements(|_| None).any(|sql| keys_of(sql) == Some(false))
+    request.statements(|_| None).last().and_then(foreign_keys_of) == Some(true)
+        && !request.statements(|_| None).any(|sql| foreign_keys_of(sql) == Some(false))
 }
 
-/// The place of one request in the [`Order`]. Later requests go on when it is dropped.
+/// The position of one request in the [`Order`]. Later requests go on when it is dropped.
 #[derive(Default)]
 pub(super) struct Turn {
     /// The states that the request leaves for later requests.
-    pub left: Vec<Leftover>,
+    pub leftovers: Vec<Leftover>,
     writes: bool,
-    sets_keys: bool,
+    sets_foreign_keys: bool,
     earlier: Vec<Unanswered>,
+    /// The later requests wait until this is dropped.
     later: Option<watch::Sender<Option<Leftover>>>,
 }
 
 impl Turn {
     /// Notes that the stream stays open. Then only its foreign keys concern other streams.
     pub(super) fn note_open(&mut self) {
-        if !self.sets_keys {
+        if !self.sets_foreign_keys {
             self.later = None;
         }
     }
@@ -90,16 +94,19 @@ impl Turn {
         for mut request in std::mem::take(&mut self.earlier) {
             while request.changed().await.is_ok() {}
             let lost = *request.borrow();
-            if let Some(lost) = lost.filter(|_| self.writes) {
+            if self.writes
+                && let Some(lost) = lost
+            {
                 return Err(without(lost));
             }
         }
         Ok(())
     }
 
+    /// Makes the writes that wait for this request fail.
     pub(super) fn note_failure(&self) {
         // No write depends on `auto_vacuum`.
-        let lost = self.left.iter().find(|it| **it != Leftover::AutoVacuum);
+        let lost = self.leftovers.iter().find(|it| **it != Leftover::AutoVacuum);
         if let Some(later) = &self.later {
             later.send_replace(lost.copied());
         }

@@ -59,7 +59,7 @@ pub(super) enum Closing {
     Wrong(String),
     /// The hello has failed, with this last message.
     Refused(String),
-    /// The node stops, or needs the socket's place.
+    /// The node stops, or needs the connection for another client.
     Away(&'static str),
 }
 
@@ -69,22 +69,22 @@ impl Closing {
     }
 }
 
-/// A message for the client. It keeps its memory and its request's place until it is sent.
+/// A message for the client. It keeps its memory and its request's permit until it is sent.
 pub(super) struct Reply {
     json: Vec<u8>,
     is_receipt: bool,
-    _place: Option<OwnedSemaphorePermit>,
+    _permit: Option<OwnedSemaphorePermit>,
     pub held: Option<Held>,
 }
 
 impl Reply {
-    pub(super) fn new(json: Vec<u8>, place: Option<OwnedSemaphorePermit>) -> Reply {
-        Reply { json, is_receipt: false, _place: place, held: None }
+    pub(super) fn new(json: Vec<u8>, permit: Option<OwnedSemaphorePermit>) -> Reply {
+        Reply { json, is_receipt: false, _permit: permit, held: None }
     }
 
     /// Returns an answer without a result, which can wait for [`RECEIPT_DELAY_MAX`].
-    pub(super) fn receipt(json: Vec<u8>, place: OwnedSemaphorePermit) -> Reply {
-        Reply { is_receipt: true, ..Reply::new(json, Some(place)) }
+    pub(super) fn receipt(json: Vec<u8>, permit: OwnedSemaphorePermit) -> Reply {
+        Reply { is_receipt: true, ..Reply::new(json, Some(permit)) }
     }
 }
 
@@ -97,17 +97,21 @@ pub(super) fn accept(call: &HttpRequest) -> Result<(Response, OnUpgrade), Proble
         let why = "this is Quire, and this path is for WebSockets: see /console or /openapi.json";
         return Err(Problem::new(StatusCode::UPGRADE_REQUIRED, "NO_ROUTE", why));
     };
+
+    // Take the newest version of Hrana that the client offers. It need not offer any.
     let offered = call.head.headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
     let offered: Vec<_> = offered.flat_map(|it| it.to_str().unwrap_or("").split(',')).collect();
     let chosen = PROTOCOLS.into_iter().find(|known| offered.iter().any(|it| it.trim() == *known));
     if chosen.is_none() && !offered.is_empty() {
         return Err(Problem::bad("BAD_REQUEST", "the protocols are hrana1, hrana2 and hrana3"));
     }
+
     let proof = digest(&SHA1_FOR_LEGACY_USE_ONLY, format!("{key}{KEY_SUFFIX}").as_bytes());
     let proof = HeaderValue::try_from(base64::engine::general_purpose::STANDARD.encode(proof));
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let (headers, text) = (response.headers_mut(), HeaderValue::from_static);
+    let headers = response.headers_mut();
+    let text = HeaderValue::from_static;
     headers.extend([(CONNECTION, text("upgrade")), (UPGRADE, text("websocket"))]);
     headers.extend(proof.map(|proof| (SEC_WEBSOCKET_ACCEPT, proof)));
     headers.extend(chosen.map(|chosen| (SEC_WEBSOCKET_PROTOCOL, text(chosen))));
@@ -123,17 +127,23 @@ pub(super) async fn run<T, F: Future<Output = Closing>>(
     serve: impl FnOnce(T, Reader, mpsc::UnboundedSender<Reply>) -> F,
 ) -> Option<()> {
     let (from, to) = tokio::io::split(TokioIo::new(upgrade.await.ok()?));
-    let (arrived, held) = (Arc::new(AtomicUsize::new(0)), account.hold_nothing());
+    let arrived = Arc::new(AtomicUsize::new(0));
+    let held = account.hold_nothing();
     let io = tokio::io::join(Metered { from, arrived: arrived.clone(), held }, to);
+
+    // Until the hello has shown who the client is, it gets little memory and little time.
     let small = Limits::default().max_payload_len(Some(limits::FRAME_BYTES_BEFORE_OPEN_MAX));
     let config = Config::default().flush_threshold(64 << 10);
     let mut socket = ServerBuilder::new().limits(small).config(config).serve(io);
     let first = first_message(&mut socket, &arrived);
     let first = timeout(limits::HTTP_FIRST_REQUEST_MAX, first).await.ok()??;
     let greeted = hello(first).await;
+
     // The library's refusal could not name the setting, so its limit is wider.
     socket.limits_mut().set_max_payload_len(Some(bytes_max.saturating_mul(2)));
-    let ((mut sink, messages), (replies, queued)) = (socket.split(), mpsc::unbounded());
+    let (mut sink, messages) = socket.split();
+    let (replies, queued) = mpsc::unbounded();
+
     let closing = match greeted {
         Ok(greeted) => {
             let mut writing = pin!(write(&mut sink, queued));
@@ -142,6 +152,7 @@ pub(super) async fn run<T, F: Future<Output = Closing>>(
                 closing = serve(greeted, Reader { messages, arrived, bytes_max }, replies) => closing,
                 _ = &mut writing => return None,
             };
+            // The answers that are ready still go out before the closing frame.
             let _ = timeout(limits::SHUTDOWN_CLOSE_MAX, writing).await;
             closing
         }
@@ -163,6 +174,7 @@ async fn first_message(socket: &mut WebSocket, arrived: &AtomicUsize) -> Option<
     }
 }
 
+/// Sends the replies, many at a time. Returns `None` if the client has gone, or does not read.
 async fn write(
     sink: &mut SplitSink<WebSocket, Message>,
     mut queued: mpsc::UnboundedReceiver<Reply>,
@@ -170,6 +182,8 @@ async fn write(
     let mut sending = Vec::new();
     while let Some(first) = queued.next().await {
         sending.push(first);
+
+        // Receipts wait briefly for a result. Then all that is ready goes out together.
         let result = async {
             while sending.last()?.is_receipt {
                 sending.push(queued.next().await?);
@@ -178,6 +192,7 @@ async fn write(
         };
         let _ = timeout(RECEIPT_DELAY_MAX, result).await;
         sending.extend(std::iter::from_fn(|| queued.try_recv().ok()));
+
         let send = async {
             for reply in sending.iter_mut().filter(|reply| !reply.json.is_empty()) {
                 sink.feed(Message::text(Bytes::from(std::mem::take(&mut reply.json)))).await?;
@@ -185,11 +200,14 @@ async fn write(
             sink.flush().await
         };
         timeout(limits::WRITE_STALL_MAX, send).await.ok()?.ok()?;
+
+        // This gives back the permits and the memory of the replies.
         sending.clear();
     }
     Some(())
 }
 
+/// Sends the closing frame with its reason.
 async fn close(mut sink: SplitSink<WebSocket, Message>, closing: Closing) -> Option<()> {
     let (code, why) = match &closing {
         Closing::Gone => return sink.flush().await.ok(),
@@ -217,15 +235,20 @@ impl Reader {
     pub(super) async fn next(&mut self) -> Result<Message, Closing> {
         let message = self.messages.next().await.and_then(Result::ok).ok_or(Closing::Gone)?;
         self.arrived.store(0, Ordering::Relaxed);
-        match message.as_payload().len() {
-            _ if message.is_close() => Err(Closing::Gone),
-            _ if message.is_binary() => Err(Closing::wrong("messages must be JSON in text frames")),
-            bytes if bytes <= self.bytes_max => Ok(message),
-            _ => Err(Closing::Wrong(format!(
+
+        if message.is_close() {
+            return Err(Closing::Gone);
+        }
+        if message.is_binary() {
+            return Err(Closing::wrong("messages must be JSON in text frames"));
+        }
+        if message.as_payload().len() > self.bytes_max {
+            return Err(Closing::Wrong(format!(
                 "a message has at most {} bytes (limits.frame_bytes)",
                 self.bytes_max
-            ))),
+            )));
         }
+        Ok(message)
     }
 }
 
