@@ -82,6 +82,32 @@ async fn a_write_before_a_failed_one_keeps_its_rowid() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     refused_at_last(&cluster.quire(&["sql", "regrouped", SCRIPT])?, "UNIQUE")?;
     assert_eq!(integer(&cluster, "regrouped", "SELECT o FROM line").await?, 7);
+
+    // No word of the statement shows the call in a default.
+    let script = SCRIPT
+        .replace("line(o)", "line(o DEFAULT (last_insert_rowid()))")
+        .replace("VALUES (last_insert_rowid())", "DEFAULT VALUES");
+    refused_at_last(&cluster.quire(&["sql", "defaulted", &script])?, "none of them has taken")?;
+    assert_eq!(integer(&cluster, "defaulted", "SELECT count(*) FROM line").await?, 0);
+    Ok(())
+}
+
+/// A script without BEGIN must give its rows ids in the order of commits. The shell's own BEGIN
+/// was concurrent under the setting, so a reader that followed the ids missed rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_that_go_together_are_no_concurrent_transaction() -> Result<()> {
+    let cluster = cluster_tests::Cluster::start(1).await?;
+    run(&cluster, &["sql", "shop", "CREATE TABLE t(id INTEGER PRIMARY KEY)"])?;
+    run(&cluster, &["concurrent", "on", "shop"])?;
+
+    // Only a concurrent transaction reserves its rowids, and leaves a gap if it is undone.
+    let script = "INSERT INTO t DEFAULT VALUES; INSERT INTO t DEFAULT VALUES; DELETE FROM missing";
+    refused_at_last(&cluster.quire(&["sql", "shop", script])?, "no such table")?;
+    run(&cluster, &["sql", "shop", "INSERT INTO t DEFAULT VALUES; INSERT INTO t DEFAULT VALUES"])?;
+    assert_eq!(integer(&cluster, "shop", "SELECT sum(id) FROM t").await?, 1 + 2 + 3 + 4);
+
+    let metrics = crate::doors::Http::plain(cluster.address(1)).send("GET /metrics", "").await?;
+    ensure!(metrics.text().contains("quire_replays_total 0\n"), "{}", metrics.text());
     Ok(())
 }
 

@@ -324,20 +324,39 @@ impl Shell {
         let (begin, end, undo) = if self.session.in_transaction() {
             ("SAVEPOINT quire_batch", "RELEASE quire_batch", UNDO_SAVEPOINT)
         } else {
-            ("BEGIN", "COMMIT", "ROLLBACK")
+            // Single statements hold the slot. A plain BEGIN may be concurrent, and so get rowids
+            // out of the order of commits.
+            ("BEGIN IMMEDIATE", "COMMIT", "ROLLBACK")
         };
         let Err(error) = self.together(begin, &text, end).await else { return Ok(()) };
         let refused = matches!(error, DriverError::Sqlite { .. });
         let undone =
             !self.session.in_transaction() || self.session.execute(undo, params![]).await.is_ok();
+
+        let line = batch.first().map_or(1, |piece| piece.line);
+        let last = batch.last().map_or(1, |piece| piece.line);
+        let message = format!("{error} (in the statements from here to line {last})");
         if !refused || !undone {
             // The batch may have taken effect, so it must not run again.
-            let line = batch.first().map_or(1, |piece| piece.line);
-            let last = batch.last().map_or(1, |piece| piece.line);
-            let message = format!("{error} (in the statements from here to line {last})");
+            return Err(ScriptEnd::Failed { line, message });
+        }
+        if self.schema_reads_counters().await {
+            // The undone attempt has changed the counters, so a second run could store wrong values.
+            let message = format!("{message}; none of them has taken effect");
             return Err(ScriptEnd::Failed { line, message });
         }
         self.one_by_one(batch).await
+    }
+
+    /// True when a trigger, a view or a default calls `last_insert_rowid()` or `changes()`.
+    async fn schema_reads_counters(&mut self) -> bool {
+        const CANDIDATES: &str = "SELECT sql FROM (SELECT sql FROM main.sqlite_schema \
+            UNION ALL SELECT sql FROM temp.sqlite_schema) \
+            WHERE sql LIKE '%last_insert_rowid%' OR sql LIKE '%changes%'";
+        // If the session cannot read, the second run fails too, and names the cause.
+        let found: Vec<String> =
+            self.session.query_as(CANDIDATES, params![]).await.unwrap_or_default();
+        found.iter().any(|definition| script::reads_counters(definition))
     }
 
     async fn one_by_one(&mut self, batch: &[Piece<'_>]) -> Result<(), ScriptEnd> {

@@ -208,7 +208,7 @@ fn goes_together(statement: &str) -> bool {
 
 /// A rollback does not set these counters back. So after a failed batch, a statement that runs
 /// again would get the values of the attempt that was undone.
-fn reads_counters(statement: &str) -> bool {
+pub(super) fn reads_counters(statement: &str) -> bool {
     ["last_insert_rowid", "changes"].iter().any(|function| sql::calls(statement, function))
 }
 
