@@ -103,6 +103,26 @@ async fn a_push_fails_only_for_a_new_broken_reference() -> Result<()> {
     Ok(())
 }
 
+/// The server has renamed the column of the key. The device's changes found no row, and were lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_push_by_a_renamed_key_fails() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut http = Http::plain(cluster.address(1));
+    http.create("shop", "CREATE TABLE t(k TEXT PRIMARY KEY, n); INSERT INTO t VALUES('a', 1)")
+        .await?;
+
+    for change in
+        [r#"UPDATE "t" SET "n" = 2 WHERE "id" = 'a'"#, r#"DELETE FROM "t" WHERE "id" = 'a'"#]
+    {
+        let error = send(&mut http, push(&[change])).await?;
+        ensure!(error.as_ref().is_some_and(|it| it.contains("no such column: id")), "{error:?}");
+    }
+    // Another device may have deleted the row.
+    assert_eq!(send(&mut http, push(&[r#"DELETE FROM "t" WHERE "k" = 'b'"#])).await?, None);
+    assert_eq!(http.rows("shop", "SELECT n FROM t").await?, json!([[1]]));
+    Ok(())
+}
+
 /// A device gave up on a push, changed the row again, and pushed that. Then the first push arrived,
 /// and set the row back.
 #[tokio::test(flavor = "multi_thread")]

@@ -17,7 +17,7 @@ use crate::server::http::sink::RowForm;
 use crate::server::http::statement::changes;
 use crate::sqlite::Ran;
 use crate::sqlite::tokens::{tokens, unquote};
-use quire_base::sql::lexer::is_any;
+use quire_base::sql::lexer::{self, is_any};
 use quire_base::sql::{self, Verb};
 
 use super::MESSAGE_BYTES_MAX;
@@ -123,6 +123,24 @@ fn is_change(sql: &str) -> bool {
 
 fn begins_with(sql: &str, verbs: &[&str]) -> bool {
     tokens(sql).next().is_some_and(|verb| is_any(verb, verbs))
+}
+
+/// Puts each name that is compared, as in `"id" = ?`, into backticks, which never mean a text.
+fn with_strict_names(sql: &str) -> String {
+    let mut strict = String::new();
+    let mut rest = tokens(sql).peekable();
+    while let Some(token) = rest.next() {
+        let is_compared = rest.peek().is_some_and(|next| is_any(next, &["=", "IS"]));
+        if token.starts_with('"') && is_compared {
+            strict += &format!("`{}`", unquote(token).replace('`', "``"));
+        } else {
+            strict += token;
+        }
+        let end = lexer::offset(sql, token) + token.len();
+        let next = rest.peek().map_or(sql.len(), |next| lexer::offset(sql, next));
+        strict += &sql[end..next];
+    }
+    strict
 }
 
 /// Returns the kind and the name of the object of a `CREATE .. IF NOT EXISTS` in `main`.
@@ -235,10 +253,17 @@ impl Attempt<'_> {
             self.check_not_late(sql, stmt).await?;
         }
 
-        match self.execute(sql, Some(stmt)).await {
-            Err(problem) if is_duplicate_column(sql, &problem) => Ok(Ran::default()),
-            ran => ran,
+        let ran = match self.execute(sql, Some(stmt)).await {
+            Err(problem) if is_duplicate_column(sql, &problem) => return Ok(Ran::default()),
+            ran => ran?,
+        };
+
+        // If the key's column was renamed, SQLite takes `"id"` for a text, and finds no row.
+        if begins_with(sql, &["UPDATE", "DELETE"]) && changes(sql, &ran) == 0 {
+            let described = self.run.stream.session.session.describe(&with_strict_names(sql)).await;
+            self.explain(described)?;
         }
+        Ok(ran)
     }
 
     /// Fails if the device has pushed these changes, or later ones, meanwhile. It may have given up
