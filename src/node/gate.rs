@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,7 +29,7 @@ use crate::member::{Leadership, Member};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
-use quire_base::{DatabaseName, MemberInfo, NodeId, address};
+use quire_base::{DatabaseId, DatabaseName, MemberInfo, NodeId, address};
 use quire_client::{Client, Dial, Options, ReadLevel};
 use quire_config::{Config, WhenBehind};
 use quire_disk::Disk;
@@ -182,10 +182,11 @@ impl NodeGate {
     async fn guard(&self) {
         let mut was_replaced = false;
         loop {
+            let judged = OnceLock::new();
             tokio::select! {
                 biased;
-                () = self.wait_replaced() => {}
-                () = self.pass(was_replaced) => return,
+                () = self.wait_replaced(&judged) => {}
+                () = self.pass(was_replaced, &judged) => return,
             }
             was_replaced = true;
             self.member.shut(&Gate::Starting.to_string());
@@ -198,10 +199,24 @@ impl NodeGate {
         self.member.catalog().by_name(&DatabaseName::new(&self.database).ok()?)
     }
 
-    async fn wait_replaced(&self) {
-        let mut first = None;
+    /// Creates the database if it is missing, and notes its id before the gate reads it. Otherwise
+    /// a replacement right after its creation would pass for the database that the gate has judged.
+    async fn note_database(&self, judged: &OnceLock<DatabaseId>) {
+        const ANY: &str = "SELECT 1";
+        if self.store().is_none() {
+            // After an error, the gate's own requests fail too, or `wait_replaced` notes the id.
+            let _ = self.client.database(&self.database).timeout(LOOK_MAX).query(ANY, ()).await;
+            self.read_here::<i64>(ReadLevel::Linearizable, ANY).await;
+        }
+        if let Some(store) = self.store() {
+            judged.get_or_init(|| store.id());
+        }
+    }
+
+    /// Waits until the database has another id than `judged`.
+    async fn wait_replaced(&self, judged: &OnceLock<DatabaseId>) {
         loop {
-            if self.store().is_some_and(|store| *first.get_or_insert(store.id()) != store.id()) {
+            if self.store().is_some_and(|store| *judged.get_or_init(|| store.id()) != store.id()) {
                 return;
             }
             tokio::time::sleep(LOOK_MIN).await;
@@ -210,7 +225,7 @@ impl NodeGate {
 
     /// Waits until the gate opens, and lets clients in. Sets `failed` if the gate cannot open, or
     /// if this node later loses its row in the table of nodes.
-    async fn pass(&self, was_replaced: bool) {
+    async fn pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
         let node = self.member.id();
         let is_listed = |now: &Leadership| now.members.iter().any(|member| member.id == node);
         let passed = loop {
@@ -220,7 +235,7 @@ impl NodeGate {
             let is_other = |now: &Leadership| now.leader.is_some() && now.leader != leader;
             tokio::select! {
                 biased;
-                passed = self.try_to_pass() => break passed,
+                passed = self.try_to_pass(judged) => break passed,
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
                 () = self.wait_for_leadership(is_other) => {}
@@ -250,7 +265,9 @@ impl NodeGate {
         }
     }
 
-    async fn try_to_pass(&self) -> Result<(), Error> {
+    async fn try_to_pass(&self, judged: &OnceLock<DatabaseId>) -> Result<(), Error> {
+        self.note_database(judged).await;
+
         // An operator may put a patch file into the data directory: SQL that the gate runs once.
         let Config { address, data_dir, schema, .. } = self.member.config();
         let when_behind = match schema.when_behind {

@@ -371,6 +371,29 @@ async fn a_restored_database_passes_the_gate_again() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
+/// A script starts a node, and replaces its database at once. The gate took the new database for
+/// the one that it had just made, and stayed open on the old schema.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_is_replaced_at_the_first_start_passes_the_gate() -> Result<()> {
+    const FIRST: &str = "CREATE TABLE a(x); INSERT INTO a VALUES(250);";
+    let builds = Builds::new()?;
+    let updates = [("0001_a.sql", FIRST), ("0002_cents.sql", "UPDATE a SET x = x * 100;")];
+    let build = builds.make("cents", &[], &updates)?;
+    let dump = builds.0.path().join("old.sql");
+    std::fs::write(&dump, FIRST.replace("250", "7"))?;
+
+    let options = Options::new(1).set("schema.dir", &build.to_string_lossy());
+    let cluster = Cluster::launch(options.set("schema.baseline", "1"))?;
+    run(&cluster, &["import", DATABASE, &dump.to_string_lossy(), "--replace"])?;
+
+    let database = cluster.client()?.database(DATABASE);
+    wait_for("the update", async || {
+        let found: Vec<i64> = database.query_as("SELECT x FROM a", ()).await.unwrap_or_default();
+        Ok((found == [700]).then_some(()))
+    })
+    .await
+}
+
 /// A joining node must have the level of the cluster. A node with another level exits, and gets no
 /// row in `quire_nodes`.
 #[tokio::test(flavor = "multi_thread")]
