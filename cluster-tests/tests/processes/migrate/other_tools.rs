@@ -321,3 +321,19 @@ async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }
+
+/// The flag stays in a script. Something writes to a new database before its first migration.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_baseline_needs_the_tables_of_its_files() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let dir = &folder(cluster, "m_early", &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
+
+    let events = include_str!("../../../../crates/events/src/schema/sqlite.sql");
+    run(cluster, &["sql", "--create", "m_early_events", events])?;
+    run(cluster, &["migrate", "m_early_events", dir, "--baseline", "2"])?;
+    assert_eq!(integer(cluster, "m_early_events", TRACE).await?, 12);
+
+    run(cluster, &["sql", "--create", "m_early_table", "CREATE TABLE postcodes(code)"])?;
+    let output = cluster.quire(&["migrate", "m_early_table", dir, "--baseline", "2"])?;
+    refused(&output, "has none of the tables of the covered files")
+}

@@ -7,7 +7,6 @@ use super::takeover::{Advice, Files, Takeover};
 use crate::database::Tx;
 use crate::database::query::rows;
 use crate::error::Error;
-use crate::tables;
 use quire_client::params;
 
 /// What a run is about to do with the numbered files.
@@ -32,10 +31,20 @@ impl Start {
 
 impl Takeover {
     /// False for an empty database, which gets all files whatever the baseline is. The empty table
-    /// of another tool does not count.
-    pub(crate) async fn has_content(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
-        let tables = tables::of_application(tx).await?;
-        Ok(self.has_history() || tables.iter().any(|table| !self.tables.contains(table)))
+    /// of another tool does not count, and neither do the tables of `quire-events`.
+    pub(crate) fn has_content(&self) -> bool {
+        self.has_history() || !self.other_tables.is_empty()
+    }
+
+    /// True when the files up to `baseline` create tables, and name none that the database has.
+    fn lacks_tables_of(&self, files: &Files<'_>, baseline: usize) -> bool {
+        // A file in another language, or a placeholder, may stand for any name.
+        let texts: Option<String> = files.texts.iter().take(baseline + 1).copied().collect();
+        let Some(text) = texts.filter(|it| !it.contains("${")) else { return false };
+
+        let text = text.to_lowercase();
+        let is_named = |table: &String| text.contains(&table.to_lowercase());
+        text.contains("create table") && !self.other_tables.iter().any(is_named)
     }
 
     /// Fails if a history contradicts the run. Returns a warning if one leaves a doubt.
@@ -102,6 +111,14 @@ impl Takeover {
             )));
         }
         if !self.has_history() {
+            // Another program may have made a table in a new database.
+            if start.baseline.is_some_and(|baseline| self.lacks_tables_of(files, baseline)) {
+                return Err(Error::other(format!(
+                    "{covers}, but the database has none of the tables of the covered files: to \
+                     run them, leave the baseline out; only if it does contain them, {}",
+                    advice.ignore_history
+                )));
+            }
             return Ok(warning);
         }
 

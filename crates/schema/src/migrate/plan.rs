@@ -33,7 +33,7 @@ impl<'a> Plan<'a> {
         let others = Others::read(tx, folder, &comparison).await?;
 
         // An empty database gets all files, so that one command line serves old and new ones.
-        let has_content = !is_first_run || others.takeover.has_content(tx).await?;
+        let has_content = !is_first_run || others.takeover.has_content();
         let baseline = run.baseline.filter(|_| has_content);
 
         let is_settled = |entry: &&history::Entry| !matches!(entry.state, State::NotSql);

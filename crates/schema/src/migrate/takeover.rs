@@ -12,6 +12,11 @@ use super::proof::{flyway_checksum, hex};
 use super::versions::Versions;
 use crate::database::Tx;
 use crate::error::Error;
+use crate::statement::is_listed;
+
+/// An application's first event creates these, perhaps before its first migration.
+const EVENT_TABLES: &str = "ev_log ev_event ev_tag ev_lease ev_checkpoint ev_projection ev_key \
+    ev_request ev_instance ev_queue ev_schema";
 
 /// The files that are about to run, in their order.
 pub(crate) struct Files<'a> {
@@ -34,6 +39,8 @@ pub(crate) struct Advice<'a> {
 pub(crate) struct Takeover {
     /// Tables of all histories, also of empty ones.
     pub(crate) tables: Vec<String>,
+    /// The application's other tables, without those of `quire-events`.
+    pub(super) other_tables: Vec<String>,
     /// Tool and table of each history that has rows.
     sources: Vec<String>,
     /// Positions of the applied files.
@@ -61,6 +68,12 @@ impl Takeover {
                 takeover.add(&history, files);
             }
         }
+
+        let mut tables = crate::tables::of_application(tx).await?;
+        let has_events = tables.iter().any(|table| table == "ev_schema");
+        let is_of_events = |table: &str| has_events && is_listed(table, EVENT_TABLES);
+        tables.retain(|table| !takeover.tables.contains(table) && !is_of_events(table));
+        takeover.other_tables = tables;
         Ok(takeover)
     }
 

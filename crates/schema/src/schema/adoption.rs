@@ -54,7 +54,7 @@ impl Schema {
             journal: &Journal::default(),
         };
         let takeover = Takeover::read(tx, &files, "").await?;
-        if !takeover.has_content(tx).await? {
+        if !takeover.has_content() {
             return Ok(Baseline::Unused);
         }
         if self.modules.iter().any(|module| module.ignores_history) {

@@ -12,10 +12,10 @@ use crate::statement::{self, Use, is_listed};
 use quire_client::sql::{self, lexer};
 
 /// Words that may head a down section.
-const DOWN: &str = "down downs downgrade rollback undo revert reverse";
+const DOWN: &str = "down downs downgrade rollback undo revert reverse backward backwards";
 
 /// Words that may head a down section, but only the SQL after them can tell.
-const MORE_DOWN: &str = "backward backwards teardown unapply uninstall";
+const MORE_DOWN: &str = "teardown unapply uninstall";
 
 /// Words that make two comments a pair, if the comments differ in nothing else.
 const OPPOSITES: [(&str, &str); 5] = [
