@@ -82,6 +82,17 @@ async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
             .by("import --date-format %d/%m/%Y"),
         Doubt::new(NEW, "d\nMon_01/02/2026\n", "other-date", "'Mon_01/02/2026'")
             .by("import --date-format %a_%d/%m/%Y"),
+        Doubt::new(NEW, "d\n2026-01-02_130\n", "other-date", "'2026-01-02_130'")
+            .by("import --date-format d=%F_%H%M"),
+        Doubt::new(NEW, "d\n2026111\n", "other-date", "'2026111'")
+            .by("import --date-format d=%Y%m%d"),
+        Doubt::new(
+            NEW,
+            "d\n2026-01-02T09:00:00.25+00\n",
+            "other-date",
+            "'2026-01-02T09:00:00.25+00'",
+        )
+        .or("--date-format %FT%T.%f%z", "'2026-01-02T09:00:00.250+00:00'"),
         Doubt::new(NEW, "d\n1:2:2026\n", "unused-form", "'1:2:2026'")
             .by("import --date-format %d/%m/%Y"),
     ];

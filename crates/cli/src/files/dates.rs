@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: no part of a date is dropped or guessed without a remark.
 
-use chrono::format::{Parsed, StrftimeItems, parse, parse_and_remainder};
+use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{NaiveDate, TimeDelta};
 
 use quire_base::sql::lexer::is_any;
@@ -45,6 +45,9 @@ fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)
         return Some((of_day_count(text)?, Remark::Date));
     }
     let (mut parsed, zone) = parse_with_zone(text, form)?;
+    if lacks_digits(text, form, &parsed) {
+        return None;
+    }
     let mut remark = Remark::Date;
 
     if let (Some(short), None, None) = (parsed.year_mod_100(), parsed.year(), parsed.year_div_100())
@@ -83,19 +86,77 @@ fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)
     (is_readable && !is_cut).then_some((date, remark))
 }
 
+/// True when numbers follow each other in `form`, and `text` has too few digits for them. chrono
+/// would read `130` by `%H%M` as 13:00, although a spreadsheet has dropped the zero of `0130`.
+fn lacks_digits(text: &str, form: &str, parsed: &Parsed) -> bool {
+    // The numbers that directly precede the next code, with all their digits.
+    let mut joined = String::new();
+    for code in form.split('%').skip(1) {
+        let Some(digits) = code.chars().next().and_then(|code| all_digits(parsed, code)) else {
+            joined.clear();
+            continue;
+        };
+
+        let follows_number = !joined.is_empty();
+        joined += &digits;
+        if follows_number && !text.contains(&joined) {
+            return true;
+        }
+        if code.len() > 1 {
+            joined.clear();
+        }
+    }
+    false
+}
+
+/// Returns the number that was read for a code such as `%d`, with its leading zeros.
+fn all_digits(parsed: &Parsed, code: char) -> Option<String> {
+    Some(match code {
+        'Y' => format!("{:04}", parsed.year()?),
+        'y' => format!("{:02}", parsed.year_mod_100()?),
+        'j' => format!("{:03}", parsed.ordinal()?),
+        'm' => format!("{:02}", parsed.month()?),
+        'd' => format!("{:02}", parsed.day()?),
+        'H' => format!("{:02}", 12 * parsed.hour_div_12()? + parsed.hour_mod_12()?),
+        'M' => format!("{:02}", parsed.minute()?),
+        'S' => format!("{:02}", parsed.second()?),
+        _ => return None,
+    })
+}
+
 /// Also returns the text for `%Z`, which chrono would skip.
 fn parse_with_zone<'a>(text: &'a str, form: &str) -> Option<(Parsed, Option<&'a str>)> {
     let mut parsed = Parsed::new();
     let Some((before, after)) = form.split_once("%Z") else {
-        parse(&mut parsed, text, StrftimeItems::new(form)).ok()?;
-        return Some((parsed, None));
+        return parse_start(&mut parsed, text, form)?.is_empty().then_some((parsed, None));
     };
 
-    let rest = parse_and_remainder(&mut parsed, text, StrftimeItems::new(before)).ok()?;
+    let rest = parse_start(&mut parsed, text, before)?;
     let end = rest.find(|c: char| c.is_whitespace() || c == ')').unwrap_or(rest.len());
     let (zone, rest) = rest.split_at(end);
-    parse(&mut parsed, rest, StrftimeItems::new(after)).ok()?;
-    Some((parsed, Some(zone)))
+    parse_start(&mut parsed, rest, after)?.is_empty().then_some((parsed, Some(zone)))
+}
+
+/// Reads the start of `text`, and returns the rest. `%f` is a fraction of a second, as in Python.
+/// chrono would read it as a count of nanoseconds.
+fn parse_start<'a>(parsed: &mut Parsed, text: &'a str, form: &str) -> Option<&'a str> {
+    let Some((before, after)) = form.split_once("%f") else {
+        return parse_by_chrono(parsed, text, form);
+    };
+
+    let rest = parse_by_chrono(parsed, text, before)?;
+    let (fraction, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+    if !(1..=9).contains(&fraction.len()) {
+        return None;
+    }
+    parsed.set_nanosecond(format!("{fraction:0<9}").parse().ok()?).ok()?;
+    parse_by_chrono(parsed, rest, after)
+}
+
+fn parse_by_chrono<'a>(parsed: &mut Parsed, text: &'a str, form: &str) -> Option<&'a str> {
+    // PostgreSQL writes an offset without its minutes, which only `%#z` accepts.
+    let lenient = form.contains("%z").then(|| form.replace("%z", "%#z"));
+    parse_and_remainder(parsed, text, StrftimeItems::new(lenient.as_deref().unwrap_or(form))).ok()
 }
 
 fn of_day_count(text: &str) -> Option<String> {

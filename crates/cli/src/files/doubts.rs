@@ -277,12 +277,11 @@ impl Dates {
             );
         }
 
-        let is_meant =
-            || self.is_named || self.forms.iter().any(|form| dates::has_parts(text, form));
+        let has_parts = || self.forms.iter().any(|form| dates::has_parts(text, form));
         let is_unread = !remark.is_some_and(Remark::is_of_date)
             && !text.is_empty()
-            && !spelling::is_iso_date(text)
-            && is_meant();
+            && (!spelling::is_iso_date(text) || has_parts())
+            && (self.is_named || has_parts());
         let (examples, remark) = match remark {
             Some(kind) if kind.is_of_date() => (&mut self.fitting, remark),
             Some(Remark::NullWord) => return Ok(remark),

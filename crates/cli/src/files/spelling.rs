@@ -205,6 +205,20 @@ pub(super) fn is_iso_date(text: &str) -> bool {
     matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, b'0'..=b'9', ..])
 }
 
+/// True when a time in ISO's form ends with a zone that SQLite cannot read: `+00`, `+0100`, `UTC`.
+fn has_other_zone(text: &str) -> bool {
+    let Some((_, time)) = text.split_at_checked("2024-01-31 ".len()) else { return false };
+    if time.as_bytes().get(2) != Some(&b':') {
+        return false;
+    }
+
+    let zone = time.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':' || c == '.').trim();
+    match zone.strip_prefix(['+', '-']) {
+        Some(offset) => !offset.is_empty() && offset.bytes().all(|byte| byte.is_ascii_digit()),
+        None => (2..=4).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_uppercase()),
+    }
+}
+
 /// True for a date that SQLite's functions cannot read: `31/01/2024`, `Jan 31, 2024 10:00`.
 pub(super) fn is_other_date(text: &str) -> bool {
     const MONTHS: [&str; 12] =
@@ -212,7 +226,10 @@ pub(super) fn is_other_date(text: &str) -> bool {
     let is_month = |part: &str| {
         part.get(..3).is_some_and(|start| MONTHS.iter().any(|it| it.eq_ignore_ascii_case(start)))
     };
-    if !(6..=32).contains(&text.len()) || is_iso_date(text) {
+    if is_iso_date(text) {
+        return has_other_zone(text);
+    }
+    if !(6..=32).contains(&text.len()) {
         return false;
     }
     let parts = text.split(['/', '.', '-', ' ', ',']).filter(|part| !part.is_empty());

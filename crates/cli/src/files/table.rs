@@ -147,7 +147,10 @@ impl CsvFile {
                 continue;
             }
             for line in gap.take().unwrap_or(line)..line {
-                remarks.add(Remark::NullRow, None, line, "");
+                // With escapes, an empty field is the empty text.
+                if !options.escapes {
+                    remarks.add(Remark::NullRow, None, line, "");
+                }
                 visit(&Record::empty(line), &mut remarks)?;
             }
 
