@@ -55,7 +55,7 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
         ("\"write\"", "\"wirte\"", "the user \"ada\""),
         ("m=19456", "m=99999999", "no Argon2id hash"),
         ("\"hash\": \"", "\"hash\": \"x", "hexadecimal digits"),
-        ("\"format\": 1", "\"format\": 2", "newer version"),
+        ("\"format\": 1", "\"format\": 3", "newer version"),
         ("\"*\": \"admin\"", "\"*\": \"read\"", "no admin"),
         ("}", "", "is damaged"),
     ] {
@@ -93,6 +93,20 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
         Http::plain(new.address(1)).ok("DELETE /db/shop", "").await?,
         json!({ "removed_roles": ["ada=write"], "removed_tokens": [&token[3..11]] })
     );
+    Ok(())
+}
+
+/// The lost cluster encrypted its backups. Its schedule came back, and wrote plain ones.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_saved_file_has_the_keys_of_the_schedules() -> Result<()> {
+    const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/saved-accounts-2.json");
+    let cluster = Cluster::start(1).await?;
+    let said = succeeds(&cluster, &format!("user import {SAMPLE}"))?;
+    ensure!(said.contains("imported the encryption for age17448"), "{said}");
+
+    let again = cluster.scratch("users.json");
+    succeeds(&cluster, &format!("user export {again}"))?;
+    assert_eq!(fs::read_to_string(again)?, fs::read_to_string(SAMPLE)?);
     Ok(())
 }
 

@@ -1,5 +1,5 @@
-//! `quire user export` and `quire user import`: one file with the users, roles, tokens and
-//! schedules of a cluster. Backups hold only databases.
+//! `quire user export` and `quire user import`: one file with the users, roles, tokens, schedules
+//! and public keys of a cluster. Backups hold only databases.
 //!
 //! *Invariant*: the file appears whole or not at all, and only its owner can read it. An import
 //! can be repeated.
@@ -22,7 +22,8 @@ use crate::data::database::explain;
 use crate::data::keys::write_new;
 use crate::process::say;
 
-const FORMAT: u32 = 1;
+/// Format 2 has `recipients`. A file without any has format 1, which earlier releases read.
+const FORMAT: u32 = 2;
 
 /// Fails if a node would refuse the `accounts` of this file.
 pub type CheckAccounts = fn(&[u8]) -> Result<()>;
@@ -33,6 +34,9 @@ struct Saved {
     format: u32,
     accounts: Json,
     schedules: Vec<SavedSchedule>,
+    /// The public keys for which the schedules encrypt.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    recipients: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -72,12 +76,22 @@ fn client(api: &Api) -> Result<Client> {
     Ok(Client::new(api.addresses.clone(), credentials::apply(options))?)
 }
 
+async fn recipients(api: &Api) -> Result<Vec<String>> {
+    Ok(serde_json::from_value(api.get("/encryption").await?["recipients"].take())?)
+}
+
 pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     let name = path.display();
     // An export of a new cluster must not replace the only copy of the old users.
     ensure!(path.symlink_metadata().is_err(), "{name} exists: name another file");
     let accounts = api.get("/accounts").await?;
-    let mut saved = Saved { format: FORMAT, accounts, schedules: Vec::new() };
+    // A node of 0.14 has no encryption, and no route for it.
+    let recipients = match recipients(api).await {
+        Err(error) if error.to_string().contains("no such path") => Vec::new(),
+        recipients => recipients?,
+    };
+    let format = if recipients.is_empty() { 1 } else { FORMAT };
+    let mut saved = Saved { format, accounts, schedules: Vec::new(), recipients };
     for status in client(api)?.schedules().await.map_err(explain)? {
         let Schedule { database, destination, every_ms, keep } = status.schedule;
         let (database, destination) = (database.to_string(), destination.to_string());
@@ -117,9 +131,18 @@ pub(super) async fn import(
 }
 
 async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
-    let Saved { accounts, schedules, .. } = saved;
+    let Saved { accounts, schedules, recipients: keys, .. } = saved;
     // Fails early for a caller that is no admin.
     let was_open = api.get("/users").await?["access"] == "open";
+
+    // A schedule makes its first backup at once, and that must not be a plain one.
+    if with_schedules && !keys.is_empty() && recipients(api).await?.is_empty() {
+        let set =
+            api.call(Method::PUT, "/encryption", serde_json::json!({ "recipients": keys })).await;
+        set.context("nothing was imported, because the encryption of backups cannot be set")?;
+        say(format_args!("imported the encryption for {}", keys.join(", ")));
+    }
+
     // The schedules come first, because the users may end the caller's access.
     let (client, mut failures) = (client(api)?, Vec::new());
     for saved in schedules.into_iter().filter(|_| with_schedules) {
