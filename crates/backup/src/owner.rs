@@ -40,6 +40,14 @@ impl Header {
         self.page_size == later.page_size && (self.version < later.version || is_same)
     }
 
+    /// True when this backup has commits of the same database that `other` lacks.
+    #[doc(hidden)]
+    pub fn is_ahead_of(&self, other: &Header) -> bool {
+        let is_same_database = self.database_id.is_some()
+            && (&self.cluster, self.database_id) == (&other.cluster, other.database_id);
+        is_same_database && self.version > other.version
+    }
+
     /// True when the retention that follows this backup may count and remove `earlier`.
     pub(super) fn owns(&self, earlier: &Header) -> bool {
         let is_same_cluster = match &earlier.cluster {

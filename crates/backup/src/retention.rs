@@ -1,7 +1,8 @@
 //! Removes the oldest backups of a database, after a new one was read back.
 //!
 //! *Invariant*: only backups that the new one [owns](super::owner) are counted or removed, unless
-//! the operator asks for more. A backup that is found damaged does not count.
+//! the operator asks for more. A backup that is found damaged does not count. One with later
+//! commits than the new one always stays.
 
 use anyhow::{Context as _, Result};
 use futures::future::BoxFuture;
@@ -38,6 +39,8 @@ impl Retention {
         let (mut own, mut foreign, mut unread) = (Vec::new(), 0, None);
         for Found { backup, header } in earlier {
             match header {
+                // The new backup is from a member that is behind, or from a copy of the cluster.
+                Ok(header) if header.is_ahead_of(newest) => {}
                 Ok(header) if newest.owns(&header) => own.push(backup.file),
                 _ if self.of_any_cluster => own.push(backup.file),
                 Err(error) if error.is::<PlaceError>() => unread = Some(error),

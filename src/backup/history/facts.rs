@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::forks::{FORK, ForkWatch};
 use super::tenure::{Tenure, read_entry};
 use crate::member::archives::{self, Archive};
-use crate::member::{Failure, Member, naming};
+use crate::member::{ArchiveState, Failure, Member, naming};
 use crate::raft::command::{Decoded, decode};
 use quire_backup::Place;
 use quire_backup::history::{Ancestor, Facts, Origin, check_mark};
@@ -33,6 +33,9 @@ const RETRY_AFTER_LEAVING: Duration = Duration::from_secs(10);
 
 /// Shortest time between two files that differ only in the versions of the users' databases.
 const VERSIONS_EVERY: Duration = Duration::from_secs(5);
+
+/// An archive with this lag counts as stuck.
+const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 /// Longest wait for a change to reach the places, and the pause between two looks.
 const WRITING_MAX: Duration = Duration::from_secs(3);
@@ -226,7 +229,8 @@ impl Term {
         for archive in all {
             let wanted = places.entry(archive.destination.clone()).or_insert_with(left);
             let state = states.get(&(archive.id, archive.destination.clone()));
-            wanted.add(archive, state.and_then(|it| it.borrow().version).unwrap_or(0));
+            let version = state.and_then(|it| noted_version(member, archive.id, &it.borrow()));
+            wanted.add(archive, version.unwrap_or(0));
         }
         // A place that was left gets one last file, which says so.
         for (destination, publisher) in &self.publishers {
@@ -246,6 +250,17 @@ impl Term {
             }
         }
     }
+}
+
+/// Returns the version that a restore must find in an archive. A sound archive lacks the last second,
+/// which must not stop a restore. But one that is stuck must not pass for current.
+fn noted_version(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<u64> {
+    let lag = member.env().clock.monotonic().saturating_sub(state.complete_at);
+    if state.error.is_some() || lag > STUCK_AFTER {
+        let applied = member.catalog().by_id(id).map(|store| store.applied().version);
+        return applied.or(state.version);
+    }
+    state.version
 }
 
 impl Wanted {

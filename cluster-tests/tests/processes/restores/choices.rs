@@ -202,3 +202,29 @@ async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
     assert_eq!(rows(&cluster, "past").await?, [1, 2]);
     Ok(())
 }
+
+/// Production and staging share a place, which has only staging's `shop`. A restore put those rows
+/// into production, and named no cluster.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
+    let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
+    run(&staging, "cluster name staging")?;
+    run(&staging, &format!("backup shop {place}"))?;
+    settle(&staging).await?;
+
+    let production = start_another().await?;
+    run(&production, "cluster name production")?;
+    create(&production, "shop", [1]).await?;
+    create(&production, "books", [7]).await?;
+    run(&production, &format!("archive on books {place}"))?;
+    settle(&production).await?;
+
+    for as_of in ["--as-of latest", ""] {
+        let restore = format!("restore shop {place} {as_of} --replace");
+        says(&production, &restore, 1, &["the cluster staging", "nothing was changed"])?;
+    }
+    assert_eq!(rows(&production, "shop").await?, [1]);
+    run(&production, &format!("restore shop {place} --replace --from-cluster staging"))?;
+    assert_eq!(rows(&production, "shop").await?, [9]);
+    Ok(())
+}

@@ -171,6 +171,11 @@ async fn after_a_second_loss_the_name_fits_both_clusters() -> Result<()> {
         tokio::time::sleep(Duration::from_secs(1)).await;
         run(&second, &format!("backup --all {place}"))?;
         settle(&second).await?;
+        if is_by_hand {
+            // The first cluster is kept as a fallback, and starts once more.
+            restart(&mut first).await?;
+            first.kill(1)?;
+        }
         let successor = id_of(&second)?;
         second.kill(1)?;
 

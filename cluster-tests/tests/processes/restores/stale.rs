@@ -118,3 +118,90 @@ async fn a_list_that_a_leader_of_the_last_release_has_outdated_is_not_trusted() 
     assert_eq!(rows(&new, "shop").await?, [1, 2]);
     Ok(())
 }
+
+/// The archive of one database fails, and the others go on. Its old rows must not pass for current.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    let own = files(&place)?.into_iter().find(|it| it.to_string_lossy().contains("_shop."));
+    let directory = own.as_deref().and_then(Path::parent).context("a file of shop")?;
+    let id = directory.to_string_lossy().rsplit('-').next().context("an id")?.to_owned();
+    let aside = old.scratch("aside");
+    fs::rename(directory, &aside)?;
+    fs::write(directory, "no directory")?;
+
+    insert(&old, "shop", [2]).await?;
+    let root = Path::new(&place).join("_archive");
+    wait_for("the version in the facts", async || {
+        let name = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
+        let facts: Value = serde_json::from_slice(&fs::read(root.join(name.context("facts")?))?)?;
+        Ok((facts["archived"][&id] == 3).then_some(()))
+    })
+    .await?;
+    old.kill(1)?;
+    fs::remove_file(directory)?;
+    fs::rename(&aside, directory)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &all, 1, &["shop: a file is missing, or was never written", "--allow-stale"])?;
+    assert_eq!(databases(&new).await?, [""; 0]);
+    Ok(())
+}
+
+/// `shop` has no history for a time, and later `staging` takes its name. The time gave staging's rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gap_is_not_filled_by_a_database_that_took_the_name_later() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "staging", [9]).await?;
+    run(&cluster, &format!("archive on staging {place}"))?;
+    run(&cluster, "archive off shop")?;
+    insert(&cluster, "shop", [2]).await?;
+    let time = moment().await;
+    run(&cluster, &format!("archive on shop {place}"))?;
+    run(&cluster, "database rename shop old")?;
+    run(&cluster, "database rename staging shop")?;
+    settle(&cluster).await?;
+
+    let restore = format!("restore shop {place} --as-of {time} --into copy");
+    says(&cluster, &restore, 1, &["was called staging then", "nothing was changed"])?;
+    Ok(())
+}
+
+/// The cluster goes back to a copy of its directory. The backups of its later state must stay.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_of_an_older_state_removes_no_newer_one() -> Result<()> {
+    let (mut cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
+    let behind = start_copy(&mut cluster).await?;
+    let backups = cluster.scratch("backups");
+    insert(&cluster, "shop", [2]).await?;
+    run(&cluster, &format!("backup shop {backups}"))?;
+
+    says(&behind, &format!("backup shop {backups} --keep 1"), 0, &["has a later state"])?;
+    assert_eq!(file_names(&Path::new(&backups).join("shop"))?.len(), 2);
+    Ok(())
+}
+
+/// The place takes no writes, and the operator undoes a mistake. The end of the archive is older than
+/// the wanted time, and the running cluster knows that.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&cluster).await?;
+    let away = cluster.scratch("away");
+    fs::rename(&place, &away)?;
+    insert(&cluster, "shop", [2]).await?;
+    let time = moment().await;
+    wait_for("the failure", async || {
+        Ok((!quire(&cluster, "archive status")?.status.success()).then_some(()))
+    })
+    .await?;
+
+    for words in [format!("--all {away} --as-of {time}"), format!("shop {away} --as-of latest")] {
+        says(&cluster, &format!("restore {words} --replace"), 1, &["lacks the last commits"])?;
+        assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+    }
+    Ok(())
+}

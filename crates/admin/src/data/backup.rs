@@ -299,6 +299,22 @@ impl Copier<'_> {
         drop(progress);
         say(format_args!("{file}: {}", describe(&header, bytes)));
         let Some(keep) = args.keep else { return Ok(()) };
+
+        // A member that is behind may also still have a database that was replaced since.
+        let is_later = |other: &Header| {
+            let is_successor =
+                other.cluster == header.cluster && other.database_id > header.database_id;
+            other.is_ahead_of(&header) || (args.at.is_some() && is_successor)
+        };
+        if let Some(later) = earlier.iter().rfind(|it| it.header.as_ref().is_ok_and(is_later)) {
+            note(format_args!(
+                "warning: no backup of {name} is removed, because {} has a later state than the \
+                 new one",
+                later.backup.file
+            ));
+            return Ok(());
+        }
+
         let retention = Retention { keep: keep.get(), of_any_cluster: args.any_cluster };
         let left = retention.apply(&header, earlier).await?;
         if left > 0 {

@@ -166,7 +166,7 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
                 continue;
             }
         };
-        restored.push(name.as_str());
+        restored.push(args.into.as_ref().unwrap_or(name).as_str());
 
         let Some(erasures) = erasures else { continue };
         match erasures.repeat().await {
@@ -242,6 +242,28 @@ async fn preview(
     Ok(())
 }
 
+/// In a directory that several clusters share, the only backups of a name may be another cluster's.
+/// So a backup of one named cluster replaces no database of another, unless the operator says so.
+async fn check_origin(args: &RestoreArgs, file: &Place, header: &Header) -> Result<()> {
+    let Some(origin) = header.cluster_name.as_deref().filter(|_| args.from_cluster.is_none())
+    else {
+        return Ok(());
+    };
+    let own = args.cluster.api().get("/cluster/name").await.unwrap_or_default();
+    if own["cluster"].as_str() == header.cluster.as_deref() {
+        return Ok(());
+    }
+
+    if let Some(own) = own["name"].as_str().filter(|own| *own != origin && args.replace) {
+        bail!(
+            "{file} is a backup of the cluster {origin}, and this one is {own}: to use it, give \
+             --from-cluster {origin}{UNCHANGED}"
+        );
+    }
+    note(format_args!("note: {file} is a backup of the cluster {origin}"));
+    Ok(())
+}
+
 /// Returns the erasures that the restored database must still get. A dry run has none.
 async fn restore(
     args: &RestoreArgs,
@@ -252,6 +274,7 @@ async fn restore(
     let (name, keys) = (args.into.as_ref().unwrap_or(name), args.past.identity.read()?);
     let mut reader = unless_interrupted(BackupReader::open_with(file, &keys)).await?;
     let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
+    unless_interrupted(check_origin(args, file, reader.header())).await?;
 
     if args.dry_run {
         check_free(args, client, [name]).await?;

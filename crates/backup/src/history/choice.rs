@@ -10,7 +10,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 
 use super::directory::{File, Line, Piece};
 use super::facts::Origin;
-use super::lineage::last_lines;
+use super::lineage::{last_lines, show_cluster};
 use super::rebuild::is_damage;
 use super::segment::{self, Time};
 use super::summary::{SpanEnd, show_time, spans};
@@ -448,10 +448,17 @@ fn check_only(
             all.iter().any(|it| it.cluster() == own && it.descends_from(line.cluster()));
         line.cluster() != own && !is_ancestor
     });
+    let is_cluster_known = wanted.is_explicit() || wanted.is_own_meant;
     let had_name = choice.database == database && !matches!(as_of, AsOf::Version(_));
     let is_renamed = !had_name
         && line.database() != database
         && lines.iter().any(|it| it.database() == database);
+    // That other database may have had the name then, during a gap of its archive.
+    let has_had_name =
+        |other: &&Line| other.pieces.iter().any(|it| it.file.name.database == database);
+    let had_other_holder = matches!(as_of, AsOf::Time(_))
+        && !had_name
+        && lines.iter().filter(|other| other.id() != line.id()).any(has_had_name);
     let is_by_name = match as_of {
         AsOf::Latest => true,
         AsOf::Time(_) => !had_name,
@@ -474,8 +481,20 @@ fn check_only(
 
     let why = if is_foreign && !wanted.is_explicit() {
         format!("{as_of} fits only the archive of another cluster")
+    } else if let Some(other) = line.namesakes.first().filter(|_| !is_cluster_known) {
+        format!(
+            "{as_of} fits only {}. But {} had a database {database} too, of which this place has no file",
+            show_cluster(line.cluster(), line.facts.as_deref()),
+            show_cluster(&other.cluster, Some(other))
+        )
     } else if is_renamed {
         format!("{as_of} fits only a database that was renamed")
+    } else if had_other_holder && wanted.lines.is_empty() {
+        format!(
+            "{as_of} fits only a database that was called {} then. Another one has had the name \
+             {database}, and its archive lacks that time",
+            choice.database
+        )
     } else if is_by_name && wanted.lines.is_empty() && is_name_taken(choice, all, database) {
         format!(
             "the last database {database} has no archive here, only an earlier one of that name"

@@ -110,6 +110,8 @@ pub struct Line {
     pub(super) facts: Option<Arc<Facts>>,
     /// After a fork of the cluster: its first version that not all copies have.
     pub(super) disputed_from: Option<u64>,
+    /// In a survey of one name: the other clusters that had such a database, but have no line of it.
+    pub(super) namesakes: Vec<Arc<Facts>>,
 }
 
 impl Line {
@@ -368,6 +370,7 @@ impl Directory {
             end: None,
             facts: None,
             disputed_from: None,
+            namesakes: Vec::new(),
         }
     }
 

@@ -41,7 +41,7 @@ pub struct Facts {
     pub written_ms: u64,
     /// The index after the last log entry that this leader had applied.
     pub next_index: u64,
-    /// The archives that are on at this place, each with a version that it has reached.
+    /// The archives that are on at this place, each with a version that it must have.
     pub archived: BTreeMap<DatabaseId, u64>,
     /// Ordered by id.
     pub databases: Vec<Known>,
@@ -112,11 +112,21 @@ impl Facts {
         self.recovered_from.iter().any(|it| it.cluster == cluster)
     }
 
-    /// True when this cluster may have taken the place of the one that is called `name`: it has no
-    /// name, and began after `named` had ended.
+    /// True when this cluster may have taken the place of the one that is called `name`. It has no
+    /// name. And it began after `named` had ended, or later than `named` and with a restored copy
+    /// of one of its databases.
     pub(super) fn may_stand_for(&self, name: &str, named: &Facts) -> bool {
-        let has_begun_later = self.leaders.first().is_some_and(|it| it.since_ms > named.written_ms);
-        self.name.is_none() && named.name.as_deref() == Some(name) && has_begun_later
+        if self.name.is_some() || named.name.as_deref() != Some(name) {
+            return false;
+        }
+
+        let since_ms = |facts: &Facts| facts.leaders.first().map_or(0, |it| it.since_ms);
+        let is_copy = |own: &Known| {
+            own.origin == Some(Origin::Imported)
+                && named.databases.iter().any(|it| it.name == own.name)
+        };
+        let has_later_copy = since_ms(self) > since_ms(named) && self.databases.iter().any(is_copy);
+        since_ms(self) > named.written_ms || has_later_copy
     }
 
     /// Makes the list of databases that of `present`. The others are noted as dropped. Returns the

@@ -104,7 +104,10 @@ impl Line {
         // The other side of a fork may have that version.
         let noted =
             self.noted_version().filter(|it| *it > self.last_version() && !self.is_forked)?;
-        Some(format!("a file is missing: its archive had version {noted}, but ends with {end}"))
+        Some(format!(
+            "a file is missing, or was never written: the database had version {noted}, but its \
+             archive ends with {end}"
+        ))
     }
 
     /// True when its cluster was recovered from `cluster`.

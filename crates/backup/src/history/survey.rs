@@ -114,12 +114,32 @@ impl Survey {
             }
         }
 
+        if let Some(name) = database {
+            survey.add_namesakes(name);
+        }
+
         // A database's id is a position in the log, which a recovered cluster continues.
         survey.lines.sort_by_cached_key(|line| {
             let recoveries = line.facts.as_ref().map_or(0, |it| it.recovered_from.len());
             (recoveries, line.cluster().to_owned(), line.id(), line.run())
         });
         Ok(survey)
+    }
+
+    /// Tells each line which unrelated clusters had a database `name` that the place lacks.
+    fn add_namesakes(&mut self, name: &str) {
+        let mut without_lines: Vec<&Arc<Facts>> = self.facts.values().collect();
+        without_lines.retain(|facts| {
+            facts.databases.iter().any(|known| known.name == name)
+                && self.lines.iter().all(|line| line.cluster() != facts.cluster)
+        });
+
+        for line in &mut self.lines {
+            let is_unrelated = |facts: &&Arc<Facts>| {
+                !line.descends_from(&facts.cluster) && !facts.descends_from(line.cluster())
+            };
+            line.namesakes = without_lines.iter().copied().filter(is_unrelated).cloned().collect();
+        }
     }
 
     /// Gives each line of `cluster` the facts of its copy.

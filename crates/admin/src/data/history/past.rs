@@ -60,6 +60,8 @@ pub(in crate::data) struct Source {
     cluster: Option<String>,
     /// True when that cluster has confirmed that its archive in these places is complete.
     is_complete: bool,
+    /// True when that cluster is known to have commits that its archive lacks.
+    is_behind: bool,
 }
 
 /// The archives that a running cluster has of one name.
@@ -133,7 +135,7 @@ impl Source {
         for text in texts {
             places.push(Place::parse(&text).await?);
         }
-        Ok(Source { places, cluster, is_complete })
+        Ok(Source { places, cluster, is_complete, is_behind: false })
     }
 
     /// Like [`Source::find`], but does not wait for an archive that cannot be written. Then it also
@@ -162,7 +164,8 @@ impl Source {
             }
         }
         let cluster = api.get("/cluster").await?["cluster"].as_str().map(str::to_owned);
-        Ok((Source { places, cluster, is_complete: false }, Some(state)))
+        let source = Source { places, cluster, is_complete: false, is_behind: !state.is_current };
+        Ok((source, Some(state)))
     }
 
     /// Has the cluster complete the archive of `database`. Returns false if that is stuck.
@@ -187,6 +190,18 @@ impl Source {
     /// Returns the running cluster, if `lines` has any of its own.
     fn own_in(&self, lines: &[Line]) -> Option<&str> {
         self.cluster.as_deref().filter(|own| lines.iter().any(|line| line.cluster() == *own))
+    }
+
+    /// Fails if `choice` is the end of an archive that the running cluster is ahead of.
+    fn check_end(&self, choice: &Choice<'_>) -> Result<()> {
+        let is_own = self.cluster.as_deref() == Some(choice.line.cluster());
+        ensure!(
+            !(self.is_behind && is_own && choice.is_open_end()),
+            "the archive lacks the last commits of this cluster: for the last version that it has, \
+             give --as-of {}{UNCHANGED}",
+            choice.version
+        );
+        Ok(())
     }
 
     /// Only a running cluster can tell that the newest file is missing.
@@ -351,7 +366,9 @@ impl Request<'_> {
         };
 
         let completed = Source::find(api, self.database, self.place).await;
-        completed.map_err(|error| anyhow!("{lack:#}; {error:#}"))
+        let completed = completed.map_err(|error| anyhow!("{lack:#}; {error:#}"))?;
+        // With a named place, that also succeeds if the archive is still stuck.
+        Ok(if completed.cluster.is_some() { completed } else { source })
     }
 
     /// Makes a temporary file in `directory`, and returns it with its line. `check` runs between
@@ -369,7 +386,12 @@ impl Request<'_> {
             let lines = source.all_lines(self.database).await?;
             let rebuilt = async {
                 let choice = self.choose(&source, &lines).await.map_err(list_readings)?;
+                source.check_end(&choice)?;
                 check().await?;
+                if choice.database != self.database.as_str() && matches!(self.as_of, AsOf::Time(_))
+                {
+                    note(format_args!("note: this database was called {} then", choice.database));
+                }
                 let line = choice.line;
                 match history::rebuild(line, choice.version, self.keys, directory).await {
                     Ok(rebuilt) => Ok((rebuilt, line)),
@@ -386,6 +408,8 @@ impl Request<'_> {
 
             if lines.len() > 1 {
                 note_passed(lines.iter().filter(|it| it.name != line.name));
+            }
+            if lines.len() > 1 || source.cluster.as_deref() != Some(line.cluster()) {
                 note(format_args!("note: took --line {}: {}", line.name, line.describe()));
             }
             note_surprises(self.database.as_str(), line, &rebuilt);

@@ -152,6 +152,14 @@ pub(super) async fn turn_off(api: &Api, database: Option<&DatabaseName>) -> Resu
     warn(&api.call(Method::DELETE, &route(database), Json::Null).await?);
     let Some(database) = database else {
         say("all archives are off; their files stay");
+        // On a copy of a cluster, a schedule would remove the backups of the original.
+        let answer = api.get("/schedules").await.unwrap_or_default();
+        if answer["schedules"].as_array().is_some_and(|all| !all.is_empty()) {
+            note(
+                "warning: the schedules of backups stay on. On a copy of a cluster, remove them \
+                 too: see `quire backup schedule list`",
+            );
+        }
         return Ok(());
     };
     say(format_args!("{database}: the archive is off; its files stay"));

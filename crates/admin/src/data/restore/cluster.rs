@@ -17,7 +17,7 @@ use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
 use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview};
-use crate::api::Api;
+use crate::api::{Api, text};
 use crate::data::history::past::{LISTINGS_MAX, Source};
 use crate::data::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
@@ -41,6 +41,8 @@ struct Restore<'a> {
     keys: Identities,
     /// The running cluster, if it has confirmed that its archives in the place are complete.
     confirmed: Option<String>,
+    /// The running cluster and a name, for each of its archives that lacks commits.
+    behind: Vec<(String, String)>,
     /// After a fork: the survey of all copies, and the copy that the operator has chosen.
     fork: Option<(Survey, Arc<Facts>)>,
 }
@@ -58,6 +60,7 @@ pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Res
         place_text: place,
         keys: args.past.identity.read()?,
         confirmed: None,
+        behind: Vec::new(),
         fork: None,
     };
     let own = unless_interrupted(super::own_cluster(args)).await?;
@@ -105,6 +108,18 @@ impl Restore<'_> {
                 && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
             if was_off && !scope.allows_stale {
                 failures.add(name, "its archive was off (--allow-stale restores its last version)");
+                continue;
+            }
+            // A restore would set the database back further than the operator has asked for.
+            let is_behind = choice.is_open_end()
+                && self
+                    .behind
+                    .iter()
+                    .any(|(of, it)| *of == plan.cluster && it == choice.line.database());
+            if is_behind && !scope.allows_stale {
+                let why = "its archive lacks the last commits of this cluster: see `quire archive \
+                           status` (--allow-stale restores its last version)";
+                failures.add(name, why);
                 continue;
             }
             match self.restore_database(name, choice, &mut failures).await {
@@ -158,6 +173,19 @@ impl Restore<'_> {
             self.confirmed = answer["cluster"].as_str().map(str::to_owned);
         }
         self.confirmed.take_if(|_| !is_complete);
+        if self.confirmed.is_none() {
+            self.note_behind().await;
+        }
+    }
+
+    async fn note_behind(&mut self) {
+        let answer = self.api.get("/archives").await.unwrap_or_default();
+        let cluster = text(&answer["cluster"]);
+        for archive in answer["archives"].as_array().into_iter().flatten() {
+            if archive["is_dropped"] == false && archive["lag_seconds"] != 0.0 {
+                self.behind.push((cluster.to_owned(), text(&archive["database"]).to_owned()));
+            }
+        }
     }
 
     /// Reads the place. After a fork, it keeps only the files of the chosen copy.
