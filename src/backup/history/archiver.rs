@@ -408,6 +408,10 @@ impl Archiver {
                     let later = open.cursor.position()..moment.end;
                     let next = name_before_next_change(member, archive.id, later).await?;
                     let after = next.as_ref().or(database.as_ref().map(|(_, name)| name));
+                    if let Some(kept) = after.filter(|after| **after != name) {
+                        // A drop that follows has this name, and so must the last segment.
+                        open.cursor.renamed = Some(kept.clone());
+                    }
                     if after == Some(&name) && from.as_str() == open.writer.database() {
                         batch.pass_time(time_ms);
                         self.append(open, batch).await?;

@@ -117,3 +117,21 @@ async fn a_plain_backup_after_a_restore_follows_the_earlier_ones() -> Result<()>
     assert_eq!(rows(&cluster, "copy").await?, [1, 2, 3, 4]);
     Ok(())
 }
+
+/// A rename is refused, and the database is dropped. Its archive ended under the refused name.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_rename_names_no_dropped_database() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "books", [7]).await?;
+    run(&cluster, &format!("archive on books {place}"))?;
+    insert(&cluster, "shop", [2]).await?;
+    says(&cluster, "database rename shop books", 1, &["exists"])?;
+    run(&cluster, "database drop shop")?;
+
+    let last = wait_for("the last segment", async || {
+        Ok(files(&place)?.into_iter().find(|it| it.to_string_lossy().ends_with(".last.zst")))
+    });
+    let last = last.await?;
+    ensure!(last.to_string_lossy().ends_with("_shop.last.zst"), "{last:?}");
+    Ok(())
+}
