@@ -488,6 +488,10 @@ impl Archiver {
         let has_succeeded =
             name_after == Some(&rename.to) && rename.from.as_str() == open.writer.database();
 
+        if let Some(kept) = name_after.filter(|after| **after != rename.to) {
+            // A drop that follows has this name, and so must the last segment.
+            open.cursor.renamed = Some(kept.clone());
+        }
         if has_succeeded {
             before.pass_time(rename.time_ms);
             self.append(open, before).await?;
