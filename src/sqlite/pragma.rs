@@ -15,9 +15,9 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::guard::Verdict;
-use super::tokens::{is_any, tokens, unquote};
+use super::tokens::is_any;
 use quire_base::limits;
-use quire_base::sql::{Verb, skip_blank};
+use quire_base::sql::pragma::Pragma;
 
 /// PRAGMAs that only read, with or without an argument.
 const INFORMING: &[&str] = &[
@@ -150,49 +150,16 @@ pub(super) fn needs_schema_role(name: &str, value: Option<&str>) -> bool {
         || is(&["ignore_check_constraints"]) && value.is_some_and(|it| switch(it) != Some(false))
 }
 
-/// Reads the argument of a boolean PRAGMA. Returns `None` for rare spellings, such as `0x1`.
+/// Reads the argument of a boolean PRAGMA for the authorizer. Returns `None` for rare spellings,
+/// such as `0x1`, so that they get the more cautious verdict.
 fn switch(value: &str) -> Option<bool> {
     let on = [("1", true), ("on", true), ("yes", true), ("true", true)];
     let off = [("0", false), ("off", false), ("no", false), ("false", false)];
     find(&on, value).or(find(&off, value))
 }
 
-/// Reads the number at the start of `value`.
-fn number(value: &str) -> Option<u64> {
-    let end = value.find(|c: char| !c.is_ascii_digit()).unwrap_or(value.len());
-    value.get(..end)?.parse().ok()
-}
-
 fn is_small_cache(value: &str) -> bool {
     value.parse::<i64>().is_ok_and(|size| size.unsigned_abs() <= CACHE_SIZE_MAX)
-}
-
-/// Splits a PRAGMA into its name, without the schema, and the text after the name.
-fn parse(sql: &str) -> Option<(&str, &str)> {
-    let (word, rest) = split_name(sql)?;
-    if !word.eq_ignore_ascii_case("PRAGMA") {
-        return None;
-    }
-    let (name, rest) = split_name(rest)?;
-    match skip_blank(rest).strip_prefix('.') {
-        Some(behind_schema) => split_name(behind_schema),
-        None => Some((name, rest)),
-    }
-}
-
-/// Splits `sql` after its first name, which may be quoted.
-fn split_name(sql: &str) -> Option<(&str, &str)> {
-    let sql = skip_blank(sql);
-    let close = match sql.chars().next()? {
-        '[' => ']',
-        quote @ ('"' | '\'' | '`') => quote,
-        _ => {
-            let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
-            let end = sql.find(|c| !is_part(c)).unwrap_or(sql.len());
-            return sql.split_at_checked(end).filter(|(name, _)| !name.is_empty());
-        }
-    };
-    sql.get(1..)?.split_once(close)
 }
 
 /// Statement that is prepared in place of a client's PRAGMA.
@@ -207,39 +174,33 @@ pub(crate) struct Replaced {
 /// that returns the effective value. Returns `None` if `sql` needs no replacement. The query's row
 /// is discarded if the client's request expects no rows.
 pub(crate) fn replace(sql: &str) -> Option<Replaced> {
-    let (name, rest) = parse(sql)?;
-    if name.eq_ignore_ascii_case("busy_timeout") {
-        let argument = rest.trim_start().strip_prefix(['=', '('])?;
-        let argument = argument.trim_start_matches([' ', '\t', '\n', '\'', '"', '+']);
+    let pragma = Pragma::parse(sql)?;
+    if pragma.is("busy_timeout") {
         // SQLite treats a negative timeout as 0.
-        let millis = if argument.starts_with('-') { 0 } else { number(argument)? };
+        let is_negative = pragma.argument?.starts_with('-');
+        let millis = if is_negative { 0 } else { pragma.unsigned_number()? };
         let timeout = Duration::from_millis(millis).min(limits::BUSY_TIMEOUT_MAX);
         let sql = Cow::Owned(format!("SELECT {} AS timeout", timeout.as_millis()));
         return Some(Replaced { sql, busy_timeout: Some(timeout) });
     }
-    let question = find(DECIDED, name).filter(|question| !question.is_empty())?;
+    let question = find(DECIDED, pragma.name).filter(|question| !question.is_empty())?;
     Some(Replaced { sql: Cow::Borrowed(question), busy_timeout: None })
 }
 
 /// True when `sql` is `PRAGMA optimize`. SQLite may report it as read-only, but it can run ANALYZE,
 /// which writes. So it needs the write slot.
 pub(crate) fn writes(sql: &str) -> bool {
-    parse(sql).is_some_and(|(name, _)| name.eq_ignore_ascii_case("optimize"))
+    Pragma::parse(sql).is_some_and(|pragma| pragma.is("optimize"))
 }
 
 /// True when `statement` is dqlite's `PRAGMA delete_database`, which takes no argument. SQLite does
 /// not know it, so [`judge`] denies it.
 pub(crate) fn deletes_database(statement: &str) -> bool {
-    // With another schema before it, the PRAGMA must not delete the main database.
-    let mut words = quire_base::sql::tokens(skip_blank(statement)).skip(1);
-    let schema = words.next().filter(|_| words.next() == Some("."));
-    let is_of_main =
-        schema.is_none_or(|it| super::tokens::unquote(it).eq_ignore_ascii_case("main"));
+    let Some(pragma) = Pragma::parse_exact(statement) else { return false };
 
-    is_of_main
-        && parse(statement).is_some_and(|(name, rest)| {
-            name.eq_ignore_ascii_case("delete_database") && quire_base::sql::is_blank(rest)
-        })
+    // With another schema before it, the PRAGMA must not delete the main database.
+    let is_of_main = pragma.schema.is_none_or(|schema| schema.eq_ignore_ascii_case("main"));
+    is_of_main && pragma.is("delete_database") && pragma.argument.is_none()
 }
 
 /// A value for one of the PRAGMAs that each session may set for itself.
@@ -271,48 +232,26 @@ impl Setting {
     }
 }
 
-/// Returns the name and the value of `PRAGMA name = value` or `PRAGMA name(value)`. For a negative
-/// number, the value is only the sign.
-fn assignment(sql: &str) -> Option<(&str, String)> {
-    if Verb::of(sql) != Verb::Pragma {
-        return None;
-    }
-    let (name, rest) = parse(sql)?;
-    let mut tokens = tokens(rest);
-    tokens.next().filter(|sign| ["=", "("].contains(sign))?;
-    Some((name, unquote(tokens.find(|token| !["=", "+"].contains(token))?)))
-}
-
-/// Reads a number as SQLite's PRAGMAs do. Any other text is 0, and so is a number above 31 bits.
-fn small_number(value: &str) -> i32 {
-    let hex = value.strip_prefix("0x").or_else(|| value.strip_prefix("0X"));
-    let (digits, radix) = hex.map_or((value, 10), |digits| (digits, 16));
-    let digits = digits.split(|c: char| !c.is_digit(radix)).next().unwrap_or_default();
-    i32::from_str_radix(digits, radix).unwrap_or(0)
-}
-
 /// Returns the session's setting that `sql` sets. As in SQLite, an unknown word means off.
 pub(crate) fn setting(sql: &str) -> Option<Setting> {
-    let (name, value) = assignment(sql)?;
-    let at = SESSION.iter().position(|(known, _)| known.eq_ignore_ascii_case(name))?;
-    Some(Setting { at, is_on: switch(&value).unwrap_or_else(|| small_number(&value) != 0) })
+    let pragma = Pragma::parse(sql)?;
+    let at = SESSION.iter().position(|(name, _)| pragma.is(name))?;
+    Some(Setting { at, is_on: pragma.boolean()? })
 }
 
 /// Returns the mode that `PRAGMA auto_vacuum = ..` asks for.
 pub(crate) fn auto_vacuum(sql: &str) -> Option<i64> {
-    let (_, value) =
-        assignment(sql).filter(|(name, _)| name.eq_ignore_ascii_case("auto_vacuum"))?;
-    let mode = find(&[("full", 1), ("incremental", 2)], &value).unwrap_or(small_number(&value));
-    Some(if mode <= 2 { mode.into() } else { 0 })
+    Pragma::parse(sql).filter(|pragma| pragma.is("auto_vacuum"))?.auto_vacuum_mode()
 }
 
 /// True when `sql` sets a value on which no data depends, such as `PRAGMA journal_mode = WAL`.
 pub(crate) fn is_harmless(sql: &str) -> bool {
-    assignment(sql).is_some_and(|(name, _)| {
-        find(DECIDED, name).is_some()
-            || find(FIXED, name).is_some()
-            || name.eq_ignore_ascii_case("busy_timeout")
-    })
+    let Some(pragma) = Pragma::parse(sql) else { return false };
+
+    let is_harmless_name = find(DECIDED, pragma.name).is_some()
+        || find(FIXED, pragma.name).is_some()
+        || pragma.is("busy_timeout");
+    is_harmless_name && pragma.argument.is_some()
 }
 
 /// True when `sql` sets a value of the connection.
@@ -329,6 +268,7 @@ mod tests {
         assert!(deletes_database("PRAGMA delete_database;"));
         assert!(deletes_database("pragma \"main\".delete_database"));
         assert!(!deletes_database("PRAGMA temp.delete_database"));
+        assert!(!deletes_database("PRAGMA delete_database = 0"));
     }
 
     #[test]
@@ -405,7 +345,7 @@ mod tests {
     fn each_spelling_of_a_setting_means_what_it_means_in_sqlite() {
         let sqlite = rusqlite::Connection::open_in_memory().unwrap();
         let values = "0 1 2 00 01 -1 +1 '+1' 0.5 1.5 .5 1e0 0x0 0X1f 4294967297 2147483648 on OFF \
-            'no' \"yes\" [true] `False` full maybe '' '1x' /**/1";
+            'no' \"yes\" [true] `False` full maybe '' '1x' /**/1 256 0x100 0xA 1e-9 x1";
         for value in values.split(' ') {
             for sql in [
                 format!("PRAGMA foreign_keys={value};"),
@@ -435,6 +375,7 @@ mod tests {
             ("PRAGMA busy_timeout = 300;", 300),
             ("PRAGMA busy_timeout('+7')", 7),
             ("PRAGMA busy_timeout=-1", 0),
+            ("PRAGMA busy_timeout /* a */ = 0x10", 16),
             ("PRAGMA busy_timeout = 99999999", 60_000),
         ] {
             let busy_timeout = Some(Duration::from_millis(millis));

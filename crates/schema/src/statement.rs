@@ -1,8 +1,8 @@
-//! Reads single statements: the setting of a PRAGMA, and the tables that a statement names.
+//! Reads single statements: the tables that a statement names, and how it uses them.
 //!
 //! *Invariant*: the functions are pure, and accept any text. SQLite reports syntax errors.
 
-use quire_client::sql::{self, Verb, lexer};
+use quire_client::sql::lexer;
 
 /// Word, sign, string or quoted name.
 #[derive(Clone, Copy, Debug)]
@@ -45,51 +45,6 @@ fn split_name<'a, 't>(tokens: &'t [Token<'a>]) -> Option<(&'a str, &'t [Token<'a
         [_, dot, name, rest @ ..] if dot.is(".") => Some((name.text, rest)),
         [name, rest @ ..] => Some((name.text, rest)),
         [] => None,
-    }
-}
-
-/// PRAGMA statement.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Pragma<'a> {
-    pub(super) name: &'a str,
-    pub(super) value: Option<String>,
-}
-
-impl<'a> Pragma<'a> {
-    /// Reads a text that is exactly one well-formed PRAGMA.
-    pub(super) fn parse(statement: &'a str) -> Option<Pragma<'a>> {
-        if Verb::of(statement) != Verb::Pragma || sql::pieces(statement).nth(1).is_some() {
-            return None;
-        }
-        let tokens = tokens(statement);
-        let (name, rest) = split_name(tokens.get(1..)?)?;
-        let value = match rest {
-            [] => return Some(Pragma { name, value: None }),
-            [open, value @ .., close] if open.is("(") && close.is(")") => value,
-            [equals, again, value @ ..] if equals.is("=") && again.is("=") => value,
-            [equals, value @ ..] if equals.is("=") => value,
-            _ => return None,
-        };
-        let (sign, value) = match value {
-            [sign, number @ ..] if sign.is("+ -") => (sign.text.trim_matches('+'), number),
-            value => ("", value),
-        };
-        let value = match value {
-            [value] => value,
-            [whole, dot, _] if dot.is(".") => whole,
-            _ => return None,
-        };
-        Some(Pragma { name, value: Some(format!("{sign}{}", value.text)) })
-    }
-
-    /// Returns the value of a boolean PRAGMA by SQLite's rules: an unknown word means false.
-    pub(super) fn switch(&self) -> Option<bool> {
-        let value = self.value.as_deref()?.to_ascii_lowercase();
-        let (digits, radix) = value.strip_prefix("0x").map_or((&*value, 10), |hex| (hex, 16));
-        let digits = digits.split(|c: char| !c.is_digit(radix)).next().unwrap_or_default();
-        // SQLite keeps only the lowest byte of a number.
-        let is_number_on = i32::from_str_radix(digits, radix).is_ok_and(|number| number & 255 != 0);
-        Some(is_number_on || is_listed(&value, "on yes true"))
     }
 }
 
@@ -190,30 +145,6 @@ pub(super) fn copies_all(statement: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_switch_is_read_as_sqlite_reads_it() {
-        for (sql, on) in [
-            ("PRAGMA foreign_keys=OFF", false),
-            ("pragma main . \"Foreign_Keys\" /* a; */ ( 'no' ) ; -- b", false),
-            ("PRAGMA [foreign_keys] == 0x0", false),
-            ("PRAGMA foreign_keys = -1", false),
-            ("PRAGMA foreign_keys = 256", false),
-            ("PRAGMA foreign_keys = 0.5", false),
-            ("PRAGMA foreign_keys = perhaps", false),
-            ("PRAGMA foreign_keys = True;", true),
-            ("PRAGMA foreign_keys(+2)", true),
-        ] {
-            let pragma = Pragma::parse(sql).unwrap();
-            assert!(is_listed(pragma.name, "foreign_keys"), "{sql}");
-            assert_eq!(pragma.switch(), Some(on), "{sql}");
-        }
-        assert_eq!(Pragma::parse("PRAGMA foreign_keys").unwrap().switch(), None);
-        for sql in ["PRAGMA", "PRAGMA a =", "PRAGMA a = 0 DROP TABLE t", "PRAGMA a; b", "SELECT 1"]
-        {
-            assert_eq!(Pragma::parse(sql), None, "{sql}");
-        }
-    }
 
     #[test]
     fn tables_are_found_by_their_position() {

@@ -9,8 +9,11 @@
 // Public only for the other crates of Quire.
 #[doc(hidden)]
 pub mod lexer;
+#[doc(hidden)]
+pub mod pragma;
 
 use lexer::{Token, is_any, offset, scan, token};
+use pragma::Pragma;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Piece<'a> {
@@ -303,23 +306,14 @@ const LASTING_PRAGMAS: &[&str] = &[
 /// Name and argument of a PRAGMA that has an argument, without their quotes. EXPLAIN may precede
 /// the PRAGMA, because SQLite changes a setting while it prepares the statement.
 pub fn pragma_argument(statement: &str) -> Option<(&str, &str)> {
-    let explains = |word: &&str| is_any(word, &["EXPLAIN", "QUERY", "PLAN"]);
-    let mut tokens = tokens(skip_blank(statement)).skip_while(explains);
-    tokens.next().filter(|word| is_any(word, &["PRAGMA"]))?;
-    let (mut name, mut sign) = (tokens.next()?, tokens.next()?);
-    if sign == "." {
-        (name, sign) = (tokens.next()?, tokens.next()?);
-    }
-    let argument = tokens.find(|text| !["=", "+"].contains(text))?;
-    ["=", "("].contains(&sign).then(|| (unquoted(name), unquoted(argument)))
+    let pragma = Pragma::parse_after_explain(statement)?;
+    Some((pragma.name, pragma.argument?))
 }
 
 /// True for `PRAGMA foreign_keys = OFF`. As in SQLite, an unknown word means off.
 pub fn turns_foreign_keys_off(statement: &str) -> bool {
-    pragma_argument(statement).is_some_and(|(name, value)| {
-        let is_number = value.trim_start_matches(['0', 'x']).starts_with(char::is_numeric);
-        is_any(name, &["foreign_keys"]) && !is_number && !is_any(value, &["on", "yes", "true"])
-    })
+    Pragma::parse_after_explain(statement)
+        .is_some_and(|pragma| pragma.is("foreign_keys") && pragma.boolean() == Some(false))
 }
 
 /// True when a statement leaves state in its connection: a setting, a temporary object, or an

@@ -19,8 +19,8 @@ use rusqlite::{Connection, OpenFlags, params_from_iter};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::{Answer, Database, Pieces, Tx};
-use crate::statement::{Pragma, is_listed};
 use crate::{DatabaseError, foreign_keys_switch};
+use quire_client::sql::pragma::Pragma;
 use quire_client::wire::code;
 use quire_client::{Rows, Value};
 
@@ -218,8 +218,8 @@ fn collect(connection: &Connection, sql: &str, params: Vec<Value>) -> Result<Row
         connection.set_db_config(FOREIGN_KEYS, on)?;
         return Ok(Rows::new(Vec::new(), Vec::new()));
     }
-    let pragma = Pragma::parse(sql).filter(|pragma| is_listed(pragma.name, "foreign_keys"));
-    if let Some(on) = pragma.and_then(|pragma| pragma.switch())
+    let pragma = Pragma::parse_exact(sql).filter(|pragma| pragma.is("foreign_keys"));
+    if let Some(on) = pragma.and_then(|pragma| pragma.boolean())
         && on != connection.db_config(FOREIGN_KEYS)?
     {
         let text = "PRAGMA foreign_keys has no effect in this transaction: put it into an update";

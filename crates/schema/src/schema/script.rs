@@ -19,7 +19,8 @@ use crate::database::{Answer, Tx};
 use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
 use crate::foreign_keys::{self, ForeignKeys, foreign_keys_switch};
 use crate::sections::{DownSection, Sections};
-use crate::statement::{Pragma, is_listed};
+use crate::statement::is_listed;
+use quire_client::sql::pragma::Pragma;
 use quire_client::sql::{self, Verb};
 use quire_client::{Rows, Value, params};
 
@@ -199,7 +200,7 @@ impl<'a> Script<'a> {
             self.doubt(&nul).within(self.file)?;
         }
         let keys = |piece: sql::Piece<'_>| {
-            Pragma::parse(piece.text).filter(|it| is_listed(it.name, "foreign_keys"))?.switch()
+            Pragma::parse_exact(piece.text).filter(|it| it.is("foreign_keys"))?.boolean()
         };
         // After an ON, a closing OFF only restores SQLite's default.
         if !self.keys.wants_off()
@@ -294,7 +295,7 @@ impl<'a> Script<'a> {
             return Ok(true);
         }
 
-        let pragma = Pragma::parse(text);
+        let pragma = Pragma::parse_exact(text);
         if pragma.as_ref().is_some_and(|it| is_listed(it.name, "integrity_check quick_check")) {
             let found: Vec<String> = self.query(text, params![]).await?.to()?;
             return match found.iter().find(|line| *line != "ok") {
@@ -308,7 +309,7 @@ impl<'a> Script<'a> {
             Some(pragma) => {
                 let is_handled =
                     is_listed(pragma.name, HARMLESS) || is_listed(pragma.name, "foreign_key_check");
-                !is_handled && (pragma.value.is_none() || is_listed(pragma.name, REPORTS))
+                !is_handled && (pragma.argument.is_none() || is_listed(pragma.name, REPORTS))
             }
             None => sql::is_read_only(text),
         };
@@ -323,7 +324,7 @@ impl<'a> Script<'a> {
         text: &str,
         params: Vec<Value>,
     ) -> Result<u64, DatabaseError> {
-        let Some(pragma) = Pragma::parse(text) else {
+        let Some(pragma) = Pragma::parse_exact(text) else {
             self.keys.admit(self.tx, text).await?;
             return self.tx.execute(text, params).await;
         };
@@ -338,9 +339,11 @@ impl<'a> Script<'a> {
             tracing::info!(file = self.file, name, "a migration skips this PRAGMA");
             return Ok(0);
         }
-        if let Some(value) = pragma.value.as_deref().filter(|_| is_listed(name, "auto_vacuum")) {
+        if pragma.is("auto_vacuum")
+            && let Some(mode) = pragma.auto_vacuum_mode()
+        {
             let is_on = self.number("PRAGMA auto_vacuum", params![]).await? != 0;
-            let wants_on = is_listed(value, "1 2 full incremental");
+            let wants_on = mode != 0;
             if is_on != wants_on {
                 let cause = "PRAGMA auto_vacuum needs a VACUUM, which no migration can run: send \
                              both with `quire sql`";
@@ -366,8 +369,8 @@ impl<'a> Script<'a> {
     /// Runs a statement that sets foreign keys, and returns true. Otherwise only notes a setting
     /// that must be restored, and returns false.
     async fn switch(&mut self, text: &str) -> Result<bool, DatabaseError> {
-        let Some(pragma) = Pragma::parse(text) else { return Ok(false) };
-        let Some(on) = pragma.switch() else { return Ok(false) };
+        let Some(pragma) = Pragma::parse_exact(text) else { return Ok(false) };
+        let Some(on) = pragma.boolean() else { return Ok(false) };
         if is_listed(pragma.name, "foreign_keys") || foreign_keys_switch(text).is_some() {
             return self.keys.set(self.tx, on).await.map(|()| true);
         }
