@@ -6,6 +6,7 @@
 //! *Invariant*: a request other than a GET goes to a second member only if the first cannot have
 //! executed it.
 
+pub(crate) mod answers;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::header::{AUTHORIZATION, HOST};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -69,12 +71,26 @@ enum Miss {
 impl Api {
     /// Sends JSON, and returns the answer's JSON.
     pub async fn call(&self, method: Method, path: &str, body: Value) -> Result<Value> {
+        self.call_as(method, path, body).await
+    }
+
+    pub async fn get(&self, path: &str) -> Result<Value> {
+        self.get_as(path).await
+    }
+
+    /// Sends JSON, and reads the answer into a `T`.
+    pub(crate) async fn call_as<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Value,
+    ) -> Result<T> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         Ok(serde_json::from_slice(&self.send(method, path, body).await?)?)
     }
 
-    pub async fn get(&self, path: &str) -> Result<Value> {
-        self.call(Method::GET, path, Value::Null).await
+    pub(crate) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        self.call_as(Method::GET, path, Value::Null).await
     }
 
     /// Returns the body of a successful answer. The error of any other is the node's message.

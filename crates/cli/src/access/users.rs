@@ -11,6 +11,7 @@ use anyhow::Result;
 use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use hyper::Method;
+use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
 use crate::output::table::{Mode, Output};
@@ -18,7 +19,8 @@ use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
 use quire_config::duration::in_words;
 
-use crate::api::{Api, text};
+use crate::api::Api;
+use crate::api::answers::{AccessChange, KeptChanges, Token, User, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
@@ -158,7 +160,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             api.call(Method::PUT, &format!("/users/{name}"), change).await?;
             say(format_args!("{name}: saved"));
         }
-        UserCommand::List { mode } => list(&api.get("/users").await?, *mode)?,
+        UserCommand::List { mode } => list(&api.get_as("/users").await?, *mode)?,
         UserCommand::Remove { name } => {
             api.call(Method::DELETE, &format!("/users/{name}"), Json::Null).await?;
             say(format_args!("{name}: removed"));
@@ -168,7 +170,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
                 (role.map(Permission::name), valid_for.map(|time| time.as_secs()));
             let scope = json!({ "database": database, "role": role, "valid_for_seconds": seconds });
             let answer = api.call(Method::POST, &format!("/users/{name}/tokens"), scope).await?;
-            say(text(&answer["token"]));
+            say(AccessChange::deserialize(&answer)?.token.unwrap_or_default());
             if let Some(seconds) = seconds {
                 let time = in_words(Duration::from_secs(seconds));
                 note(format_args!("the token expires in {time}"));
@@ -187,39 +189,38 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
     Ok(())
 }
 
+/// Prints the warning in the answer to a change, if it has one.
 fn warn(answer: &Json) {
-    answer["warning"].as_str().inspect(|warning| note(format_args!("warning: {warning}")));
+    if let Ok(AccessChange { warning: Some(warning), .. }) = AccessChange::deserialize(answer) {
+        note(format_args!("warning: {warning}"));
+    }
 }
 
-fn list(listed: &Json, mode: Mode) -> Result<()> {
-    if listed["access"] == "open" {
+fn list(listed: &Users, mode: Mode) -> Result<()> {
+    if listed.access == "open" {
         eprintln!("access control is off, so every client is an admin: see `quire access on`");
     }
-    let token = |token: &Json| {
-        let until = token["expires"].as_u64().map(|at| UNIX_EPOCH + Duration::from_secs(at));
-        let until = until.map(|at| format!("until {}", humantime::format_rfc3339_seconds(at)));
-        let parts = [text(&token["id"]), text(&token["database"]), text(&token["role"])];
-        parts
-            .into_iter()
-            .chain(until.as_deref())
-            .filter(|it| !it.is_empty())
-            .collect::<Vec<_>>()
-            .join(" ")
-    };
-    let row = |user: &Json| -> [Value; 4] {
-        let roles = user["roles"].as_object().into_iter().flatten();
-        let roles: Vec<_> = roles.map(|(on, role)| format!("{on}={}", text(role))).collect();
-        let tokens: Vec<_> = user["tokens"].as_array().into_iter().flatten().map(token).collect();
-        let password = if user["has_password"] == true { "yes" } else { "no" };
-        [
-            text(&user["name"]).into(),
-            roles.join(", ").into(),
-            password.into(),
-            tokens.join(", ").into(),
-        ]
-    };
-    let rows: Vec<_> = listed["users"].as_array().into_iter().flatten().map(row).collect();
+    let rows: Vec<_> = listed.users.iter().map(user_row).collect();
     Output::stdout(mode).table(&["user", "roles", "password", "tokens"], &rows)
+}
+
+fn user_row(user: &User) -> [Value; 4] {
+    let roles: Vec<_> = user.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
+    let password = if user.has_password { "yes" } else { "no" };
+    let tokens: Vec<_> = user.tokens.iter().map(describe_token).collect();
+    [user.name.as_str().into(), roles.join(", ").into(), password.into(), tokens.join(", ").into()]
+}
+
+/// Returns the id of a token, followed by its limits.
+fn describe_token(token: &Token) -> String {
+    let mut parts = vec![token.id.clone()];
+    parts.extend(token.database.clone());
+    parts.extend(token.role.clone());
+    if let Some(seconds) = token.expires.and_then(|seconds| u64::try_from(seconds).ok()) {
+        let end = UNIX_EPOCH + Duration::from_secs(seconds);
+        parts.push(format!("until {}", humantime::format_rfc3339_seconds(end)));
+    }
+    parts.join(" ")
 }
 
 pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
@@ -228,7 +229,7 @@ pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
         AccessCommand::Off => ("open", "access control is off: every client is an admin"),
     };
     let answer = api.call(Method::PUT, "/access", json!({ "access": setting })).await?;
-    match answer["token"].as_str() {
+    match AccessChange::deserialize(&answer)?.token {
         Some(token) => {
             eprintln!("{said}; keep this token of its first admin");
             say(token);
@@ -253,11 +254,9 @@ pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
         }
         ChangesCommand::Off { database } => (database, Method::DELETE, Json::Null, "not recorded"),
     };
-    let answer = api.call(method, &format!("/db/{database}/changes"), body).await?;
+    let kept: KeptChanges = api.call_as(method, &format!("/db/{database}/changes"), body).await?;
     say(format_args!("{database}: changes are {said}"));
-    if let Some((seconds, bytes)) =
-        answer["keep_seconds"].as_u64().zip(answer["keep_bytes"].as_u64())
-    {
+    if let Some((seconds, bytes)) = kept.keep_seconds.zip(kept.keep_bytes) {
         let time = humantime::format_duration(Duration::from_secs(seconds));
         say(format_args!("they are kept for {time}, up to {}", ByteSize(bytes)));
     }

@@ -13,11 +13,11 @@ use std::time::Duration;
 use anyhow::{bail, ensure};
 use clap::Args;
 use futures::future::{join, join_all};
-use serde_json::Value;
 
 use crate::output::escape::one_line;
 
 use crate::api::Api;
+use crate::api::answers::ClusterState;
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask;
 use crate::process::say;
@@ -92,15 +92,15 @@ async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Resul
 /// Returns the warnings of one node. Fails for a node of a version without HTTP.
 async fn warnings(address: &str, args: &HealthArgs) -> anyhow::Result<Vec<String>> {
     let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
-    let cluster = api.get("/cluster").await?;
-    let warnings = cluster["warnings"].as_array().into_iter().flatten();
-    let mut warnings: Vec<String> = warnings.filter_map(Value::as_str).map(one_line).collect();
+    let cluster: ClusterState = api.get_as("/cluster").await?;
+    let mut warnings: Vec<String> =
+        cluster.warnings.iter().map(|warning| one_line(warning)).collect();
 
     // Only the leader knows who does not answer. A probe must not depend on a second node.
-    let follows = !cluster["leader"].is_null() && cluster["leader"] != cluster["node"];
+    let follows = cluster.leader.is_some() && !cluster.is_from_leader();
     if args.strict && follows {
-        let of_leader = api.get("/cluster?leader").await?;
-        warnings.extend(of_leader["unreachable"].as_str().map(one_line));
+        let of_leader: ClusterState = api.get_as("/cluster?leader").await?;
+        warnings.extend(of_leader.unreachable.as_deref().map(one_line));
     }
     Ok(warnings)
 }

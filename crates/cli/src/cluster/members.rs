@@ -13,7 +13,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand, ValueEnum};
 use hyper::Method;
-use serde::Serialize;
+use serde::{Deserialize as _, Serialize};
 
 use crate::output::table::with_header;
 use quire_client::wire::code;
@@ -21,6 +21,7 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options, Role};
 
 use crate::api::Api;
+use crate::api::answers::{ClearedLoss, ClusterName, ClusterState, Invitation};
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask::{ANSWER_MAX, check_answers};
 use crate::data::schema;
@@ -181,19 +182,19 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Name { asked, name } => {
             let answer = super::name::run(&asked.api(), name.as_deref()).await?;
-            let text = super::name::describe(&answer);
+            let text = super::name::describe(&ClusterName::deserialize(&answer)?);
             asked.show(&[answer], |_| text)
         }
         ClusterCommand::Invite(asked) => {
-            let answer =
-                asked.api().call(Method::POST, "/invitations", serde_json::Value::Null).await?;
-            say(crate::api::text(&answer["invitation"]));
+            let answer: Invitation =
+                asked.api().call_as(Method::POST, "/invitations", serde_json::Value::Null).await?;
+            say(answer.invitation);
             Ok(())
         }
         ClusterCommand::ClearLoss(asked) => {
             let answer =
                 asked.api().call(Method::DELETE, "/cluster/loss", serde_json::Value::Null).await?;
-            let was_none = answer["cleared"].as_array().is_none_or(Vec::is_empty);
+            let was_none = ClearedLoss::deserialize(&answer)?.cleared.is_empty();
             let text = if was_none { "no loss was reported" } else { "the report is cleared" };
             asked.show(&[answer], |_| text.to_owned())
         }
@@ -286,7 +287,7 @@ async fn assign(named: &MemberArgs, role: Role) -> Result<()> {
 
     // The change is made, so a failed look at its future is no failure.
     let api = Api { timeout: ANSWER_MAX, ..named.asked.api() };
-    if let Ok(cluster) = api.get("/cluster?leader").await
+    if let Ok(cluster) = api.get_as::<ClusterState>("/cluster?leader").await
         && let Some(why) = super::roles::why_not_lasting(&cluster, role)
     {
         note(format_args!("warning: {why}"));

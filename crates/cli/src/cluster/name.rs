@@ -4,11 +4,12 @@ use anyhow::Result;
 use hyper::Method;
 use serde_json::{Value as Json, json};
 
-use crate::api::{Api, text};
+use crate::api::Api;
+use crate::api::answers::ClusterName;
 
 const PATH: &str = "/cluster/name";
 
-/// Sets the name if one is given. Returns the node's answer.
+/// Sets the name if one is given. Returns the node's whole answer, which `--json` prints.
 pub(super) async fn run(api: &Api, name: Option<&str>) -> Result<Json> {
     if let Some(name) = name {
         api.call(Method::PUT, PATH, json!({ "name": name })).await?;
@@ -16,9 +17,9 @@ pub(super) async fn run(api: &Api, name: Option<&str>) -> Result<Json> {
     api.get(PATH).await
 }
 
-pub(super) fn describe(answer: &Json) -> String {
-    let id = text(&answer["cluster"]);
-    match answer["name"].as_str() {
+pub(super) fn describe(answer: &ClusterName) -> String {
+    let id = answer.cluster.as_deref().unwrap_or_default();
+    match &answer.name {
         Some(name) => format!("{name} (cluster {id})"),
         None => format!("the cluster {id} has no name"),
     }

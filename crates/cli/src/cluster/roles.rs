@@ -1,26 +1,16 @@
 //! Tells an operator if the leader is going to undo a role that was given by hand.
 
-use serde::Deserialize;
-use serde_json::Value as Json;
-
 use quire_client::Role;
 
-/// The leader's settings.
-#[derive(Deserialize)]
-struct Targets {
-    automatic: bool,
-    voters: usize,
-    standbys: usize,
-}
+use crate::api::answers::ClusterState;
 
 /// `cluster` is the leader's answer to `GET /cluster`, after a member has got the role `assigned`.
-/// A leader before 0.16 does not name its settings.
-pub(super) fn why_not_lasting(cluster: &Json, assigned: Role) -> Option<String> {
-    let targets = Targets::deserialize(&cluster["roles"]).ok().filter(|it| it.automatic)?;
-    let members = cluster["members"].as_array()?;
+pub(super) fn why_not_lasting(cluster: &ClusterState, assigned: Role) -> Option<String> {
+    let targets = cluster.roles.filter(|it| it.automatic)?;
+    let members = &cluster.members;
     let count = |role: Role| {
         let name = role.to_string();
-        members.iter().filter(|member| member["role"] == name.as_str()).count()
+        members.iter().filter(|member| member.role == name).count()
     };
     let voters = count(Role::Voter);
     let standbys = count(Role::Standby);
@@ -66,7 +56,7 @@ mod tests {
             "members": roles.chars().map(member).collect::<Vec<_>>(),
             "roles": { "automatic": automatic, "voters": 3, "standbys": 3 },
         });
-        why_not_lasting(&cluster, assigned)
+        why_not_lasting(&serde_json::from_value(cluster).unwrap(), assigned)
     }
 
     /// An operator assigns a role, and a few seconds later the leader has undone it without a word.

@@ -15,7 +15,6 @@ use clap::Args;
 use futures::future::join_all;
 use hyper::Method;
 use rustix::termios::{self, LocalModes, OptionalActions, Termios};
-use serde_json::Value as Json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::output::table::{Mode, Output};
@@ -23,7 +22,8 @@ use quire_client::{Client, Options, Value};
 use quire_events::db::Cluster;
 use quire_events::projections::admin;
 
-use crate::api::{Api, text};
+use crate::api::Api;
+use crate::api::answers::{ClusterState, Databases, Member, SlowStatement, SlowStatements};
 use crate::args::{ServerArgs, parse_timeout};
 use crate::process::say;
 
@@ -56,10 +56,10 @@ pub struct TopArgs {
 /// What one member has said.
 struct Sample {
     at: Instant,
-    cluster: Json,
+    cluster: ClusterState,
     /// Values by series, as in `quire_is_leader`.
     metrics: BTreeMap<String, f64>,
-    slow: Json,
+    slow: SlowStatements,
 }
 
 pub(crate) async fn run(args: &TopArgs) -> Result<()> {
@@ -79,6 +79,9 @@ pub(crate) async fn run(args: &TopArgs) -> Result<()> {
 }
 
 /// Guard that makes the terminal pass on each key at once, without showing it.
+///
+/// This is less than raw mode: Ctrl-C and Ctrl-Z still send their signals, and each line of output
+/// still begins at the left.
 struct Keyboard(Termios);
 
 impl Keyboard {
@@ -115,12 +118,12 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         create: false,
         ..Options::default()
     })?;
-    let mut members = members_of(&api.get("/cluster").await?);
+    let mut members = api.get_as::<ClusterState>("/cluster").await?.members;
     let mut before = sample_all(&members).await;
     loop {
         tokio::time::sleep(args.every).await;
         // The first addresses may be gone by now.
-        api.addresses = members.iter().map(|member| text(&member["address"]).to_owned()).collect();
+        api.addresses = members.iter().map(|member| member.address.clone()).collect();
         let (now, projections) = tokio::join!(sample_all(&members), projections(&api, &client));
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
@@ -138,7 +141,9 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         if !is_live {
             return Ok(());
         }
-        members = newest(&now).map_or(members, |sample| members_of(&sample.cluster));
+        if let Some(sample) = newest(&now) {
+            members.clone_from(&sample.cluster.members);
+        }
         before = now;
     }
 }
@@ -150,22 +155,17 @@ fn width() -> Option<u16> {
     [told, named, told.and(Some(80))].into_iter().flatten().find(|width| *width > 0)
 }
 
-fn members_of(cluster: &Json) -> Vec<Json> {
-    cluster["members"].as_array().cloned().unwrap_or_default()
-}
-
 /// Returns the sample of the leader, or else of the member with the highest term.
 fn newest(samples: &BTreeMap<u64, Sample>) -> Option<&Sample> {
-    samples
-        .values()
-        .max_by_key(|it| (it.cluster["term"].as_u64(), it.cluster["leader"] == it.cluster["node"]))
+    samples.values().max_by_key(|sample| (sample.cluster.term, sample.cluster.is_from_leader()))
 }
 
-async fn sample_all(members: &[Json]) -> BTreeMap<u64, Sample> {
-    let sample = async |member: &Json| {
-        let api = Api { addresses: vec![text(&member["address"]).to_owned()], timeout: ANSWER_MAX };
+async fn sample_all(members: &[Member]) -> BTreeMap<u64, Sample> {
+    let sample = async |member: &Member| {
+        let api = Api { addresses: vec![member.address.clone()], timeout: ANSWER_MAX };
         let metrics = api.send(Method::GET, "/metrics", String::new());
-        let (cluster, metrics, slow) = tokio::join!(api.get("/cluster"), metrics, api.get("/slow"));
+        let (cluster, metrics, slow) =
+            tokio::join!(api.get_as("/cluster"), metrics, api.get_as("/slow"));
         let sample = |line: &str| {
             line.rsplit_once(' ').and_then(|(name, it)| Some((name.to_owned(), it.parse().ok()?)))
         };
@@ -177,7 +177,7 @@ async fn sample_all(members: &[Json]) -> BTreeMap<u64, Sample> {
             metrics,
             slow: slow.unwrap_or_default(),
         };
-        Some((member["id"].as_u64()?, sample))
+        Some((member.id, sample))
     };
     join_all(members.iter().map(sample)).await.into_iter().flatten().collect()
 }
@@ -220,27 +220,29 @@ impl Sample {
 
 fn draw_members(
     output: &mut Output<'_>,
-    members: &[Json],
+    members: &[Member],
     before: &BTreeMap<u64, Sample>,
     now: &BTreeMap<u64, Sample>,
 ) -> Result<()> {
-    let seen = newest(now).map_or(&Json::Null, |sample| &sample.cluster);
-    let leader = seen["leader"].as_u64();
-    output.line(&match leader {
-        Some(id) => format!("leader: node {id}, term {}", seen["term"]),
+    let unknown = ClusterState::default();
+    let seen = newest(now).map_or(&unknown, |sample| &sample.cluster);
+    output.line(&match seen.leader {
+        Some(id) => format!("leader: node {id}, term {}", seen.term),
         None => "there is no leader".to_owned(),
     })?;
-    let lags = members_of(seen);
-    let row = |member: &Json| -> Vec<Value> {
-        let id = member["id"].as_u64().unwrap_or_default();
-        let role = if leader == Some(id) { "leader" } else { text(&member["role"]) };
-        let lag = lags.iter().find(|it| it["id"] == id).and_then(|it| it["lag_entries"].as_u64());
+
+    let row = |member: &Member| -> Vec<Value> {
+        let id = member.id;
+        let role = if seen.leader == Some(id) { "leader" } else { member.role.as_str() };
+        let lag = seen.members.iter().find(|it| it.id == id).and_then(|it| it.lag_entries);
         let sample = now.get(&id);
-        let state = sample
-            .map_or("does not answer", |sample| sample.cluster["trouble"].as_str().unwrap_or("ok"));
+        let state = match sample {
+            Some(sample) => sample.cluster.trouble.as_deref().unwrap_or("ok"),
+            None => "does not answer",
+        };
         let names = [
             id.to_string(),
-            text(&member["address"]).into(),
+            member.address.clone(),
             role.into(),
             lag.map(|it| it.to_string()).unwrap_or_default(),
         ];
@@ -280,34 +282,34 @@ fn pick<T: Clone>(row: &[T], columns: &[usize]) -> Vec<T> {
 }
 
 fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Sample>) -> Result<()> {
-    let mut all: Vec<&Json> =
-        now.values().filter_map(|it| it.slow["statements"].as_array()).flatten().collect();
-    all.sort_by_key(|it| std::cmp::Reverse(it["at"].as_u64()));
+    let mut all: Vec<_> = now.values().flat_map(|sample| &sample.slow.statements).collect();
+    all.sort_by_key(|slow| std::cmp::Reverse(slow.at));
+
     let unix = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
-    let row = |it: &&Json| -> [Value; 4] {
-        let age = Duration::from_secs(unix.saturating_sub(it["at"].as_u64().unwrap_or(unix)));
-        let age = humantime::format_duration(age).to_string();
+    let row = |slow: &SlowStatement| -> [Value; 4] {
+        let age = Duration::from_secs(unix.saturating_sub(slow.at.unwrap_or(unix)));
         [
-            age.into(),
-            text(&it["database"]).into(),
-            it["seconds"].to_string().into(),
-            text(&it["statement"]).into(),
+            humantime::format_duration(age).to_string().into(),
+            slow.database.as_str().into(),
+            // Unlike `{}`, this keeps the fraction of `2.0`.
+            format!("{:?}", slow.seconds).into(),
+            slow.statement.as_str().into(),
         ]
     };
-    let rows: Vec<_> = all.iter().take(ROWS_MAX).map(row).collect();
+    let rows: Vec<_> = all.into_iter().take(ROWS_MAX).map(row).collect();
     let columns = ["ago", "database", "seconds", "slow statement"];
     if rows.is_empty() { Ok(()) } else { output.table(&columns, &rows) }
 }
 
 /// Returns the projections that lag most. A database without projections answers with an error.
 async fn projections(api: &Api, client: &Client) -> Vec<[Value; 4]> {
-    let listed = tokio::time::timeout(ANSWER_MAX, api.get("/db")).await;
+    let listed = tokio::time::timeout(ANSWER_MAX, api.get_as::<Databases>("/db")).await;
     let listed = listed.ok().and_then(Result::ok).unwrap_or_default();
-    let of = async |name: &Json| {
-        let all = admin::list(&Cluster::new(client.database(text(name)))).await.unwrap_or_default();
-        all.into_iter().map(|status| (text(name).to_owned(), status)).collect::<Vec<_>>()
+    let of = async |name: &str| {
+        let all = admin::list(&Cluster::new(client.database(name))).await.unwrap_or_default();
+        all.into_iter().map(|status| (name.to_owned(), status)).collect::<Vec<_>>()
     };
-    let names = listed["databases"].as_array().into_iter().flatten().take(DATABASES_MAX);
+    let names = listed.databases.iter().map(String::as_str).take(DATABASES_MAX);
     let mut all: Vec<_> = join_all(names.map(of)).await.into_iter().flatten().collect();
     all.sort_by_key(|(_, status)| std::cmp::Reverse(status.active.lag));
     let row = |(database, it): (String, admin::Status)| {
@@ -318,18 +320,24 @@ async fn projections(api: &Api, client: &Client) -> Vec<[Value; 4]> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{from_value, json};
 
     use super::*;
 
     fn picture(width: Option<u16>) -> String {
-        let member = |id| json!({ "id": id, "address": "192.168.100.101:9001", "role": "voter" });
+        let member = |id| Member {
+            id,
+            address: "192.168.100.101:9001".to_owned(),
+            role: "voter".to_owned(),
+            lag_entries: None,
+        };
         let long = "a very long text ".repeat(9);
+        let slow = json!({ "statements": [{ "database": "shop", "statement": long }] });
         let sample = Sample {
             at: Instant::now(),
-            cluster: json!({ "leader": 1, "term": 2, "trouble": long }),
+            cluster: from_value(json!({ "leader": 1, "term": 2, "trouble": long })).unwrap(),
             metrics: [("quire_memory_bytes{used}".to_owned(), 123.0 * 1024.0)].into(),
-            slow: json!({ "statements": [{ "database": "shop", "statement": long }] }),
+            slow: from_value(slow).unwrap(),
         };
         let now = BTreeMap::from([(1, sample)]);
         let mut picture = Vec::new();
@@ -357,7 +365,9 @@ mod tests {
             let metrics = [("quire_replays_total", replays), ("quire_conflicts_total", conflicts)];
             let metrics = metrics.map(|(name, value)| (name.to_owned(), value)).into();
             let at = start + Duration::from_secs(seconds);
-            BTreeMap::from([(1, Sample { at, cluster: Json::Null, metrics, slow: Json::Null })])
+            let cluster = ClusterState::default();
+            let slow = SlowStatements::default();
+            BTreeMap::from([(1, Sample { at, cluster, metrics, slow })])
         };
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
+use serde::Deserialize as _;
 use serde_json::Value as Json;
 
 use crate::output::table::{Mode, Output};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Value};
 
-use crate::api::{Api, text};
+use crate::api::Api;
+use crate::api::answers::Users;
 use crate::args::{ServerArgs, parse_wait};
 use crate::backup::statuses::Archives;
 use crate::process::{note, shell_word};
@@ -178,14 +180,19 @@ pub async fn look_up(client: &Client, at: Option<&str>, path: &str) -> Result<Js
 
 /// Describes the roles and tokens for exactly this database, from the answer to `GET /users`.
 pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
+    // The result only goes into notes, so an answer that cannot be read is no failure.
+    let listed = Users::deserialize(listed).unwrap_or_default();
+
     let mut granted = Vec::new();
-    for user in listed["users"].as_array().into_iter().flatten() {
-        let name = text(&user["name"]);
-        granted
-            .extend(user["roles"][database].as_str().map(|it| format!("the role {it} of {name}")));
-        let tokens = user["tokens"].as_array().into_iter().flatten();
-        let tokens = tokens.filter(|token| token["database"] == database);
-        granted.extend(tokens.map(|it| format!("the token {} of {name}", text(&it["id"]))));
+    for user in &listed.users {
+        if let Some(role) = user.roles.get(database) {
+            granted.push(format!("the role {role} of {}", user.name));
+        }
+        for token in &user.tokens {
+            if token.database.as_deref() == Some(database) {
+                granted.push(format!("the token {} of {}", token.id, user.name));
+            }
+        }
     }
     granted
 }
