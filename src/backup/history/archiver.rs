@@ -490,7 +490,7 @@ impl Archiver {
 
         if let Some(kept) = name_after.filter(|after| **after != rename.to) {
             // A drop that follows has this name, and so must the last segment.
-            open.cursor.renamed = Some(kept.clone());
+            open.cursor.last_name = Some(kept.clone());
         }
         if has_succeeded {
             before.pass_time(rename.time_ms);
