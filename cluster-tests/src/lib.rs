@@ -13,6 +13,7 @@
 
 pub mod chaos;
 pub mod check;
+pub mod commands;
 pub mod drills;
 #[path = "../../tests/common/trio.rs"]
 #[allow(missing_docs)]

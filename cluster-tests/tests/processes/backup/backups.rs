@@ -8,26 +8,19 @@ pub mod store;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 use parking_lot::Mutex;
 use quire::backup::{BackupReader, Place};
 use quire_client::ScheduleStatus;
 
-use crate::cli::import::{CLUSTER, integer, refused, run, state};
-use crate::cli::real_input::printed;
+use crate::cli::import::{CLUSTER, integer, state};
 use crate::protocols::{Http, follower};
-
-/// Checks that a command has succeeded, and has written `words` to stderr.
-pub fn warned(output: &Output, words: &str) -> Result<()> {
-    let has_words = String::from_utf8_lossy(&output.stderr).contains(words);
-    ensure!(output.status.success() && has_words, "expected `{words}`: {output:?}");
-    Ok(())
-}
 
 fn schedule(cluster: &Cluster, database: &str, to: &str, every: &str, keep: &str) -> Result<()> {
     let add = ["backup", "schedule", "add", database, to, "--every", every, "--keep", keep];

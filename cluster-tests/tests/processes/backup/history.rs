@@ -7,13 +7,15 @@ mod settings;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::refused_at_last;
+use cluster_tests::commands::{printed, run, warned};
 use cluster_tests::tier::size;
-use cluster_tests::{Cluster, Options, file_names, free_address, program, wait_for};
+use cluster_tests::{Cluster, Options, file_names, free_address, wait_for};
 use parking_lot::Mutex;
 use quire_client::Client;
 use quire_store::pages::page_hash;
@@ -21,9 +23,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::{Value, json};
 
 use crate::backup::backups::store::environment;
-use crate::backup::backups::warned;
-use crate::cli::import::{integer, run, state};
-use crate::cli::real_input::printed;
+use crate::cli::import::{integer, state};
 use crate::protocols::Http;
 
 const TABLE: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, x)";
@@ -32,17 +32,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// An address at which no cluster answers.
 const NO_CLUSTER: [&str; 2] = ["--server", "127.0.0.1:1"];
 
-fn quire(arguments: &[&str], environment: &[(String, String)]) -> Result<Output> {
-    let mut command = Command::new(program()?);
-    Ok(command.args(arguments).envs(environment.to_vec()).stdin(Stdio::null()).output()?)
-}
-
-/// Unlike that of `import`, it allows notes before the error.
-fn refused(output: &Output, words: &str) -> Result<()> {
-    let said = String::from_utf8_lossy(&output.stderr);
-    let has_words = said.lines().last().is_some_and(|error| error.contains(words));
-    ensure!(output.status.code() == Some(1) && has_words, "expected `{words}`: {output:?}");
-    Ok(())
+fn quire_with(arguments: &[&str], environment: &[(String, String)]) -> Result<Output> {
+    Ok(cluster_tests::commands::quire()?.args(arguments).envs(environment.to_vec()).output()?)
 }
 
 fn show(time: SystemTime) -> String {
@@ -91,7 +82,7 @@ fn restore(
     environment: &[(String, String)],
 ) -> Result<(u128, usize)> {
     let (file, servers) = (cluster.scratch("past.db"), cluster.servers());
-    printed(&quire(
+    printed(&quire_with(
         &["restore", "shop", "--as-of", as_of, "--file", &file, "--server", &servers],
         environment,
     )?)?;
@@ -198,9 +189,12 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
     let past = ["sql", "--as-of", "2", "--mode", "csv", "shop"];
     let read = run(&cluster, &[&past[..], &["SELECT reverse(group_concat(x)) x FROM t"]].concat())?;
     ensure!(read.contains("b,a"), "{read}");
-    refused(&cluster.quire(&[&past[..], &["DELETE FROM t"]].concat())?, "cannot be changed")?;
-    refused(&cluster.quire(&["restore", "shop", "--as-of", "2"])?, "use --replace")?;
-    refused(
+    refused_at_last(
+        &cluster.quire(&[&past[..], &["DELETE FROM t"]].concat())?,
+        "cannot be changed",
+    )?;
+    refused_at_last(&cluster.quire(&["restore", "shop", "--as-of", "2"])?, "use --replace")?;
+    refused_at_last(
         &cluster.quire(&["restore", "shop", "--as-of", "9", "--into", "x"])?,
         "to version 3 at",
     )?;
@@ -211,7 +205,7 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
     // The restored database has inherited the archive, and keeps it under a new name.
     assert_eq!(ends(&cluster).await?, ["dropped", "open"]);
     run(&cluster, &["sql", "shop", "INSERT INTO t VALUES(3, 'c')"])?;
-    refused(
+    refused_at_last(
         &cluster.quire(&["restore", "shop", "--as-of", "2", "--into", "x"])?,
         "choose from --line",
     )?;
@@ -228,7 +222,10 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
     assert_eq!(run(&cluster, &["archive", "status", "--mode", "jsonl"])?, "");
     let file = cluster.scratch("store.db");
     let alone = ["restore", "store", &archive, "--as-of", "latest", "--file", &file];
-    refused(&quire(&[&alone[..], &NO_CLUSTER].concat(), &[])?, "was turned off after version 1")
+    refused_at_last(
+        &quire_with(&[&alone[..], &NO_CLUSTER].concat(), &[])?,
+        "was turned off after version 1",
+    )
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -254,9 +251,9 @@ async fn a_name_that_two_databases_had_never_gives_the_wrong_one() -> Result<()>
     run(&cluster, &["history", "prev"])?;
 
     let read = |as_of: &str| cluster.quire(&["sql", "--as-of", as_of, "shop", "SELECT x FROM t"]);
-    refused(&read("2")?, "fits several histories")?;
-    refused(&read("3")?, "fits only a database that was renamed")?;
-    refused(&read(&between)?, "fits several histories")?;
+    refused_at_last(&read("2")?, "fits several histories")?;
+    refused_at_last(&read("3")?, "fits only a database that was renamed")?;
+    refused_at_last(&read(&between)?, "fits several histories")?;
     let (then, now) = (read(&before)?, read("latest")?);
     warned(&then, "this shop was renamed to prev")?;
     ensure!(printed(&then)?.contains("old") && printed(&now)?.contains("new"), "{then:?} {now:?}");
@@ -274,7 +271,10 @@ async fn an_archive_that_has_moved_does_not_pass_for_complete() -> Result<()> {
     let second = cluster.scratch("second");
     run(&cluster, &["archive", "off", "shop"])?;
     run(&cluster, &["archive", "on", "shop", &second])?;
-    refused(&cluster.quire(&["restore", "shop", &first, "--as-of", "latest"])?, "outdated")?;
+    refused_at_last(
+        &cluster.quire(&["restore", "shop", &first, "--as-of", "latest"])?,
+        "outdated",
+    )?;
     let output =
         cluster.quire(&["restore", "shop", &second, "--as-of", "latest", "--into", "b"])?;
     printed(&output)?;
@@ -326,12 +326,12 @@ async fn a_short_lived_database_reaches_its_archive() -> Result<()> {
 
     take_away(&cluster, &archive).await?;
     run(&cluster, &["sql", "--create", "shop", TABLE])?;
-    refused(&cluster.quire(&["database", "drop", "shop"])?, "may have no backup of shop")?;
+    refused_at_last(&cluster.quire(&["database", "drop", "shop"])?, "may have no backup of shop")?;
     put_back(&archive)?;
     run(&cluster, &["database", "drop", "shop"])?;
     // The archive has that database too, so the last two dropped ones fit.
     let output = cluster.quire(&latest)?;
-    refused(&output, "fits several histories")?;
+    refused_at_last(&output, "fits several histories")?;
     ensure!(String::from_utf8_lossy(&output.stderr).contains("or an outage"), "{output:?}");
     Ok(())
 }
@@ -351,10 +351,11 @@ async fn nothing_goes_into_an_empty_directory_in_the_place_of_the_archive() -> R
         if kills {
             kill_leader(&mut cluster).await?;
         }
-        let status = || refused(&cluster.quire(&["archive", "status"])?, "mount its storage");
+        let status =
+            || refused_at_last(&cluster.quire(&["archive", "status"])?, "mount its storage");
         wait_for("an error", async || Ok(status().ok())).await?;
     }
-    refused(&cluster.quire(&["history", "shop"])?, "mount its storage")?;
+    refused_at_last(&cluster.quire(&["history", "shop"])?, "mount its storage")?;
     assert_eq!(file_names(Path::new(&archive))?, [""; 0]);
     exchange()?;
     assert_eq!(restore(&cluster, "latest", &[])?.1, 1);
@@ -388,15 +389,15 @@ async fn off_and_on_makes_a_backup_and_only_a_flag_changes_the_kept_time() -> Re
 async fn a_dropped_database_expires() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
     run(&cluster, &["archive", "on", "shop", &archive, "--keep", "1s"])?;
-    refused(
+    refused_at_last(
         &cluster.quire(&["archive", "on", "shop", &cluster.scratch("other")])?,
         "turn that off first",
     )?;
-    refused(&cluster.quire(&["archive", "on", "shop", "relative"])?, "absolute path")?;
+    refused_at_last(&cluster.quire(&["archive", "on", "shop", "relative"])?, "absolute path")?;
     run(&cluster, &["database", "drop", "shop"])?;
     let status = || run(&cluster, &["archive", "status", "--mode", "jsonl"]);
     wait_for("the expiry", async || Ok(status()?.is_empty().then_some(()))).await?;
-    refused(&cluster.quire(&["history", "shop", &archive])?, "has no archive of shop")
+    refused_at_last(&cluster.quire(&["history", "shop", &archive])?, "has no archive of shop")
 }
 
 async fn wait_until_archived(http: &mut Http) -> Result<()> {
@@ -439,7 +440,7 @@ async fn the_log_waits_for_an_archive_up_to_its_limit() -> Result<()> {
     for id in cluster.all() {
         wait_for_warning(&cluster, id, "the archive of").await?;
     }
-    refused(&cluster.quire(&["archive", "status"])?, "fails")?;
+    refused_at_last(&cluster.quire(&["archive", "status"])?, "fails")?;
     kill_leader(&mut cluster).await?;
     write(&client, &seen, 1).await?;
     put_back(&archive)?;
@@ -460,7 +461,7 @@ async fn the_log_waits_for_an_archive_up_to_its_limit() -> Result<()> {
     let metrics = Http::plain(cluster.address(1)).send("GET /metrics?leader", "").await?.text();
     ensure!(metrics.contains("quire_archive_gaps{database=\"shop\"} 1"), "{metrics}");
     let lost = show(seen.lock().rows[100].1);
-    refused(
+    refused_at_last(
         &cluster.quire(&["restore", "shop", "--as-of", &lost, "--into", "x"])?,
         "does not have the time",
     )?;
@@ -502,7 +503,7 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     let [place, key, other_key] = ["archive", "key", "other-key"].map(|name| old.scratch(name));
     let public = run(&old, &["backup", "keygen", &key])?;
     run(&old, &["backup", "keygen", &other_key])?;
-    refused(&old.quire(&["backup", "encrypt", "age1wrong"])?, "begins with age1")?;
+    refused_at_last(&old.quire(&["backup", "encrypt", "age1wrong"])?, "begins with age1")?;
     run(&old, &["backup", "encrypt", &format!("{}\r", public.trim())])?;
     for name in ["shop", "books", "gone"] {
         run(&old, &["sql", name, TABLE])?;
@@ -544,20 +545,20 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     }
     let environment = vec![("QUIRE_IDENTITY".to_owned(), key.clone())];
     let new = Cluster::start_with(Options { environment, ..Options::new(1) }).await?;
-    refused(&new.quire(&["archive", "verify", "shop", &place])?, "give --identity")?;
+    refused_at_last(&new.quire(&["archive", "verify", "shop", &place])?, "give --identity")?;
     let mistaken = [("QUIRE_IDENTITY".to_owned(), fs::read_to_string(&key)?)];
     for last in [place.as_str(), "--help"] {
-        let output = quire(&["archive", "verify", "shop", last], &mistaken)?;
+        let output = quire_with(&["archive", "verify", "shop", last], &mistaken)?;
         ensure!(!format!("{output:?}").contains("AGE-SECRET"), "{output:?}");
     }
     run(&new, &["archive", "verify", "shop", &place, "--identity", &key])?;
     run(&new, &["restore", "shop", &place, "--into", "nightly", "--identity", &key])?;
     assert_eq!(state(&new, "nightly").await?.2, digest);
     let all = ["restore", "--all", &place, "--as-of", "latest", "--identity"];
-    refused(&new.quire(&all[..5])?, "give its private key")?;
-    refused(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
+    refused_at_last(&new.quire(&all[..5])?, "give its private key")?;
+    refused_at_last(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
     let restored = new.quire(&[&all[..], &[&key]].concat())?;
-    refused(&restored, "books: its archive here was turned off")?;
+    refused_at_last(&restored, "books: its archive here was turned off")?;
     let elsewhere = "far: this place has no file of it. It was archived to";
     ensure!(String::from_utf8_lossy(&restored.stderr).contains(elsewhere));
 
@@ -651,14 +652,17 @@ async fn two_clusters_outlast_a_bucket_that_is_away_for_a_minute() -> Result<()>
     for (_, cluster, seen) in &all {
         assert_eq!(ends(cluster).await?, ["open"]);
         check(cluster, &seen.lock(), 20, &environment)?;
-        printed(&quire(
+        printed(&quire_with(
             &["archive", "verify", "shop", "--server", &cluster.servers()],
             &environment,
         )?)?;
     }
     let file = all[0].1.scratch("either.db");
     let either = ["restore", "shop", "s3://bucket/both", "--as-of", "5", "--file", &file];
-    refused(&quire(&[&either[..], &NO_CLUSTER].concat(), &environment)?, "fits several histories")
+    refused_at_last(
+        &quire_with(&[&either[..], &NO_CLUSTER].concat(), &environment)?,
+        "fits several histories",
+    )
 }
 
 /// `QUIRE_TEST_EARLIER` is the program of 0.14.
@@ -680,7 +684,10 @@ async fn manual_the_archive_waits_while_an_earlier_version_leads() -> Result<()>
         "node 3 runs an earlier",
     )?;
     let public = run(&cluster, &["backup", "keygen", &cluster.scratch("key")])?;
-    refused(&cluster.quire(&["backup", "encrypt", public.trim()])?, "upgrade all members first")?;
+    refused_at_last(
+        &cluster.quire(&["backup", "encrypt", public.trim()])?,
+        "upgrade all members first",
+    )?;
     let (client, seen) = (cluster.client()?, Mutex::default());
     for id in [1, 3, 2] {
         cluster.transfer(Some(id)).await?;
@@ -696,7 +703,7 @@ async fn manual_the_archive_waits_while_an_earlier_version_leads() -> Result<()>
     for (version, digest) in digests {
         assert_eq!(restore(&cluster, &version.to_string(), &[])?.0, digest);
     }
-    refused(
+    refused_at_last(
         &cluster.quire(&["restore", "shop", "--as-of", &show(rows[5].1), "--into", "x"])?,
         "have no time",
     )?;

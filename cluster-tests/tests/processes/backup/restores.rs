@@ -11,28 +11,22 @@ mod stale;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::at_control;
+use cluster_tests::commands::printed;
 use cluster_tests::{Cluster, Options, copy_dir, file_names, program, wait_for};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cli::real_input::printed;
 use crate::protocols::Http;
 
 const TABLE: &str = "CREATE TABLE t(n INTEGER)";
 
-/// Runs a command at the first node's control socket, which needs no token. No word has a blank.
-fn quire(cluster: &Cluster, words: &str) -> Result<Output> {
-    let mut command = Command::new(program()?);
-    command.args(words.split_whitespace()).arg("--control").arg(cluster.dir(1));
-    Ok(command.stdin(Stdio::null()).output()?)
-}
-
 fn run(cluster: &Cluster, words: &str) -> Result<String> {
-    printed(&quire(cluster, words)?).context(words.to_owned())
+    printed(&at_control(cluster, words)?).context(words.to_owned())
 }
 
 fn said(output: &Output) -> String {
@@ -41,7 +35,7 @@ fn said(output: &Output) -> String {
 
 /// Runs a command that must exit with `code`, and print each of `parts`. Returns all that it printed.
 fn says(cluster: &Cluster, words: &str, code: i32, parts: &[&str]) -> Result<String> {
-    let output = quire(cluster, words)?;
+    let output = at_control(cluster, words)?;
     let said = said(&output);
     ensure!(output.status.code() == Some(code), "{words}: {}: {said}", output.status);
     for part in parts {

@@ -12,19 +12,20 @@ mod tables;
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;
-use std::process::{Command, Output};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{printed, warned};
+use cluster_tests::commands::{refused, refused_at_last, run};
 use cluster_tests::raw::Said;
 use cluster_tests::{Cluster, Options, Shared, wait_for};
 use quire_client::ReadLevel;
 use rusqlite::Connection;
 use tokio::task::JoinSet;
 
-use crate::backup::backups::warned;
-use crate::cli::real_input::{self, printed};
+use crate::cli::real_input::{self};
 use crate::protocols::{Events, Http};
 
 /// The tests of backups and of whole databases use this cluster, too.
@@ -36,27 +37,6 @@ const ROWS: &str = "CREATE TABLE t(n, pad);
     INSERT INTO t SELECT 1, printf('%0100d', i) FROM n;";
 
 const SUM: &str = "SELECT sum(n) FROM t";
-
-/// Runs a command that must succeed, and returns its output.
-pub fn run(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
-    printed(&cluster.quire(arguments)?).with_context(|| arguments.join(" "))
-}
-
-/// Checks that a command has failed with one line that contains `words`.
-pub fn refused(output: &Output, words: &str) -> Result<()> {
-    let said = String::from_utf8_lossy(&output.stderr);
-    let is_plain = said.lines().count() == 1 && said.contains(words);
-    ensure!(output.status.code() == Some(1) && is_plain, "expected `{words}`: {output:?}");
-    Ok(())
-}
-
-/// Like [`refused`], but notes and warnings may come first.
-pub fn refused_at_last(output: &Output, words: &str) -> Result<()> {
-    let said = String::from_utf8_lossy(&output.stderr);
-    let has_words = said.lines().last().is_some_and(|line| line.contains(words));
-    ensure!(output.status.code() == Some(1) && has_words, "expected `{words}`: {output:?}");
-    Ok(())
-}
 
 /// Checks that the node has answered with an error that contains `words`.
 pub fn failed(said: &Said, words: &str) -> Result<()> {

@@ -8,11 +8,11 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{refused, run, warned};
 use cluster_tests::{Cluster, quire_on, wait_for};
 use serde_json::Value;
 
-use crate::backup::backups::warned;
-use crate::cli::import::{CLUSTER, integer, refused, run, state};
+use crate::cli::import::{CLUSTER, integer, state};
 
 /// Each later file appends a digit, so the number shows which files ran, and in which order.
 const FIRST: &str = "-- café\nCREATE TABLE t(n);\nINSERT INTO t VALUES (1);\n";

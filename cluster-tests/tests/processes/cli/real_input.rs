@@ -3,10 +3,11 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::Cluster;
+use cluster_tests::commands::printed;
 
 const TABLES: [(&str, usize); 11] = [
     ("Artist", 275),
@@ -161,12 +162,6 @@ pub fn script() -> Result<String> {
         }
     }
     Ok(script)
-}
-
-/// Returns the standard output of a command that must have succeeded.
-pub fn printed(output: &Output) -> Result<String> {
-    ensure!(output.status.success(), "{output:?}");
-    Ok(String::from_utf8(output.stdout.clone())?)
 }
 
 /// Returns a query for the row counts of all tables, and its expected result.

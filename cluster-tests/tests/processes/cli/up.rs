@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result};
+use cluster_tests::commands::printed;
 use cluster_tests::{free_ports, leader_known_to, program, wait_for};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
-use crate::cli::real_input::{printed, script};
+use crate::cli::real_input::script;
 
 pub struct Up {
     child: Child,

@@ -1,13 +1,14 @@
 //! Watches of a database, and batches with queries.
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::run;
 use cluster_tests::raw::Said;
 use cluster_tests::{Cluster, PATIENCE};
 use quire_client::wire::{Request, Response};
 use quire_client::{BatchResult, BatchStatement, Database, DatabaseVersion};
 use tokio::time::timeout;
 
-use crate::cli::import::{CLUSTER, failed, run};
+use crate::cli::import::{CLUSTER, failed};
 
 /// Runs `change` while a watch waits, and returns the watch's answer.
 async fn watched(

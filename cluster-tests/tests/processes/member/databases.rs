@@ -4,11 +4,12 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::{refused, run};
 use cluster_tests::raw::query_sql;
 use cluster_tests::{Cluster, Options, wait_for};
 use quire_client::ReadLevel;
 
-use crate::cli::import::{CLUSTER, failed, integer, refused, run};
+use crate::cli::import::{CLUSTER, failed, integer};
 
 async fn exists(cluster: &Cluster, name: &str) -> Result<bool> {
     Ok(cluster.client()?.databases().await?.iter().any(|other| other == name))

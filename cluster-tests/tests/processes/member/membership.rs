@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::run;
 use cluster_tests::raw::{Raw, Said};
 use cluster_tests::{Cluster, Options, free_address, leader_known_to, quire_on, wait_for};
 use quire_client::wire::{Request, Response, code};
@@ -277,13 +278,6 @@ async fn members_are_added_and_given_roles_and_removed() -> Result<()> {
     Ok(())
 }
 
-fn quire(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
-    let output = cluster.quire(arguments)?;
-    let (said, complaint) = (&output.stdout, String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "{arguments:?}: {complaint}");
-    Ok(String::from_utf8_lossy(said).into_owned())
-}
-
 #[tokio::test]
 async fn the_commands_do_the_same() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -291,27 +285,27 @@ async fn the_commands_do_the_same() -> Result<()> {
     let address = cluster.address(new).to_owned();
     cluster.restart(new)?;
     cluster.wait_for_roles("VVVS").await?;
-    quire(&cluster, &["cluster", "assign", &address, "spare"])?;
-    let list = quire(&cluster, &["cluster", "list", "--json"])?;
+    run(&cluster, &["cluster", "assign", &address, "spare"])?;
+    let list = run(&cluster, &["cluster", "list", "--json"])?;
     assert_eq!(list.lines().count(), 4, "{list}");
     let line = list.lines().find(|line| line.contains(&address)).context("not listed")?;
     let line: serde_json::Value = serde_json::from_str(line)?;
     assert_eq!((&line["id"], &line["leader"]), (&4.into(), &false.into()));
     assert_eq!(line["weight"], 0);
-    quire(&cluster, &["cluster", "weight", "4", "12"])?;
-    let described = quire(&cluster, &["cluster", "describe", &address, "--json"])?;
+    run(&cluster, &["cluster", "weight", "4", "12"])?;
+    let described = run(&cluster, &["cluster", "describe", &address, "--json"])?;
     ensure!(described.contains("\"weight\":12"), "{described}");
-    quire(&cluster, &["cluster", "transfer", "2"])?;
-    let leader = quire(&cluster, &["cluster", "leader"])?;
+    run(&cluster, &["cluster", "transfer", "2"])?;
+    let leader = run(&cluster, &["cluster", "leader"])?;
     assert_eq!(leader.trim(), format!("{} (node 2)", cluster.address(2)));
-    let again = quire(&cluster, &["cluster", "transfer", "2"]).unwrap_err().to_string();
+    let again = run(&cluster, &["cluster", "transfer", "2"]).unwrap_err().to_string();
     ensure!(again.contains("member 2 is already the leader"), "{again}");
-    quire(&cluster, &["cluster", "remove", "2"])?;
-    let table = quire(&cluster, &["cluster", "list"])?;
+    run(&cluster, &["cluster", "remove", "2"])?;
+    let table = run(&cluster, &["cluster", "list"])?;
     ensure!(!table.contains(cluster.address(2)) && table.contains("leader"), "{table}");
     cluster.stop(2)?;
-    quire(&cluster, &["cluster", "add", "9", "127.0.0.1:1"])?;
-    let ghost = quire(&cluster, &["cluster", "list"])?;
+    run(&cluster, &["cluster", "add", "9", "127.0.0.1:1"])?;
+    let ghost = run(&cluster, &["cluster", "list"])?;
     let ghost = ghost.lines().find(|line| line.contains("127.0.0.1:1 ")).context("no ghost")?;
     ensure!(ghost.contains("spare") && ghost.contains("does not answer"), "{ghost}");
     let unknown = cluster.quire(&["cluster", "remove", "77"])?;

@@ -9,10 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::printed;
 use cluster_tests::{program, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::cli::real_input::printed;
 
 const DOCKERFILE: &str = include_str!("../../../../Dockerfile");
 const COMPOSE: &str = include_str!("../../../../compose.yaml");

@@ -5,12 +5,13 @@ mod names;
 use std::fs;
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::run;
 use cluster_tests::{Cluster, Options, wait_for};
 use quire::tls::Secret;
 use quire_client::{Dial, TlsDial};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 
-use crate::cli::import::{failed, run};
+use crate::cli::import::failed;
 use crate::protocols::{Http, Secure, logged};
 
 #[derive(Clone, Copy, PartialEq)]

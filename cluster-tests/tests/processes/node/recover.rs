@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::refused_to_begin;
 use cluster_tests::{Cluster, program, wait_for};
 use quire_client::Client;
 use quire_client::params;
@@ -14,15 +15,6 @@ fn recover(arguments: &[&str], dirs: &[&Path]) -> Result<Output> {
     let mut command = Command::new(program()?);
     command.args(["cluster", "recover"]).args(arguments).args(dirs);
     Ok(command.stdin(Stdio::null()).output()?)
-}
-
-/// Asserts that the exit code is 2, and that stderr is one line that contains all `parts`.
-fn refused(output: &Output, parts: &[&str]) -> Result<()> {
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.code() == Some(2), "{output:?}");
-    ensure!(said.lines().count() == 1 && said.starts_with("quire: "), "{said}");
-    ensure!(parts.iter().all(|part| said.contains(part)), "{said}");
-    Ok(())
 }
 
 fn tree(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
@@ -96,7 +88,7 @@ async fn one_directory_is_left_and_the_cluster_grows_again_from_it() -> Result<(
     let dir = cluster.dir(1).to_owned();
     let files = tree(&dir)?;
     let asked = recover(&["--timeout", "1"], &[&dir])?;
-    refused(&asked, &["nothing was changed", "--yes", "node 1"])?;
+    refused_to_begin(&asked, &["nothing was changed", "--yes", "node 1"])?;
     let shown = String::from_utf8_lossy(&asked.stdout).into_owned();
     for part in ["last term", "committed", "shop 101", "newest", cluster.address(1)] {
         ensure!(shown.contains(part), "{part}: {shown}");
@@ -210,25 +202,28 @@ async fn old_members_that_come_back_are_told_and_stop() -> Result<()> {
 async fn it_refuses_while_anybody_answers_and_what_is_no_directory() -> Result<()> {
     let (mut cluster, _) = start().await?;
     let dirs: Vec<_> = (1..=3).map(|id| cluster.dir(id).to_owned()).collect();
-    refused(&recover(&["--yes"], &[&dirs[0]])?, &["its node runs"])?;
+    refused_to_begin(&recover(&["--yes"], &[&dirs[0]])?, &["its node runs"])?;
     cluster.kill(3)?;
     let files = tree(&dirs[2])?;
-    refused(&recover(&["--yes"], &[&dirs[2]])?, &["a quorum of the cluster is alive"])?;
-    refused(&recover(&["--yes"], &[&dirs[2], &dirs[1]])?, &["its node runs"])?;
+    refused_to_begin(&recover(&["--yes"], &[&dirs[2]])?, &["a quorum of the cluster is alive"])?;
+    refused_to_begin(&recover(&["--yes"], &[&dirs[2], &dirs[1]])?, &["its node runs"])?;
     insert(&after_a_kill(&cluster).await?, 100..101).await?;
     cluster.kill(1)?;
     let alone = [cluster.address(2), "still answer", "stop them first"];
-    refused(&recover(&["--yes"], &[&dirs[2]])?, &alone)?;
-    refused(&recover(&["--yes"], &[&dirs[2], &dirs[2]])?, &["named twice"])?;
+    refused_to_begin(&recover(&["--yes"], &[&dirs[2]])?, &alone)?;
+    refused_to_begin(&recover(&["--yes"], &[&dirs[2], &dirs[2]])?, &["named twice"])?;
     ensure!(tree(&dirs[2])? == files, "something was written");
 
     let empty = tempfile::tempdir()?;
-    refused(&recover(&["--yes"], &[empty.path()])?, &["not a data directory"])?;
+    refused_to_begin(&recover(&["--yes"], &[empty.path()])?, &["not a data directory"])?;
     ensure!(tree(empty.path())?.is_empty());
-    refused(&recover(&["--yes"], &[&empty.path().join("none")])?, &["not a data directory"])?;
+    refused_to_begin(
+        &recover(&["--yes"], &[&empty.path().join("none")])?,
+        &["not a data directory"],
+    )?;
     ensure!(!empty.path().join("none").exists());
-    refused(&recover(&["--yes"], &[])?, &["<DIR>"])?;
-    refused(&recover(&["--yes", "--now"], &[&dirs[2]])?, &["--now"])?;
+    refused_to_begin(&recover(&["--yes"], &[])?, &["<DIR>"])?;
+    refused_to_begin(&recover(&["--yes", "--now"], &[&dirs[2]])?, &["--now"])?;
 
     cluster.restart(1)?;
     cluster.restart(3)?;

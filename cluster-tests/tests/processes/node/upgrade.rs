@@ -14,11 +14,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::run;
 use cluster_tests::raw::{self, Raw};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 use quire_client::{NodeInfo, Value};
 
-use crate::cli::import::run;
 use fleet::{BEHIND, Builds, DATABASE, Fleet, OPEN, WORDS, Writer, seen, waits_for};
 
 /// A whole upgrade, as its operator and its clients see it.

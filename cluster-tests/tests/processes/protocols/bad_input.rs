@@ -149,7 +149,7 @@ async fn a_request_above_the_setting_fails_in_its_turn_and_its_transaction_goes_
     }
     raw.run(&insert(1)).await?;
     assert_eq!(raw.integer("SELECT sum(length(a)) FROM t").await?, 6);
-    crate::cli::import::refused(
+    cluster_tests::commands::refused(
         &cluster.quire(&["sql", "d", &insert(100 << 10)])?,
         "limits.frame_bytes",
     )
@@ -175,7 +175,7 @@ for db.isolation_level in (None, 'DEFERRED'):
     let mut python = std::process::Command::new(cluster_tests::tools::python()?);
     python.args(["-B", "-c", SCRIPT, &format!("quire://{}/d", cluster.address(1))]);
     let output = python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/python"));
-    assert_eq!(crate::cli::real_input::printed(&output.output()?)?, "18 True\n".repeat(6));
+    assert_eq!(cluster_tests::commands::printed(&output.output()?)?, "18 True\n".repeat(6));
     assert_eq!(cluster.raw("d").await?.integer("SELECT count(*) FROM t").await?, 2);
     Ok(())
 }
@@ -336,7 +336,7 @@ fn names(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(tree(dir)?.into_keys().collect())
 }
 
-fn refused(failure: Option<(u64, String)>) -> Option<String> {
+fn denied_operation(failure: Option<(u64, String)>) -> Option<String> {
     let (_, text) = failure.filter(|(code, _)| *code == 23)?;
     text.strip_prefix("not authorized: ").map(str::to_owned)
 }
@@ -378,7 +378,7 @@ async fn what_would_reach_the_file_system_is_refused_and_said_in_the_log() -> Re
             } else {
                 raw.exec(&format!("{prefix}{sql}")).await?
             };
-            let said = refused(said.failure());
+            let said = denied_operation(said.failure());
             ensure!(said.as_ref().is_some_and(|said| said.starts_with(what)), "{sql}: {said:?}");
             wait_for(&format!("{what} in the log"), async || {
                 let line = ["WARN", "refused", what, "not authorized", "database=refused"];
@@ -412,7 +412,7 @@ async fn databases_without_a_name_may_be_attached_and_are_the_sessions_own() -> 
     assert_eq!(one.integer("SELECT count(*) FROM m.t").await?, 1);
     assert_eq!(two.query("SELECT * FROM m.t").await?.failure().context("no table")?.0, 1);
     one.run("DETACH m; DETACH e").await?;
-    let refused = refused(one.exec("ATTACH ? AS x").await?.failure());
+    let refused = denied_operation(one.exec("ATTACH ? AS x").await?.failure());
     assert!(refused.is_some(), "a name in a parameter");
     Ok(())
 }

@@ -2,25 +2,18 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Command, Output};
 
 use anyhow::{Result, ensure};
 use base64::Engine as _;
-use cluster_tests::{Cluster, Options, program};
+use cluster_tests::commands::at_control;
+use cluster_tests::commands::{printed, refused, warned};
+use cluster_tests::{Cluster, Options};
 use serde_json::json;
 
-use super::warned;
-use crate::cli::import::refused;
-use crate::cli::real_input::printed;
 use crate::protocols::Http;
 
-fn quire(cluster: &Cluster, words: &str) -> Result<Output> {
-    let mut command = Command::new(program()?);
-    Ok(command.args(words.split(' ')).arg("--control").arg(cluster.dir(1)).output()?)
-}
-
 fn succeeds(cluster: &Cluster, words: &str) -> Result<String> {
-    Ok(printed(&quire(cluster, words)?)?.trim().to_owned())
+    Ok(printed(&at_control(cluster, words)?)?.trim().to_owned())
 }
 
 async fn status(cluster: &Cluster, proof: &str, sql: &str) -> Result<u16> {
@@ -42,7 +35,7 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
     succeeds(&old, &format!("backup shop {to}"))?;
     succeeds(&old, &format!("backup schedule add shop {to} --every 1h --keep 48"))?;
     succeeds(&old, &format!("user export {file}"))?;
-    refused(&quire(&old, &format!("user export {file}"))?, "exists")?;
+    refused(&at_control(&old, &format!("user export {file}"))?, "exists")?;
     let (users, saved) = (succeeds(&old, "user list")?, fs::read_to_string(&file)?);
     assert_eq!(fs::metadata(&file)?.permissions().mode() & 0o777, 0o600);
     ensure!(!saved.contains(&token[12..]) && !saved.contains("horse"), "{saved}");
@@ -60,11 +53,11 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
         ("}", "", "is damaged"),
     ] {
         fs::write(&bad, saved.replace(from, into))?;
-        refused(&quire(&new, &format!("user import {bad} --no-schedules"))?, words)?;
+        refused(&at_control(&new, &format!("user import {bad} --no-schedules"))?, words)?;
     }
     assert_eq!(succeeds(&new, "user list --mode jsonl")?, "");
     // The schedule needs its database. The users do not.
-    let early = quire(&new, &format!("user import {file}"))?;
+    let early = at_control(&new, &format!("user import {file}"))?;
     let said = String::from_utf8_lossy(&early.stderr);
     ensure!(early.status.code() == Some(1) && said.contains("the schedule of shop"), "{early:?}");
     succeeds(&new, &format!("restore --all {to}"))?;
@@ -83,8 +76,8 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
     // A drop by mistake says what it takes along, and the file brings that back.
     succeeds(&new, &format!("backup shop {to}/shop.zst"))?;
     let removed = format!("the role write of ada, the token {} of ada", &token[3..11]);
-    warned(&quire(&new, "database drop shop")?, &removed)?;
-    warned(&quire(&new, &format!("restore shop {to}/shop.zst"))?, "a backup has no roles")?;
+    warned(&at_control(&new, "database drop shop")?, &removed)?;
+    warned(&at_control(&new, &format!("restore shop {to}/shop.zst"))?, "a backup has no roles")?;
     assert_eq!(status(&new, &basic, WRITE).await?, 403);
     succeeds(&new, &format!("user import {file}"))?;
     assert_eq!(status(&new, &basic, WRITE).await?, 200);
@@ -114,10 +107,10 @@ async fn the_saved_file_has_the_keys_of_the_schedules() -> Result<()> {
 async fn a_token_beyond_the_roles_of_its_user_gets_a_warning() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     succeeds(&cluster, "user add bob --role shop=read")?;
-    warned(&quire(&cluster, "user token bob --database hr")?, "bob has no role on hr")?;
-    warned(&quire(&cluster, "user token bob --role admin")?, "no higher role than read")?;
-    warned(&quire(&cluster, "user token bob --valid-for 10ms")?, "has expired already")?;
-    let fitting = quire(&cluster, "user token bob --database shop --role read")?;
+    warned(&at_control(&cluster, "user token bob --database hr")?, "bob has no role on hr")?;
+    warned(&at_control(&cluster, "user token bob --role admin")?, "no higher role than read")?;
+    warned(&at_control(&cluster, "user token bob --valid-for 10ms")?, "has expired already")?;
+    let fitting = at_control(&cluster, "user token bob --database shop --role read")?;
     ensure!(fitting.stdout.starts_with(b"qt_") && fitting.stderr.is_empty(), "{fitting:?}");
     Ok(())
 }

@@ -4,12 +4,12 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 
 use super::store::{self, PLACE, Store};
 use super::{schedule, wait_for_concern, wait_for_error, wait_for_success};
-use crate::cli::import::{integer, refused, run};
-use crate::cli::real_input::printed;
+use crate::cli::import::integer;
 
 async fn start(nodes: usize) -> Result<(Store, Cluster)> {
     let store = Store::start().await?;

@@ -4,12 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{refused, run, warned};
 use cluster_tests::{Cluster, Options, file_names, wait_for};
 use serde_json::Value;
 
 use super::store::damage;
-use super::{length_at, schedule, wait_for_concern, wait_for_error, wait_for_success, warned};
-use crate::cli::import::{integer, refused, run};
+use super::{length_at, schedule, wait_for_concern, wait_for_error, wait_for_success};
+use crate::cli::import::integer;
 use crate::protocols::Http;
 
 const N: &str = "SELECT n FROM t";

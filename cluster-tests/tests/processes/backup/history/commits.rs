@@ -3,13 +3,11 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{printed, run, warned};
 use cluster_tests::{Cluster, Options};
 use serde_json::{Value, json};
 
-use super::{NO_CLUSTER, quire, start};
-use crate::backup::backups::warned;
-use crate::cli::import::run;
-use crate::cli::real_input::printed;
+use super::{NO_CLUSTER, quire_with, start};
 use crate::protocols::Http;
 
 const FILL: &str = "INSERT INTO t(x) SELECT randomblob(1000) FROM generate_series(1, 6000)";
@@ -47,7 +45,7 @@ async fn the_history_has_the_sql_and_the_tables() -> Result<()> {
 
     let by_leader = run(&cluster, &["history", "shop", "--mode", "jsonl"])?;
     let alone = [&["history", "shop", &archive, "--mode", "jsonl"], &NO_CLUSTER[..]].concat();
-    assert_eq!(commits(&printed(&quire(&alone, &[])?)?)?, commits(&by_leader)?);
+    assert_eq!(commits(&printed(&quire_with(&alone, &[])?)?)?, commits(&by_leader)?);
     let all = commits(&by_leader)?;
     for (version, sql) in (2..).zip(changes).chain([(19, "DROP TABLE t")]) {
         assert_eq!(commit(&all, version)?["sql"], sql);
@@ -61,7 +59,7 @@ async fn the_history_has_the_sql_and_the_tables() -> Result<()> {
 
     // People get their own clock, and scripts what they have always got.
     let zone = [("TZ".to_owned(), "IST-5:30".to_owned())];
-    let shown = |mode| printed(&quire(&["history", "shop", &archive, "--mode", mode], &zone)?);
+    let shown = |mode| printed(&quire_with(&["history", "shop", &archive, "--mode", mode], &zone)?);
     let (table, csv) = (shown("table")?, shown("csv")?);
     ensure!(table.contains("+05:30") && !table.contains('\u{1b}'), "{table}");
     ensure!(csv.contains("Z,19,") && !csv.contains("+05:30"), "{csv}");
@@ -133,7 +131,7 @@ fn an_archive_of_an_earlier_release_shows_its_details_too() -> Result<()> {
     let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/data/history");
     let key = format!("{samples}/sample.key");
     let history = ["history", "shop", samples, "--mode", "jsonl", "--identity", &key];
-    let all = commits(&printed(&quire(&history, &[])?)?)?;
+    let all = commits(&printed(&quire_with(&history, &[])?)?)?;
     assert_eq!(all.iter().map(|it| &it["tables"]).collect::<Vec<_>>(), [&json!("item"); 2]);
     Ok(())
 }

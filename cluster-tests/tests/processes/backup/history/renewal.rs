@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{printed, run, warned};
 use cluster_tests::{Cluster, Options, file_names, wait_for};
 use serde_json::{Value, json};
 
-use super::{Minio, NO_CLUSTER, SECOND, TABLE, ends, kill_leader, quire, refused, restore, start};
+use super::{
+    Minio, NO_CLUSTER, SECOND, TABLE, ends, kill_leader, quire_with, refused_at_last, restore,
+    start,
+};
 use crate::backup::backups::store::{PLACE, Store};
-use crate::backup::backups::warned;
-use crate::cli::import::run;
-use crate::cli::real_input::printed;
 use crate::protocols::Http;
 
 const ROW: &str = "INSERT INTO t(x) VALUES('a')";
@@ -70,7 +71,7 @@ async fn an_idle_archive_that_loses_its_files_shows_a_gap_and_gets_a_backup() ->
     wait_for_gap(&cluster).await?;
     ensure!(!cluster.quire(&["health", "--strict"])?.status.success());
     warned(&cluster.quire(&["archive", "status"])?, "the archive of shop has a gap before")?;
-    refused(&cluster.quire(&["archive", "status", "--strict"])?, "with a warning: 1")?;
+    refused_at_last(&cluster.quire(&["archive", "status", "--strict"])?, "with a warning: 1")?;
 
     run(&cluster, &["sql", "shop", "DELETE FROM t"])?;
     assert_eq!(restore(&cluster, "2", &[])?.1, 1);
@@ -137,7 +138,7 @@ async fn the_newest_key_restores_an_idle_cluster() -> Result<()> {
 
     for name in ["_quire", "--all"] {
         let checked = old.quire(&["archive", "verify", name, "--identity", &keys[1]])?;
-        refused(&checked, "has faults")?;
+        refused_at_last(&checked, "has faults")?;
         let said = String::from_utf8_lossy(&checked.stderr);
         ensure!(said.contains("earlier times of _quire need an earlier key"), "{said}");
         let checked = old.quire(&["archive", "verify", name, "--identity", &keys[0]])?;
@@ -174,11 +175,11 @@ async fn a_whole_place_is_verified_with_its_users_and_settings() -> Result<()> {
     cluster.kill_all()?;
 
     let verify =
-        || quire(&[&["archive", "verify", "--all", &archive], &NO_CLUSTER[..]].concat(), &[]);
+        || quire_with(&[&["archive", "verify", "--all", &archive], &NO_CLUSTER[..]].concat(), &[]);
     let names_fault = |words: &str| {
         let output = verify()?;
         ensure!(String::from_utf8_lossy(&output.stderr).contains(words), "{words}: {output:?}");
-        refused(&output, "has faults")
+        refused_at_last(&output, "has faults")
     };
     warned(&verify()?, "later commits may be missing")?;
     fs::write(files_with(&archive, "_shop.db.")?.first().context("no backup")?, "damaged")?;
@@ -286,7 +287,7 @@ async fn an_idle_cluster_outlasts_a_rule_that_removes_old_files() -> Result<()> 
     let rest = ["--identity", &keys[1], "--server", &new.servers()];
     for command in [&["archive", "verify", "--all"][..], &["restore", "--as-of", "latest", "--all"]]
     {
-        printed(&quire(&[command, &[PLACE], &rest].concat(), &environment)?)?;
+        printed(&quire_with(&[command, &[PLACE], &rest].concat(), &environment)?)?;
     }
     let mut http = Http::plain(new.address(new.wait_for_leader().await?));
     assert_eq!(http.ok("GET /encryption", "").await?["recipients"], json!([new_public.trim()]));

@@ -5,15 +5,13 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{printed, run, warned};
 use cluster_tests::tier::size;
 use cluster_tests::{Cluster, Options, program, wait_for};
 use serde_json::{Value, json};
 
-use super::{SECOND, TABLE, kill_leader, quire, refused, restore, start};
+use super::{SECOND, TABLE, kill_leader, quire_with, refused_at_last, restore, start};
 use crate::backup::backups::store::{PLACE, Store};
-use crate::backup::backups::warned;
-use crate::cli::import::run;
-use crate::cli::real_input::printed;
 use crate::protocols::Http;
 
 const ROW: &str = "INSERT INTO t(x) VALUES('a')";
@@ -73,7 +71,7 @@ async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {
     let rules = leader(&cluster).await?.ok("GET /archives", "").await?["rules"].take();
     assert_eq!(rules[0], json!({ "pattern": "*", "destination": archive, "keep_seconds": 60 }));
 
-    refused(&cluster.quire(&["archive", "on", "--all", &other])?, "off --all` first")?;
+    refused_at_last(&cluster.quire(&["archive", "on", "--all", &other])?, "off --all` first")?;
     run(&cluster, &["archive", "on", "scratch", &other, "--keep", "5m"])?;
     let longer = cluster.quire(&["archive", "on", "--all", &archive, "--keep", "2m"])?;
     warned(&longer, "at other places: scratch")?;
@@ -108,7 +106,7 @@ async fn neither_dropped_databases_nor_a_rule_meet_the_limit_of_archives() -> Re
     for number in 0..256 {
         http.ok(&format!("PUT /db/t_{number}/archive"), &on).await?;
     }
-    refused(&cluster.quire(&["archive", "on", "t_256", &archive])?, "too many archives")?;
+    refused_at_last(&cluster.quire(&["archive", "on", "t_256", &archive])?, "too many archives")?;
     http.ok("DELETE /db/t_0", "").await?;
     run(&cluster, &["archive", "on", "t_256", &archive]).map(drop)
 }
@@ -129,7 +127,10 @@ async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
     wait_for("the follower", async || Ok(http.ok("GET /db", "").await.ok())).await?;
 
     for name in ["shop", "--all"] {
-        refused(&cluster.quire(&["archive", "on", name, PLACE])?, "the same storage on all")?;
+        refused_at_last(
+            &cluster.quire(&["archive", "on", name, PLACE])?,
+            "the same storage on all",
+        )?;
     }
     assert_eq!((first.keys(), second.keys()), (vec![], vec![]));
     assert_eq!(archived(&cluster).await?, [""; 0]);
@@ -162,7 +163,7 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     let began = Instant::now();
     let flushed = http.send("POST /db/shop/archive", "").await?.text();
     ensure!(flushed.contains("QuotaExceeded"), "{flushed}");
-    let history = quire(&["history", "shop", "--server", &cluster.servers()], &environment)?;
+    let history = quire_with(&["history", "shop", "--server", &cluster.servers()], &environment)?;
     warned(&history, "the newest commits may be missing")?;
     ensure!(began.elapsed() < 10 * SECOND, "the leader has waited for the place");
 
@@ -172,7 +173,7 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
         .await?;
 
     let undo = ["restore", "shop", PLACE, "--as-of", "2", "--replace", "--server"];
-    printed(&quire(&[&undo[..], &[&cluster.servers()]].concat(), &environment)?)?;
+    printed(&quire_with(&[&undo[..], &[&cluster.servers()]].concat(), &environment)?)?;
     assert_eq!(http.rows("shop", "SELECT x FROM t").await?, json!([["a"]]));
     Ok(())
 }

@@ -228,7 +228,8 @@ impl World {
                 let (place, identity) = (&self.place, &self.identity);
                 let restore =
                     format!("restore {name} {place} --as-of latest --identity {identity}");
-                let output = quire(&self.cluster, &format!("{restore} --into {other} --replace"))?;
+                let output =
+                    at_control(&self.cluster, &format!("{restore} --into {other} --replace"))?;
                 if output.status.success() {
                     self.archive(other)?;
                     self.reused.remove(other);
@@ -325,7 +326,7 @@ impl World {
 
     /// Returns the flag for the copy of the cluster whose leader began last, which is the original.
     fn choose_original(&self, all: &str, new: &Cluster) -> Result<String> {
-        let said = said(&quire(new, &format!("{all} --dry-run"))?);
+        let said = said(&at_control(new, &format!("{all} --dry-run"))?);
         let copies = options(&said).into_iter().filter(|(flag, _)| flag.contains("-copy-"));
         let last = copies.max_by_key(|(_, what)| what.split_once("began at").map(|it| it.1));
         Ok(last.filter(|_| !self.has_clock_stepped).map_or("", |it| it.0).to_owned())
@@ -353,7 +354,7 @@ impl World {
         let all =
             format!("restore --all {place} --as-of {as_of} --identity {identity} --no-archives");
         let copy = if self.has_fork { self.choose_original(&all, new)? } else { String::new() };
-        let output = quire(new, &format!("{all} {copy}"))?;
+        let output = at_control(new, &format!("{all} {copy}"))?;
         let said = said(&output);
         let back = databases(new).await?;
 

@@ -23,7 +23,7 @@ async fn an_outage_moves_no_rename_and_hides_no_gap() -> Result<()> {
     insert(&cluster, "shop", [9]).await?;
     create(&cluster, "fresh", [3]).await?;
     wait_for("the failure of the new archive", async || {
-        let status = said(&quire(&cluster, "archive status --mode csv")?);
+        let status = said(&at_control(&cluster, "archive status --mode csv")?);
         Ok(status
             .lines()
             .any(|it| it.starts_with("fresh,") && it.contains("missing"))

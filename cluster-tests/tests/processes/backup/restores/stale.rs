@@ -195,7 +195,7 @@ async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result
     insert(&cluster, "shop", [2]).await?;
     let time = moment().await;
     wait_for("the failure", async || {
-        Ok((!quire(&cluster, "archive status")?.status.success()).then_some(()))
+        Ok((!at_control(&cluster, "archive status")?.status.success()).then_some(()))
     })
     .await?;
 

@@ -4,11 +4,10 @@ use std::process::Output;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::{printed, run};
 use cluster_tests::{Cluster, quire_on, wait_for};
 use serde_json::Value;
 
-use crate::cli::import::run;
-use crate::cli::real_input::printed;
 use crate::protocols::{Http, follower};
 
 /// Far below the commands' own time limits, and generous on a busy machine.

@@ -4,10 +4,10 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use cluster_tests::Cluster;
+use cluster_tests::commands::run;
 use rusqlite::Connection;
 
 use super::absent::says;
-use crate::cli::import::run;
 
 /// A program crashes, and leaves `out.db-wal`. The operator removes `out.db`, and restores to that
 /// name. SQLite then showed the old row, and none of the restored ones.

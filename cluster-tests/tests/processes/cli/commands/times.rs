@@ -4,12 +4,11 @@ use std::process::{Command, Output};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
+use cluster_tests::commands::{printed, run};
 use cluster_tests::tier::size;
 use cluster_tests::{Cluster, program};
 
 use super::absent::says;
-use crate::cli::import::run;
-use crate::cli::real_input::printed;
 
 async fn start() -> Result<Cluster> {
     let cluster = Cluster::start(1).await?;

@@ -5,10 +5,11 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 
 use anyhow::Result;
+use cluster_tests::commands::{refused, run};
 use cluster_tests::program;
 
 use super::tables::utf16;
-use super::{CLUSTER, ROWS, SUM, file, integer, refused, run};
+use super::{CLUSTER, ROWS, SUM, file, integer};
 
 const START: &str = "BEGIN;\nCREATE TABLE t(n, pad);\n";
 

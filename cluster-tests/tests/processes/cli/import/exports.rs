@@ -1,6 +1,7 @@
 //! What `quire export` writes comes back equal through `quire import`.
 
 use anyhow::Result;
+use cluster_tests::commands::{refused, run};
 use cluster_tests::tier;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -8,7 +9,7 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 use quire_client::Value;
 
-use super::{CLUSTER, refused, run};
+use super::CLUSTER;
 
 const TYPES: [&str; 8] = ["INTEGER", "REAL", "TEXT", "BLOB", "", "NUMERIC", "BOOLEAN", "DATETIME"];
 const NAMES: [&str; 9] = ["name", "a b", "ab", "=x", "1", "", " é;\t", "a,\"\"\n", "sep"];

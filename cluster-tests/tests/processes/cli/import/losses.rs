@@ -6,7 +6,8 @@ use anyhow::{Result, ensure};
 
 use super::doubts::{Doubt, check_all};
 use super::tables::{CLEAN, Desk, NEW, REAL, T};
-use super::{CLUSTER, refused, refused_at_last, run, state};
+use super::{CLUSTER, state};
+use cluster_tests::commands::{refused, refused_at_last, run};
 
 /// A spreadsheet ends with empty rows. `--skip-last 3` counted other lines than the user, and
 /// dropped a row of data. A first row with empty fields was taken for a title.

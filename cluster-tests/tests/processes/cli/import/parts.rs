@@ -5,11 +5,12 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
+use cluster_tests::commands::{refused_at_last, run};
 use cluster_tests::program;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::tables::Desk;
-use super::{SUM, integer, refused_at_last, run};
+use super::{SUM, integer};
 
 const CHECKED: &str = "CREATE TABLE t(n INTEGER CHECK(n > 0))";
 const BROKEN: &[u8] = b"n\n1\n2\n3\n4\n5\n-6\n7\n";

@@ -5,7 +5,8 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::tables::{CLEAN, Desk, NEW, T};
-use super::{CLUSTER, integer, refused, run, state};
+use super::{CLUSTER, integer, state};
+use cluster_tests::commands::{refused, run};
 
 /// Checks that the refusal names the first of `options`, and that they give `rows`.
 async fn follow(desk: &Desk, schema: &str, text: &str, options: &str, rows: &str) -> Result<()> {

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
+use cluster_tests::commands::{refused, refused_at_last, run};
 use cluster_tests::{Cluster, Options, program};
 use rusqlite::Connection;
 
 use super::tables::{Desk, NEW, T};
-use super::{CLUSTER, ROWS, SUM, file, integer, refused, refused_at_last, run, state};
+use super::{CLUSTER, ROWS, SUM, file, integer, state};
 
 /// Checks that a command has succeeded, and has printed each of `words`.
 fn shows(output: &Output, words: &[&str]) -> Result<()> {

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Cluster;
+use cluster_tests::commands::{refused_at_last, run};
 
-use super::{CLUSTER, integer, refused_at_last, run, state};
+use super::{CLUSTER, integer, state};
 
 pub const T: &str = "CREATE TABLE t(name TEXT, qty INTEGER)";
 pub const REAL: &str = "CREATE TABLE t(name TEXT, qty REAL)";

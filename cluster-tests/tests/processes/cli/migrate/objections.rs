@@ -5,8 +5,8 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder};
-use crate::backup::backups::warned;
-use crate::cli::import::{CLUSTER, integer, refused, run};
+use crate::cli::import::{CLUSTER, integer};
+use cluster_tests::commands::{refused, run, warned};
 
 /// Two files had one number. The message advised to skip the up file, and the down file ran.
 #[tokio::test(flavor = "multi_thread")]

@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 
 use super::{FIRST, SECOND, THIRD, TRACE, folder};
-use crate::backup::backups::warned;
-use crate::cli::import::{CLUSTER, integer, refused, run, state};
+use crate::cli::import::{CLUSTER, integer, state};
+use cluster_tests::commands::{refused, run, warned};
 
 /// The database after the first two files.
 const TWO_APPLIED: &str = "CREATE TABLE t(n); INSERT INTO t VALUES (12);";

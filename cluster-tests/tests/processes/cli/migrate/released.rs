@@ -5,8 +5,8 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder, states};
-use crate::backup::backups::warned;
-use crate::cli::import::{CLUSTER, integer, refused, run};
+use crate::cli::import::{CLUSTER, integer};
+use cluster_tests::commands::{refused, run, warned};
 
 /// One file left a child table without its parent, and a later one repaired that. The first was
 /// refused, so the folder could not create a database.

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::run;
 use cluster_tests::{Cluster, Options, wait_for};
 
 use crate::cli::commands::absent::says;
-use crate::cli::import::run;
 use crate::protocols::follower;
 
 /// All members get new addresses, and the operator gives each the same `--join` with all of them.

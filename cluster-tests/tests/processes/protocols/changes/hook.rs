@@ -2,6 +2,7 @@
 //! bytes of docs/format.md.
 
 use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{refused, run};
 use cluster_tests::{Cluster, wait_for};
 use quire::raft::connection::PeerConnection;
 use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
@@ -11,7 +12,6 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 
 use super::super::{Http, follower};
-use crate::cli::import::{refused, run};
 
 /// Sends the `report` of member `from` to all running members. They have the hook.
 async fn report(cluster: &Cluster, from: usize, report: &'static [u8]) -> Result<()> {

@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::program;
 
 use super::shell::{shell, write};
-use crate::cli::import::{CLUSTER, integer, refused, run};
-use crate::cli::real_input::printed;
+use crate::cli::import::{CLUSTER, integer};
 
 const MODES: &str = "list tabs column box markdown line json quote insert html table csv jsonl";
 

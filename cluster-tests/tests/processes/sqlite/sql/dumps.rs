@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Cluster;
+use cluster_tests::commands::{printed, refused, run};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
@@ -14,8 +15,7 @@ use rusqlite::Connection;
 use rusqlite::types::Value;
 
 use super::shell::{shell, write};
-use crate::cli::import::{CLUSTER, integer, refused, run};
-use crate::cli::real_input::printed;
+use crate::cli::import::{CLUSTER, integer};
 
 const SCHEMA: &str = r#"PRAGMA user_version = 7; PRAGMA application_id = -5;
     CREATE TABLE v(plain, flag BOOLEAN, day DATETIME, real REAL, text TEXT);

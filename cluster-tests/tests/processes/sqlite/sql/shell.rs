@@ -4,9 +4,10 @@ use std::fs::{self, File};
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::{refused, refused_at_last, run};
 use cluster_tests::{Cluster, program};
 
-use crate::cli::import::{CLUSTER, integer, refused, refused_at_last, run};
+use crate::cli::import::{CLUSTER, integer};
 
 pub fn write(cluster: &Cluster, name: &str, text: &str) -> Result<String> {
     let path = cluster.scratch(name);
@@ -106,7 +107,8 @@ async fn writes_that_go_together_are_no_concurrent_transaction() -> Result<()> {
     run(&cluster, &["sql", "shop", "INSERT INTO t DEFAULT VALUES; INSERT INTO t DEFAULT VALUES"])?;
     assert_eq!(integer(&cluster, "shop", "SELECT sum(id) FROM t").await?, 1 + 2 + 3 + 4);
 
-    let metrics = crate::protocols::Http::plain(cluster.address(1)).send("GET /metrics", "").await?;
+    let metrics =
+        crate::protocols::Http::plain(cluster.address(1)).send("GET /metrics", "").await?;
     ensure!(metrics.text().contains("quire_replays_total 0\n"), "{}", metrics.text());
     Ok(())
 }
