@@ -240,11 +240,15 @@ impl Reserved {
     /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's, or 0.
     pub(super) fn claim(&mut self, sequence: i64) -> bool {
         // A replay that began again has written the numbers itself.
-        self.is_claimed = self.is_claimed
-            || self.rowids.state.lock().counters.get_mut(&self.table).is_some_and(|counter| {
-                self.numbers.start() > counter.floor.get_or_insert(sequence)
-                    && self.numbers.clone().all(|number| counter.free.contains(&number))
-            });
+        if self.is_claimed {
+            return true;
+        }
+
+        let mut state = self.rowids.state.lock();
+        let Some(counter) = state.counters.get_mut(&self.table) else { return false };
+        let floor = *counter.floor.get_or_insert(sequence);
+        let are_free = || self.numbers.clone().all(|number| counter.free.contains(&number));
+        self.is_claimed = *self.numbers.start() > floor && are_free();
         self.is_claimed
     }
 }

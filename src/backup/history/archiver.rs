@@ -533,7 +533,7 @@ impl Archiver {
         let end = batch.end;
         let page_use = batch.page_use;
         open.writer.append(batch, &keys).await?;
-        self.release_log(open, end, page_use);
+        self.advance_to(open, end, page_use);
 
         // The commits are safe. A merge that fails only leaves more files.
         open.writer.merge_nothing_before(self.upkeep.start_ms());
@@ -573,7 +573,7 @@ impl Archiver {
         let parts =
             futures::stream::iter(delta.parts).then(move |index| read_part(member.clone(), index));
         open.writer.append_parts(&batch, (count, parts.boxed()), &keys).await?;
-        self.release_log(open, batch.end, batch.page_use);
+        self.advance_to(open, batch.end, batch.page_use);
         Ok(())
     }
 
@@ -630,7 +630,7 @@ impl Archiver {
     }
 
     /// Moves the run to the `end` of a segment that was read back, and releases the log before it.
-    fn release_log(&self, open: &mut OpenRun, end: Position, page_use: Option<PageUse>) {
+    fn advance_to(&self, open: &mut OpenRun, end: Position, page_use: Option<PageUse>) {
         open.position = end;
         open.page_use = page_use;
         self.upkeep.state.send_modify(|state| state.needs = state.needs.max(end.index));

@@ -8,7 +8,6 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
-use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
@@ -290,33 +289,31 @@ impl Facts {
     }
 
     /// Returns the readable facts that the leaders of `cluster` have left in the place.
-    pub fn read_all<'a>(archive: &'a Place, cluster: &'a str) -> BoxFuture<'a, Result<Vec<Facts>>> {
-        Box::pin(async move { Ok(Facts::read_with_damaged(archive, cluster).await?.0) })
+    pub async fn read_all(archive: &Place, cluster: &str) -> Result<Vec<Facts>> {
+        Ok(Facts::read_with_damaged(archive, cluster).await?.0)
     }
 
     /// Writes the facts, with the databases that the place knows from earlier leaders. Then it
     /// removes the files of those leaders. Returns the facts of the other copies of the cluster.
-    pub fn publish(mut self, archive: &Place) -> BoxFuture<'_, Result<Vec<Facts>>> {
-        Box::pin(async move {
-            let (stored, mut damaged) = Facts::read_with_damaged(archive, &self.cluster).await?;
-            if let Some(nearest) = self.nearest_in(&stored) {
-                self.inherit(nearest);
-            }
-            let file = |token| archive.join(ROOT).join(&Facts::file_name(&self.cluster, token));
-            file(self.token()).put(serde_json::to_vec(&self)?).await?;
+    pub async fn publish(mut self, archive: &Place) -> Result<Vec<Facts>> {
+        let (stored, mut damaged) = Facts::read_with_damaged(archive, &self.cluster).await?;
+        if let Some(nearest) = self.nearest_in(&stored) {
+            self.inherit(nearest);
+        }
+        let file = |token| archive.join(ROOT).join(&Facts::file_name(&self.cluster, token));
+        file(self.token()).put(serde_json::to_vec(&self)?).await?;
 
-            let (earlier, mut others): (Vec<Facts>, Vec<Facts>) =
-                stored.into_iter().partition(|it| self.succeeds(it));
-            damaged.retain(|token| self.leader_after(*token).is_some());
-            damaged.extend(earlier.iter().map(Facts::token));
-            for token in damaged {
-                // A file that stays, as in a bucket that forbids removals, misleads no reader.
-                let _ = file(token).remove().await;
-            }
+        let (earlier, mut others): (Vec<Facts>, Vec<Facts>) =
+            stored.into_iter().partition(|it| self.succeeds(it));
+        damaged.retain(|token| self.leader_after(*token).is_some());
+        damaged.extend(earlier.iter().map(Facts::token));
+        for token in damaged {
+            // A file that stays, as in a bucket that forbids removals, misleads no reader.
+            let _ = file(token).remove().await;
+        }
 
-            // A deposed leader finds the file of its successor.
-            others.retain(|it| it.token() != self.token() && !it.succeeds(&self));
-            Ok(others)
-        })
+        // A deposed leader finds the file of its successor.
+        others.retain(|it| it.token() != self.token() && !it.succeeds(&self));
+        Ok(others)
     }
 }
