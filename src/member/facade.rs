@@ -380,6 +380,7 @@ impl Member {
         /// Refuses new clients from now on, for the reason `why`.
         pub fn shut(&self, why: &str);
         pub fn admit_clients(&self);
+        pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: quire_base::DatabaseId);
         pub fn admits_clients(&self) -> bool;
         pub fn refusal_reason(&self) -> Option<String>;
         pub fn note_joined(&self, id: NodeId);

@@ -245,7 +245,10 @@ impl NodeGate {
         };
         match passed {
             Ok(()) => {
-                self.member.admit_clients();
+                match DatabaseName::new(&self.database).ok().zip(judged.get()) {
+                    Some((name, id)) => self.member.admit_clients_to(name, *id),
+                    None => self.member.admit_clients(),
+                }
                 tracing::info!(node, "the schema gate is open: clients are accepted");
                 let why = self.wait_row_lost().await;
                 tracing::error!(node, "{why}");

@@ -391,7 +391,16 @@ async fn a_database_that_is_replaced_at_the_first_start_passes_the_gate() -> Res
         let found: Vec<i64> = database.query_as("SELECT x FROM a", ()).await.unwrap_or_default();
         Ok((found == [700]).then_some(()))
     })
-    .await
+    .await?;
+
+    // A client that comes right after a later replacement must not write before the update either.
+    for _ in 0..3 {
+        run(&cluster, &["import", DATABASE, &dump.to_string_lossy(), "--replace"])?;
+        let database = cluster.client()?.database(DATABASE);
+        database.execute("INSERT INTO a VALUES(5)", ()).await?;
+        assert_eq!(database.query_as::<i64>("SELECT x FROM a ORDER BY x", ()).await?, [5, 700]);
+    }
+    Ok(())
 }
 
 /// A joining node must have the level of the cluster. A node with another level exits, and gets no

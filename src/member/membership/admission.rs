@@ -9,23 +9,49 @@
 
 use super::Membership;
 use crate::member::description::Description;
+use quire_base::{DatabaseId, DatabaseName};
+
+const REPLACED: &str =
+    "Database is not ready yet: it was replaced, and its schema is being checked";
+
+#[derive(Default)]
+pub(super) enum Admission {
+    #[default]
+    Open,
+    /// Open for as long as this name means this database, which the gate has checked.
+    OpenFor(DatabaseName, DatabaseId),
+    /// With the reason.
+    Shut(String),
+}
 
 impl Membership {
     /// Refuses new clients from now on, for the reason `why`. Later calls replace the reason.
     pub(crate) fn shut(&self, why: &str) {
-        *self.refusal.write() = Some(why.to_owned());
+        *self.admission.write() = Admission::Shut(why.to_owned());
     }
 
     pub(crate) fn admit_clients(&self) {
-        *self.refusal.write() = None;
+        *self.admission.write() = Admission::Open;
+    }
+
+    /// Admits clients until another database gets the name. The gate notices that only later.
+    pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: DatabaseId) {
+        *self.admission.write() = Admission::OpenFor(name, id);
     }
 
     pub(crate) fn admits_clients(&self) -> bool {
-        self.refusal.read().is_none()
+        self.refusal_reason().is_none()
     }
 
     pub(crate) fn refusal_reason(&self) -> Option<String> {
-        self.refusal.read().clone()
+        match &*self.admission.read() {
+            Admission::Open => None,
+            Admission::OpenFor(name, id) => {
+                let store = self.shared.catalog.by_name(name)?;
+                (store.id() != *id).then(|| REPLACED.to_owned())
+            }
+            Admission::Shut(why) => Some(why.clone()),
+        }
     }
 
     /// If this node admits no clients, hands leadership to a voter that does admit them. Returns

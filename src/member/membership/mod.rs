@@ -25,8 +25,7 @@ pub(crate) struct Membership {
     leader: Arc<Leader>,
     reads: Arc<Reads>,
     candidates: Candidates,
-    /// Reason why no client is admitted. `None` while clients are admitted.
-    refusal: RwLock<Option<String>>,
+    admission: RwLock<admission::Admission>,
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
@@ -45,7 +44,7 @@ impl Membership {
             leader,
             reads,
             candidates: Candidates::default(),
-            refusal: RwLock::default(),
+            admission: RwLock::default(),
             removed: AtomicBool::new(false),
             leaving: tokio::sync::RwLock::default(),
         })
