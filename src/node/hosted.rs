@@ -177,6 +177,14 @@ impl HostDir {
         Ok(has_cluster.then(|| Offline::look_at(disk)).transpose()?.and_then(|it| it.last()))
     }
 
+    /// Returns the log's last entry as the next start would leave it. A recovery appends one.
+    pub(crate) fn last_entry_after_start(&self, last: LogId) -> Result<LogId, NodeError> {
+        Ok(match relist::pending_term(&*self.at_rest()?)? {
+            Some(term) if term > last.term => LogId { term, index: last.index + 1 },
+            _ => last,
+        })
+    }
+
     /// Returns the id of the cluster and the members that the next start would know.
     pub(crate) fn cluster(&self) -> Result<(u64, Vec<MemberInfo>), NodeError> {
         let disk = self.at_rest()?;

@@ -21,6 +21,8 @@ pub(super) struct Log {
     pub dir: PathBuf,
     /// Term and index of the last entry.
     last: (u64, u64),
+    /// The same after a waiting recovery. Other members may have carried out theirs already.
+    rank: (u64, u64),
     pub members: Vec<MemberInfo>,
     /// dqlite's clusters have no id.
     cluster: Option<u64>,
@@ -29,7 +31,7 @@ pub(super) struct Log {
 impl Log {
     pub(super) fn of_dqlite(source: &Source) -> Log {
         let Source { dir, last, members, .. } = source.clone();
-        Log { dir, last, members, cluster: None }
+        Log { dir, last, rank: last, members, cluster: None }
     }
 
     pub(super) fn of_quire(path: &Path) -> Result<Log, CommandError> {
@@ -49,10 +51,18 @@ impl Log {
             if error.is_configuration() { error.into() } else { unreadable(error) }
         })?;
         let Some(last) = last else {
-            return Ok(Log { dir: path.into(), last: (0, 0), members: Vec::new(), cluster: None });
+            let (last, members) = ((0, 0), Vec::new());
+            return Ok(Log { dir: path.into(), last, rank: last, members, cluster: None });
         };
         let (cluster, members) = dir.cluster()?;
-        Ok(Log { dir: path.into(), last: (last.term, last.index), members, cluster: Some(cluster) })
+        let recovered = dir.last_entry_after_start(last)?;
+        Ok(Log {
+            dir: path.into(),
+            last: (last.term, last.index),
+            rank: (recovered.term, recovered.index),
+            members,
+            cluster: Some(cluster),
+        })
     }
 
     fn is_of_other_cluster(&self, newest: &Log) -> bool {
@@ -73,7 +83,7 @@ impl Log {
 /// Prints how far each directory is, and returns the position of the newest.
 pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
     let with_data = (0..logs.len()).filter(|at| !logs[*at].members.is_empty());
-    let Some(at) = with_data.rev().max_by_key(|at| logs[*at].last) else {
+    let Some(at) = with_data.rev().max_by_key(|at| logs[*at].rank) else {
         let dirs: Vec<String> = logs.iter().map(|it| it.dir.display().to_string()).collect();
         return Err(CommandError::Usage(format!(
             "{} has no cluster's data: name the directory that the program gives to the library. It \
@@ -82,6 +92,16 @@ pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
         )));
     };
     let newest = &logs[at];
+    if let Some(other) = logs.iter().find(|log| log.is_of_other_cluster(newest)) {
+        return Err(CommandError::Usage(format!(
+            "{} (members: {}) and {} (members: {}) are of different clusters, or of different \
+             recoveries: name only the directories of the one to keep",
+            newest.dir.display(),
+            newest.addresses(),
+            other.dir.display(),
+            other.addresses(),
+        )));
+    }
 
     let mut counted = BTreeSet::new();
     for log in logs {
@@ -89,15 +109,6 @@ pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
         if log.members.is_empty() {
             say(format_args!("{shown}: no data"));
             continue;
-        }
-        if log.is_of_other_cluster(newest) {
-            return Err(CommandError::Usage(format!(
-                "{} (members: {}) and {shown} (members: {}) are of different clusters: name only \
-                 the directories of the one to keep",
-                newest.dir.display(),
-                newest.addresses(),
-                log.addresses(),
-            )));
         }
         let (term, index) = log.last;
         let mark = if std::ptr::eq(log, newest) { ", the newest" } else { "" };

@@ -82,6 +82,11 @@ pub(crate) fn pending_cluster(
     Ok(Pending::load(disk)?.map(|(pending, members)| (pending.cluster, members)))
 }
 
+/// Returns the term of the entry that a waiting list will append.
+pub(crate) fn pending_term(disk: &dyn Disk) -> Result<Option<u64>, NodeError> {
+    Ok(Pending::load(disk)?.map(|(pending, _)| pending.term))
+}
+
 /// Stores the list for the next start. It replaces a list that still waits.
 pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), NodeError> {
     let wrong = |why: &str| NodeError::Configuration(format!("the list of members: {why}"));

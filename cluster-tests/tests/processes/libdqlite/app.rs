@@ -122,6 +122,15 @@ async fn members_that_are_recovered_apart_wait_for_the_newest() -> Result<()> {
         Ok(status.contains("until all voters answer").then_some(()))
     };
     wait_for("the older members to wait", waits).await?;
+
+    // The start has raised the term of an older member, but has given it no newer write.
+    hosts[2].kill().await?;
+    let mut compare = std::process::Command::new(cluster_tests::program()?);
+    let said = compare.arg("compare-dqlite").args([&hosts[2].dir, &hosts[0].dir]).output()?;
+    let lines = String::from_utf8(said.stdout)?;
+    ensure!(lines.lines().nth(1).is_some_and(|line| line.ends_with("the newest")), "{lines}");
+    hosts[2].spawn(Library::Quire)?.ask("start").await?;
+
     start(&mut hosts[..1], Library::Quire).await?;
     for host in &mut hosts[1..] {
         host.insist("open shop").await?;
