@@ -115,6 +115,29 @@ async fn only_the_commit_of_a_transaction_without_writes_deletes() -> Result<()>
     Ok(())
 }
 
+/// Go's pool gives the connection to its next caller, and sends no ROLLBACK.
+#[tokio::test]
+#[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
+async fn a_script_with_a_refused_deletion_leaves_no_transaction_open() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let host = alone(dir.path(), &[]).await?;
+    let mut raw = Raw::open(&host.address, "shop").await?;
+    let mut other = Raw::open(&host.address, "shop").await?;
+    raw.run("CREATE TABLE t(v)").await?;
+
+    let scripts = [
+        "BEGIN; PRAGMA delete_database; COMMIT",
+        "BEGIN IMMEDIATE; DELETE FROM t; PRAGMA delete_database; COMMIT",
+        "BEGIN IMMEDIATE; PRAGMA delete_database; DELETE FROM t; COMMIT",
+    ];
+    for (script, count) in scripts.into_iter().zip(1..) {
+        refusal(&mut raw, script).await?;
+        raw.run("INSERT INTO t VALUES (1)").await?;
+        ensure!(other.integer("SELECT count(*) FROM t").await? == count, "{script}");
+    }
+    Ok(())
+}
+
 /// All of this works with dqlite on Debian's SQLite.
 #[tokio::test]
 #[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]

@@ -34,6 +34,11 @@ pub(super) enum Deletion {
     Asked,
 }
 
+/// True if the client expects that `script` leaves its transaction committed.
+fn commits_at_last(script: &str) -> bool {
+    sql::pieces(script).filter_map(|piece| sql::control(piece.text)).last() == Some(Control::Commit)
+}
+
 impl DqliteConnection {
     pub(super) fn is_hosted(&self) -> bool {
         self.client.member().config().hosted.is_some()
@@ -58,10 +63,23 @@ impl DqliteConnection {
             return answer;
         }
 
-        // One statement at a time, because the COMMIT may be in the middle of the script.
         if asks && !params.is_empty() {
             return Err(Failure::BindParameters.into());
         }
+        let answer = self.exec_pieces(script, params, cancel).await;
+        if answer.is_err() && self.open.is_some() && commits_at_last(script) {
+            self.fail_commit("a statement in it failed", cancel).await?;
+        }
+        answer
+    }
+
+    /// Runs one statement at a time, because the COMMIT may be in the middle of the script.
+    async fn exec_pieces(
+        &mut self,
+        script: &str,
+        params: &Params,
+        cancel: &Cancel,
+    ) -> Result<Response, Refusal> {
         let mut answer = Response::Result { last_insert_id: 0, rows_affected: 0 };
         for piece in sql::pieces(script) {
             let statement = self.replace_deletion(piece.text, cancel).await?;
@@ -155,12 +173,21 @@ impl DqliteConnection {
             // The drop may still succeed, so no later answer may say that it was rolled back.
             self.close();
         } else if dropped.is_err() {
-            // A failed COMMIT ends the transaction, so that no second COMMIT reports success.
-            let session = &mut self.opened()?.session;
-            session.roll_back("its database could not be deleted");
-            let _ = session.execute("COMMIT", || Ok(Vec::new()), None, cancel).await;
+            self.fail_commit("its database could not be deleted", cancel).await?;
         }
         dropped
+    }
+
+    /// Ends the transaction as a failed COMMIT does. So no second COMMIT reports success, and the
+    /// next user of a pooled connection does not write into it.
+    async fn fail_commit(&mut self, why: &str, cancel: &Cancel) -> Result<(), Refusal> {
+        let open = self.opened()?;
+        open.deletion = Deletion::NotPossible;
+        if open.session.client_has_transaction() {
+            open.session.roll_back(why);
+            let _ = open.session.execute("COMMIT", || Ok(Vec::new()), None, cancel).await;
+        }
+        Ok(())
     }
 
     async fn drop_open_database(&mut self) -> Result<(), Refusal> {
