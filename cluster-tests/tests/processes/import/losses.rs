@@ -29,6 +29,13 @@ async fn a_line_that_may_be_data_is_not_skipped_silently() -> Result<()> {
     desk.check(T, "import --strict --skip-first 1", units, Ok((CLEAN, "\"kg\""))).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn numbers_for_booleans_leave_ids_and_amounts_alone() -> Result<()> {
+    let desk = Desk::new("coded").await?;
+    let survey = "id,agrees\n1,1\n2,2\n3,2\n";
+    desk.check(NEW, "import --strict --booleans 1/2", survey, Ok(("1,1 2,0 3,0", ""))).await
+}
+
 /// pandas writes the index of a frame as labels, and an API puts facts beside its rows. Both were
 /// stored nowhere.
 #[tokio::test(flavor = "multi_thread")]

@@ -87,7 +87,7 @@ pub(super) fn read(
         return (date.into(), Some(remark));
     }
     if kind == Kind::Number
-        && let Some(boolean) = options.boolean(trimmed)
+        && let Some(boolean) = options.boolean_in(column, trimmed)
     {
         return (Value::Integer(boolean.into()), None);
     }

@@ -267,7 +267,7 @@ fn read_string(text: String, column: &Column, options: &Options) -> (Value, Opti
     }
 
     if column.kind == Kind::Number
-        && let Some(boolean) = options.boolean(trimmed)
+        && let Some(boolean) = options.boolean_in(column, trimmed)
     {
         return (Value::Integer(boolean.into()), None);
     }

@@ -177,6 +177,13 @@ impl Options {
         })
     }
 
+    /// Like [`Self::boolean`], for a value of `column`. A word such as `2` may also be an id or an
+    /// amount, so it counts only in a column for booleans.
+    #[inline]
+    pub(super) fn boolean_in(&self, column: &Column, text: &str) -> Option<bool> {
+        self.boolean(text).filter(|_| column.is_boolean || text.parse::<i64>().is_err())
+    }
+
     /// Returns the type that the user has given to a column.
     pub(super) fn type_of(&self, column: &str) -> Option<&str> {
         let found = self.types.iter().rfind(|(name, _)| name.eq_ignore_ascii_case(column));

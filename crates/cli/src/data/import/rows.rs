@@ -5,6 +5,7 @@ use std::io::{self, BufRead, Read};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use tokio::sync::mpsc;
@@ -42,8 +43,21 @@ pub(super) struct RowFile {
     pub options: Options,
     pub plan: Plan,
     file: File,
+    /// Taken before the first pass. All passes must read the same bytes.
+    stamp: Stamp,
     /// A warning about the file's encoding.
     doubt: Option<Finding>,
+}
+
+/// The size of a file, and the time of its last change.
+#[derive(PartialEq)]
+struct Stamp(u64, SystemTime);
+
+impl Stamp {
+    fn of(file: &File) -> io::Result<Stamp> {
+        let metadata = file.metadata()?;
+        Ok(Stamp(metadata.len(), metadata.modified()?))
+    }
 }
 
 /// The result of a second pass that stores nothing.
@@ -73,6 +87,7 @@ impl RowFile {
 
         let survey = || {
             let file = input.into_file()?;
+            let stamp = Stamp::of(&file)?;
             let open = || {
                 let text = text(&file, options.encoding, "checking")?;
                 Ok(Box::new(text) as Box<dyn BufRead>)
@@ -85,16 +100,20 @@ impl RowFile {
             start.fill_buf()?;
             plan.detected.insert(1, start.encoding().name().to_owned());
             drop(start);
-            Ok((file, plan))
+            Ok((file, stamp, plan))
         };
-        let (file, plan) = survey().map_err(|error| refusal(&name, &error))?;
-        Ok(RowFile { name, options, plan, file, doubt })
+        let (file, stamp, plan) = survey().map_err(|error| refusal(&name, &error))?;
+        Ok(RowFile { name, options, plan, file, stamp, doubt })
     }
 
     /// Makes the second pass.
     fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<Vec<Finding>> {
         let mut text = text(&self.file, self.options.encoding, doing)?;
         let mut remarks = (self.plan.rows)(&mut text, emit)?;
+        ensure!(
+            Stamp::of(&self.file)? == self.stamp,
+            "the file has changed during the import: wait until it is complete, or import a copy"
+        );
         remarks.settle_dates();
         Ok(self.doubt.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
     }
@@ -285,4 +304,24 @@ pub(super) fn advice(error: &anyhow::Error) -> String {
         ""
     };
     format!("{error}{advice}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_changes_between_the_passes_is_refused() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("rows.csv");
+        std::fs::write(&path, "id,name\n1,ann\n2,bob\n")?;
+        let file = RowFile::open(&path, None, &[], Options::default())?;
+        assert_eq!(file.rehearse(0, &[])?.count, 2);
+
+        std::fs::write(&path, "id,name\n1,ann\n")?;
+        let (sender, _receiver) = mpsc::channel(8);
+        let error = file.send(0, None, &sender).err().context("the rows were sent")?;
+        assert!(error.to_string().contains("has changed"), "{error}");
+        Ok(())
+    }
 }
