@@ -134,6 +134,22 @@ async fn a_history_without_a_baseline_says_why() -> Result<()> {
     Ok(())
 }
 
+/// A folder of seeds has its own table, and more files than the schema has applied.
+#[tokio::test(flavor = "multi_thread")]
+async fn two_tables_of_one_tool_imply_no_baseline() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_seeds");
+    let dir = &folder(cluster, name, &files(PLAIN))?;
+    let seeds = DBMATE.replace("schema_migrations", "seed_migrations");
+    let histories = format!("{DBMATE} (1), (2); {seeds} (1), (2), (3)");
+    run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {histories}")])?;
+
+    refused(&cluster.quire(&["migrate", name, dir])?, "end at different files")?;
+    refused(&cluster.quire(&["migrate", name, dir, "--baseline", "3"])?, "end at different files")?;
+    run(cluster, &["migrate", name, dir, "--baseline", "2", "--ignore-history"])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}
+
 /// A baseline is too low, or an old deployment goes on using goose. A file would run twice.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_applied_file_runs_again_without_the_flag() -> Result<()> {

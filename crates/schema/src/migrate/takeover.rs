@@ -45,6 +45,8 @@ pub(crate) struct Takeover {
     sources: Vec<String>,
     /// Positions of the applied files.
     applied: BTreeSet<usize>,
+    /// Position of the last applied file in each table of a tool.
+    ends: BTreeMap<&'static str, BTreeSet<usize>>,
     /// Positions of the applied files for which a history has another name or checksum.
     different: BTreeSet<usize>,
     /// A version that has failed, with the position of its file.
@@ -89,6 +91,8 @@ impl Takeover {
             self.sources.push(format!("{} (table {table})", history.tool));
         }
 
+        self.ends.entry(history.tool).or_default().extend(places.iter().flatten().max());
+
         // An unknown version before a known one is no trouble: projects remove their oldest files.
         let mut unknown = None;
         for (row, place) in history.rows.iter().zip(places) {
@@ -124,6 +128,12 @@ impl Takeover {
     /// True when another tool has applied or begun any migration.
     pub(crate) fn has_history(&self) -> bool {
         !self.sources.is_empty()
+    }
+
+    /// True when two tables of one tool end at different files. One of them then belongs to another
+    /// folder, such as that of the seeds.
+    pub(super) fn is_ambiguous(&self) -> bool {
+        self.ends.values().any(|ends| ends.len() > 1)
     }
 
     /// Returns the position of the last file that another tool has applied.
@@ -185,6 +195,10 @@ impl Takeover {
         let different = self.different.range(first..).next();
 
         let finding = match (&self.failed, &self.unknown, hole, last, different) {
+            _ if self.is_ambiguous() => "which implies no baseline, because these tables \
+                 end at different files: find out which table belongs to your files, and give its \
+                 last version as the baseline"
+                .to_owned(),
             (.., Some(place)) => format!(
                 "which implies no baseline, because it has another name or checksum than {}: use \
                  the files that the tool has applied, or find out which of yours the database \
