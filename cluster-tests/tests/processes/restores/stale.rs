@@ -205,3 +205,22 @@ async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result
     }
     Ok(())
 }
+
+/// The operator names a mirror of the place, which lacks the last commits and a new database.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&cluster).await?;
+    let mirror = cluster.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    insert(&cluster, "shop", [2]).await?;
+    create(&cluster, "late", [7]).await?;
+    settle(&cluster).await?;
+
+    let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
+    says(&cluster, &all, 1, &["lacks the last commits", "late: it is newer than all"])?;
+    let one = format!("restore shop {mirror} --as-of latest --replace");
+    says(&cluster, &one, 1, &["lacks the last commits", "--as-of 2"])?;
+    assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+    Ok(())
+}

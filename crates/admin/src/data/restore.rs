@@ -7,6 +7,7 @@
 
 mod choice;
 mod cluster;
+mod live;
 mod past;
 
 use std::path::PathBuf;
@@ -299,7 +300,8 @@ async fn import(
 ) -> Result<Erasures> {
     let (replace, check) = (args.replace, !args.no_check);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
-    let erasures = Erasures::save(&args.cluster, name.as_str(), &args.repeat, replace).await?;
+    // Also where nothing is replaced, the restored state may precede an erasure.
+    let erasures = Erasures::save(&args.cluster, name.as_str(), &args.repeat, true).await?;
     upload(client, target, Some(digest), next).await.map_err(|error| erasures.abandon(error))?;
     Ok(erasures)
 }

@@ -16,8 +16,9 @@ use quire_backup::history::{Scope, Survey, Unclear};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
+use super::live::Live;
 use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview};
-use crate::api::{Api, text};
+use crate::api::Api;
 use crate::data::history::past::{LISTINGS_MAX, Source};
 use crate::data::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
@@ -41,8 +42,6 @@ struct Restore<'a> {
     keys: Identities,
     /// The running cluster, if it has confirmed that its archives in the place are complete.
     confirmed: Option<String>,
-    /// The running cluster and a name, for each of its archives that lacks commits.
-    behind: Vec<(String, String)>,
     /// After a fork: the survey of all copies, and the copy that the operator has chosen.
     fork: Option<(Survey, Arc<Facts>)>,
 }
@@ -60,7 +59,6 @@ pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Res
         place_text: place,
         keys: args.past.identity.read()?,
         confirmed: None,
-        behind: Vec::new(),
         fork: None,
     };
     let own = unless_interrupted(super::own_cluster(args)).await?;
@@ -98,7 +96,14 @@ impl Restore<'_> {
         }
         note_unused(survey, &plan);
 
+        // The operator who has chosen one copy of a cluster wants that copy's state.
+        let live = match self.fork {
+            Some(_) => Live::default(),
+            None => Live::read(&self.api, &self.client, &plan.cluster, None).await?,
+        };
         let mut failures = Failures::default();
+        add_unknown(survey, &plan, &live, scope, &mut failures);
+
         let mut restored = Vec::new();
         for (name, choice) in &targets {
             let id = choice.line.id();
@@ -110,16 +115,9 @@ impl Restore<'_> {
                 failures.add(name, "its archive was off (--allow-stale restores its last version)");
                 continue;
             }
-            // A restore would set the database back further than the operator has asked for.
-            let is_behind = choice.is_open_end()
-                && self
-                    .behind
-                    .iter()
-                    .any(|(of, it)| *of == plan.cluster && it == choice.line.database());
-            if is_behind && !scope.allows_stale {
-                let why = "its archive lacks the last commits of this cluster: see `quire archive \
-                           status` (--allow-stale restores its last version)";
-                failures.add(name, why);
+            let is_guarded = choice.is_open_end() && !scope.allows_stale;
+            if let Some(why) = live.why_ahead_of(choice.line).filter(|_| is_guarded) {
+                failures.add(name, format!("{why} (--allow-stale restores the archive's)"));
                 continue;
             }
             match self.restore_database(name, choice, &mut failures).await {
@@ -173,19 +171,6 @@ impl Restore<'_> {
             self.confirmed = answer["cluster"].as_str().map(str::to_owned);
         }
         self.confirmed.take_if(|_| !is_complete);
-        if self.confirmed.is_none() {
-            self.note_behind().await;
-        }
-    }
-
-    async fn note_behind(&mut self) {
-        let answer = self.api.get("/archives").await.unwrap_or_default();
-        let cluster = text(&answer["cluster"]);
-        for archive in answer["archives"].as_array().into_iter().flatten() {
-            if archive["is_dropped"] == false && archive["lag_seconds"] != 0.0 {
-                self.behind.push((cluster.to_owned(), text(&archive["database"]).to_owned()));
-            }
-        }
     }
 
     /// Reads the place. After a fork, it keeps only the files of the chosen copy.
@@ -408,6 +393,28 @@ impl Restore<'_> {
             is_dry_run: args.dry_run,
         };
         settings::restore(&self.api, &self.client, archived, &request).await
+    }
+}
+
+/// Adds the running cluster's databases that are newer than all that the place knows.
+fn add_unknown(
+    survey: &Survey,
+    plan: &Plan<'_>,
+    live: &Live,
+    scope: &Scope<'_>,
+    failures: &mut Failures,
+) {
+    let Some(facts) = survey.facts.get(&plan.cluster) else { return };
+    // A database that the list lacks was made after the list was written.
+    if matches!(scope.as_of, AsOf::Time(ms) if ms <= facts.written_ms) {
+        return;
+    }
+
+    let planned = plan.ids();
+    for name in live.unknown(|id| planned.contains(&id) || facts.database(id).is_some()) {
+        if !plan.targets.contains_key(name) {
+            failures.add(name, "it is newer than all that this place knows of its cluster");
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use quire_backup::history::{AsOf, Line, Rebuilt};
 use quire_base::DatabaseName;
@@ -13,10 +13,12 @@ use quire_client::Client;
 use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
+use super::live::Live;
 use super::{RestoreArgs, check_free, preview};
 use crate::data::erasures::Erasures;
 use crate::data::history::past::{Request, describe};
 use crate::data::keys::persist;
+use crate::data::upload::UNCHANGED;
 use crate::process::{say, unless_interrupted};
 
 /// Bytes that are sent at a time. Each page size divides it.
@@ -54,6 +56,14 @@ pub(super) async fn restore_one(
     let temporary = std::env::temp_dir();
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
+
+    if args.replace && as_of == AsOf::Latest && args.past.line.is_empty() {
+        let names = Some(vec![target.to_string()]);
+        let live = Live::read(&api, &args.cluster.client()?, line.cluster(), names).await?;
+        if let Some(why) = live.why_ahead_of(&line) {
+            bail!("{why}. To go back all the same, give --as-of {}{UNCHANGED}", rebuilt.version);
+        }
+    }
 
     match &args.file {
         Some(path) if args.dry_run => {
