@@ -92,10 +92,11 @@ pub(in crate::server::http) async fn export(
     call: HttpRequest,
 ) -> Answer {
     call.admit().await?;
-    let Path(Exported { generation }) = path.map_err(|_| unknown())?;
+    let exported = path.ok().map(|Path(exported)| exported);
     call.at_leader(|| async {
         let name = catch_up(&call).await?;
         let role = role_for_pages(&call, &name).await?;
+        let Exported { generation } = exported.ok_or_else(unknown)?;
         let (source, _) = locate(&call, &name, Some(generation)).await?;
         check_page_size(&source)?;
         let pages = Pages::All(source.page_count);
@@ -117,7 +118,7 @@ pub(in crate::server::http) async fn sync(
     call: HttpRequest,
 ) -> Answer {
     call.admit().await?;
-    let Path(wanted) = path.map_err(|_| unknown())?;
+    let wanted = path.ok().map(|Path(wanted)| wanted);
     call.at_leader(|| Box::pin(send_frames(call.clone(), wanted))).await
 }
 
@@ -185,9 +186,10 @@ fn page_numbers(parts: &[Arc<Part>], page_count: u32) -> Vec<PageNo> {
     numbers
 }
 
-async fn send_frames(call: HttpRequest, wanted: Wanted) -> Answer {
+async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
     let name = catch_up(&call).await?;
     let role = role_for_pages(&call, &name).await?;
+    let wanted = wanted.ok_or_else(unknown)?;
     let number = wanted.generation;
     let has = wanted.from.checked_sub(1).ok_or_else(unknown)?;
     let (source, parts, end) = match plan(&call, &name, number, has).await? {
