@@ -76,7 +76,7 @@ bugs! {
     ConnectionReused = "connection-reused",
 
     // Leadership, reads and answers.
-    /// A restarted leader leads only in a new term.
+    /// A restarted leader does not campaign before a pre-vote.
     LeaderRestored = "leader-restored",
     /// A linearizable read waits for a quorum round that began after the read arrived.
     StaleRead = "stale-read",

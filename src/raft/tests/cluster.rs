@@ -316,18 +316,28 @@ async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     cluster.stop().await;
 }
 
-/// A restarted leader does not lead in its old term, even if no other node leads.
+/// A restarted leader does not lead in its old term, even if no other node leads. Nor does it raise
+/// the term before a quorum has answered its pre-vote.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_leader_does_not_go_on_in_its_term() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let before = leading_term(&cluster.nodes[leader].raft().metrics().borrow_watched()).unwrap();
-    cluster.nodes[leader].kill().await;
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    for node in followers.into_iter().chain([leader]) {
+        cluster.nodes[node].kill().await;
+    }
+
     cluster.nodes[leader].start().await;
     let raft = cluster.nodes[leader].raft();
-    raft.wait(Some(PATIENCE)).metrics(|watched| watched.vote.committed, "started").await.unwrap();
+    let term = raft.with_raft_state(|state| state.vote_ref().leader_id.term).await.unwrap();
+    assert_eq!(term, before);
     assert_eq!(leading_term(&raft.metrics().borrow_watched()), None);
     assert!(raft.as_leader().is_err());
+
+    for node in followers {
+        cluster.nodes[node].start().await;
+    }
     let next = cluster.leader().await;
     let after = leading_term(&cluster.nodes[next].raft().metrics().borrow_watched()).unwrap();
     assert!(after > before);
