@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::commands::run;
+use cluster_tests::commands::{refused, run};
 use cluster_tests::raw::{Raw, Said};
 use cluster_tests::{Cluster, Options, free_address, leader_known_to, quire_on, wait_for};
 use quire_client::wire::{Request, Response, code};
@@ -298,8 +298,7 @@ async fn the_commands_do_the_same() -> Result<()> {
     run(&cluster, &["cluster", "transfer", "2"])?;
     let leader = run(&cluster, &["cluster", "leader"])?;
     assert_eq!(leader.trim(), format!("{} (node 2)", cluster.address(2)));
-    let again = run(&cluster, &["cluster", "transfer", "2"]).unwrap_err().to_string();
-    ensure!(again.contains("member 2 is already the leader"), "{again}");
+    refused(&cluster.quire(&["cluster", "transfer", "2"])?, "member 2 is already the leader")?;
     run(&cluster, &["cluster", "remove", "2"])?;
     let table = run(&cluster, &["cluster", "list"])?;
     ensure!(!table.contains(cluster.address(2)) && table.contains("leader"), "{table}");
