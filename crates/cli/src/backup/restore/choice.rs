@@ -1,5 +1,9 @@
 //! Chooses the backups to restore from a directory that several clusters may have used.
 //!
+//! [`choose`] takes two steps. It finds the one cluster that the operator can mean, and then the last
+//! backup of that cluster for each database. A file's time comes from a clock, so the choice is
+//! checked against the ids and versions in the headers.
+//!
 //! *Invariant*: the chosen backups are of one cluster. If it is unclear which cluster is meant, or
 //! which backup is its newest, nothing is chosen.
 
@@ -41,11 +45,42 @@ pub(super) struct Asked<'a> {
     pub own: Option<&'a str>,
 }
 
-/// The backups of one database.
+/// A backup with a readable header.
+struct Candidate {
+    backup: listing::Backup,
+    header: Header,
+}
+
+impl Candidate {
+    fn describe(&self) -> String {
+        format!("{} ({})", self.backup.file, describe(&self.header))
+    }
+
+    /// True when the headers say that this backup is later than `last`, or of a copy that differs.
+    fn contradicts(&self, last: &Candidate) -> bool {
+        // The ids of databases grow, and so do the versions of each.
+        let order = |header: &Header| Some((header.database_id?, header.version));
+        let Some((own, of_last)) = order(&self.header).zip(order(&last.header)) else {
+            return false;
+        };
+        own > of_last || (own == of_last && self.header.digest != last.header.digest)
+    }
+
+    /// True when this earlier backup is of another database that had the same name as that of `last`.
+    fn is_namesake_of(&self, last: &Candidate) -> bool {
+        match self.header.database_id.zip(last.header.database_id) {
+            Some((own, of_last)) => own != of_last,
+            // An old header has no id. But versions begin again in a new database.
+            None => self.header.version > last.header.version,
+        }
+    }
+}
+
+/// The backups under one name.
 pub(super) struct Candidates {
     name: DatabaseName,
     /// Ordered by their times.
-    all: Vec<(listing::Backup, Header)>,
+    all: Vec<Candidate>,
     /// Position of each cluster's last backup in `all`.
     by_cluster: BTreeMap<String, usize>,
     /// Time and error of the newest backup with an unreadable header. It may be of any cluster.
@@ -64,11 +99,12 @@ impl Candidates {
         let mut unread = None;
         for Found { backup, header } in listing::survey(archive, &name).await? {
             match header {
-                Ok(header) => all.push((backup, header)),
+                Ok(header) => all.push(Candidate { backup, header }),
                 Err(error) => unread = Some((backup.taken, error)),
             }
         }
-        let by_cluster = newest_by_cluster(&all.iter().map(|(_, it)| it).collect::<Vec<_>>());
+        let headers: Vec<&Header> = all.iter().map(|it| &it.header).collect();
+        let by_cluster = newest_by_cluster(&headers);
         let is_empty = by_cluster.is_empty() && unread.is_none();
         Ok((!is_empty).then_some(Candidates { name, all, by_cluster, unread }))
     }
@@ -80,82 +116,76 @@ impl Candidates {
     /// Returns the newest backup of `cluster`. Fails if that file is probably not the wanted one.
     fn take(mut self, cluster: &str) -> Result<Option<Place>> {
         let at = self.by_cluster.get(cluster).copied();
+        // An unreadable file may be the wanted one. Taking an older one would hide that.
         if let Some((taken, error)) = self.unread.take()
-            && at.is_none_or(|at| self.all[at].0.taken <= taken)
+            && at.is_none_or(|at| self.all[at].backup.taken <= taken)
         {
             return Err(error);
         }
         let Some(at) = at else { return Ok(None) };
 
-        let (listing::Backup { file, taken, .. }, header) = &self.all[at];
+        let Candidate { backup: listing::Backup { file, taken, .. }, header } = &self.all[at];
         let is_past = *taken <= SystemTime::now() + CLOCKS_APART_MAX;
         ensure!(is_past, "{file} has a date in the future, so it may not be the newest: {ADVICE}");
         let (of, name) = (&header.database, &self.name);
         ensure!(of == name.as_str(), "{file} is a backup of {of}, not of {name}: {ADVICE}");
 
-        self.check_order(at)?;
+        let last = &self.all[at];
+        let is_of_same_cluster = |it: &&Candidate| it.header.cluster == last.header.cluster;
+        let earlier: Vec<&Candidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
+        check_order(&earlier, last)?;
+        check_namesakes(&earlier, last)?;
         Ok(Some(file.clone()))
     }
+}
 
-    /// Only a clock says that the backup at `at` is the last. Fails if its content says otherwise.
-    fn check_order(&self, at: usize) -> Result<()> {
-        let (backup, last) = &self.all[at];
-        let earlier: Vec<_> =
-            self.all[..at].iter().filter(|(_, it)| it.cluster == last.cluster).collect();
-
-        // The ids of databases grow, and so do the versions of each.
-        let order = |header: &Header| Some((header.database_id?, header.version));
-        let contradicts = |header: &Header| {
-            let Some((other, own)) = order(header).zip(order(last)) else { return false };
-            other > own || (other == own && header.digest != last.digest)
-        };
-        let both = |(other, header): &(listing::Backup, Header)| {
-            let (own, last) = (&backup.file, describe(last));
-            format!("{own} ({last}) or {} ({})", other.file, describe(header))
-        };
-        if let Some(rival) = earlier.iter().rfind(|(_, it)| contradicts(it)) {
-            bail!(
-                "it is unclear which backup is the last, as after a wrong clock, a rename, or with \
-                 a copy of the cluster: name the file {}",
-                both(rival)
-            );
-        }
-
-        // Versions begin again when a database is replaced, or is dropped and created again.
-        let is_other = |header: &Header| match header.database_id.zip(last.database_id) {
-            Some((other, own)) => other != own,
-            None => header.version > last.version,
-        };
-        let Some(other) = earlier.iter().rfind(|(_, it)| is_other(it)) else { return Ok(()) };
-
-        // An import follows what it replaces. Only the backups made soon after it may know of it.
-        let mut own = self.all[..=at].iter().map(|(_, it)| it);
-        if own.any(|it| it.is_imported && it.cluster == last.cluster && !is_other(it)) {
-            note(format_args!(
-                "note: an import or a restore has replaced this database: taking the first of {}",
-                both(other)
-            ));
-            return Ok(());
-        }
-
-        // A database that a client has created again has less than the dropped one, so that case
-        // needs the operator's word.
-        let header = &other.1;
-        let has_less = (last.bytes(), last.version) < (header.bytes(), header.version);
-        let is_restored = earlier.iter().any(|(_, it)| is_other(it) && it.digest == last.digest);
-        ensure!(
-            header.database_id.is_none() || !has_less || is_restored,
-            "two databases have had this name, and the earlier one may have been dropped by \
-             mistake: name the file {}",
-            both(other)
+/// Only a clock says that `last` is the last backup. Fails if a header says otherwise.
+fn check_order(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
+    if let Some(rival) = earlier.iter().rfind(|it| it.contradicts(last)) {
+        bail!(
+            "it is unclear which backup is the last, as after a wrong clock, a rename, or with a \
+             copy of the cluster: name the file {} or {}",
+            last.describe(),
+            rival.describe()
         );
-        note(format_args!(
-            "warning: two databases seem to have had this name, or a clock was wrong: taking the \
-             first of {}",
-            both(other)
-        ));
-        Ok(())
     }
+    Ok(())
+}
+
+/// Fails if the operator may want an earlier database of this name, which was dropped by mistake.
+fn check_namesakes(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
+    let (namesakes, mut own): (Vec<&Candidate>, Vec<&Candidate>) =
+        earlier.iter().partition(|it| it.is_namesake_of(last));
+    let Some(namesake) = namesakes.last() else { return Ok(()) };
+    let both = format!("{} or {}", last.describe(), namesake.describe());
+    own.push(last);
+
+    // An import has replaced the earlier database on purpose. Only the backups that are made soon
+    // after it may know of it.
+    if own.iter().any(|it| it.header.is_imported) {
+        note(format_args!(
+            "note: an import or a restore has replaced this database: taking the first of {both}"
+        ));
+        return Ok(());
+    }
+
+    // A database that a client has created again has less than the dropped one, so that case
+    // needs the operator's word.
+    let extent = |it: &Candidate| (it.header.bytes(), it.header.version);
+    let has_less = extent(last) < extent(namesake);
+    let is_restored = namesakes.iter().any(|it| it.header.digest == last.header.digest);
+    let is_surely_another = namesake.header.database_id.is_some();
+    if is_surely_another && has_less && !is_restored {
+        bail!(
+            "two databases have had this name, and the earlier one may have been dropped by \
+             mistake: name the file {both}"
+        );
+    }
+    note(format_args!(
+        "warning: two databases seem to have had this name, or a clock was wrong: taking the \
+         first of {both}"
+    ));
+    Ok(())
 }
 
 /// True when `cluster` has no name, and has made all its backups after the last one of a cluster
@@ -166,7 +196,7 @@ fn may_stand_for(
     newest: &BTreeMap<&str, &Header>,
     all: &[Candidates],
 ) -> bool {
-    let headers = all.iter().flat_map(|it| &it.all).map(|(_, header)| header);
+    let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
     let first = headers.filter(|it| it.cluster_or_unnamed() == cluster).map(|it| &it.taken).min();
     let mut named = newest.values().filter(|it| it.cluster_name.as_deref() == Some(name));
     newest[cluster].cluster_name.is_none() && named.any(|last| Some(&last.taken) < first)
@@ -215,7 +245,7 @@ pub(super) fn choose(archive: &Place, all: Vec<Candidates>, asked: Asked<'_>) ->
     let mut newest: BTreeMap<&str, &Header> = BTreeMap::new();
     for candidates in all.iter().filter(|it| asked.cluster.is_some() || !it.has_only_unnamed()) {
         for (cluster, at) in &candidates.by_cluster {
-            let header = &candidates.all[*at].1;
+            let header = &candidates.all[*at].header;
             let known = newest.entry(cluster).or_insert(header);
             if known.taken < header.taken {
                 *known = header;
