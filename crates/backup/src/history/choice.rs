@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::{Result, anyhow, bail, ensure};
 
 use super::directory::{File, Line, Piece};
-use super::facts::Origin;
+use super::facts::{Known, Origin};
 use super::lineage::{last_lines, show_cluster};
 use super::rebuild::is_damage;
 use super::segment::{self, Time};
@@ -434,6 +434,13 @@ fn is_name_taken(choice: &Choice<'_>, all: &[Line], database: &str) -> bool {
     !has_name && holders.any(|it| (it.until_ms.is_none() || it.id > line.id()) && !has_lines(it.id))
 }
 
+/// True when another database, which the cluster lists as `database`, existed at the time `ms`.
+fn has_listed_holder(line: &Line, database: &str, ms: u64) -> bool {
+    let Some(facts) = &line.facts else { return false };
+    let existed = |it: &Known| it.since_ms <= ms && it.until_ms.is_none_or(|until| ms < until);
+    facts.databases.iter().any(|it| it.name == database && it.id != line.id() && existed(it))
+}
+
 /// Fails if the only reading is probably not what the operator means.
 fn check_only(
     choice: &Choice<'_>,
@@ -456,9 +463,13 @@ fn check_only(
     // That other database may have had the name then, during a gap of its archive.
     let has_had_name =
         |other: &&Line| other.pieces.iter().any(|it| it.file.name.database == database);
-    let had_other_holder = matches!(as_of, AsOf::Time(_))
-        && !had_name
-        && lines.iter().filter(|other| other.id() != line.id()).any(has_had_name);
+    let had_other_holder = match as_of {
+        AsOf::Time(ms) if !had_name => {
+            lines.iter().filter(|other| other.id() != line.id()).any(has_had_name)
+                || has_listed_holder(line, database, ms)
+        }
+        _ => false,
+    };
     let is_by_name = match as_of {
         AsOf::Latest => true,
         AsOf::Time(_) => !had_name,

@@ -244,12 +244,10 @@ async fn preview(
 }
 
 /// In a directory that several clusters share, the only backups of a name may be another cluster's.
-/// So a backup of one named cluster replaces no database of another, unless the operator says so.
+/// So such a backup replaces no database of a named cluster, unless the operator says so.
 async fn check_origin(args: &RestoreArgs, file: &Place, header: &Header) -> Result<()> {
-    let Some(origin) = header.cluster_name.as_deref().filter(|_| args.from_cluster.is_none())
-    else {
-        return Ok(());
-    };
+    let origin = header.cluster_name.as_deref().or(header.cluster.as_deref());
+    let Some(origin) = origin.filter(|_| args.from_cluster.is_none()) else { return Ok(()) };
     let own = args.cluster.api().get("/cluster/name").await.unwrap_or_default();
     if own["cluster"].as_str() == header.cluster.as_deref() {
         return Ok(());

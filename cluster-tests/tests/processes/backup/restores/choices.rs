@@ -228,3 +228,17 @@ async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
     assert_eq!(rows(&production, "shop").await?, [9]);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_a_nameless_cluster_replaces_nothing_in_a_named_one() -> Result<()> {
+    let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
+    run(&staging, &format!("backup shop {place}"))?;
+    let production = start_another().await?;
+    run(&production, "cluster name production")?;
+    create(&production, "shop", [1]).await?;
+
+    let restore = format!("restore shop {place} --replace");
+    says(&production, &restore, 1, &["this one is production", "nothing was changed"])?;
+    assert_eq!(rows(&production, "shop").await?, [1]);
+    Ok(())
+}

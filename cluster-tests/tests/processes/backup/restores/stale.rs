@@ -170,6 +170,22 @@ async fn a_gap_is_not_filled_by_a_database_that_took_the_name_later() -> Result<
     Ok(())
 }
 
+/// The same where the earlier `shop` never had an archive, and was dropped.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_without_an_archive_is_not_mistaken_for_its_successor() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[9]).await?;
+    create(&cluster, "books", [1]).await?;
+    settle(&cluster).await?;
+    let time = moment().await;
+    run(&cluster, "database drop books")?;
+    run(&cluster, "database rename shop books")?;
+    settle(&cluster).await?;
+
+    let restore = format!("restore books {place} --as-of {time} --into copy");
+    says(&cluster, &restore, 1, &["was called shop then", "nothing was changed"])?;
+    Ok(())
+}
+
 /// The cluster goes back to a copy of its directory. The backups of its later state must stay.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_an_older_state_removes_no_newer_one() -> Result<()> {
