@@ -10,8 +10,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
-use futures::FutureExt as _;
-use futures::future::LocalBoxFuture;
 
 use crate::output::escape::one_line;
 use quire_client::wire::code;
@@ -105,15 +103,14 @@ enum Unread {
     Lost(String),
 }
 
-// The futures are in boxes, so that their code is compiled in this crate and not in the node's.
 impl Erasures {
     /// Collects the erasures before an upload, and writes them to a file.
-    pub fn save<'a>(
-        cluster: &'a ClusterArgs,
-        name: &'a str,
-        args: &'a RepeatArgs,
+    pub async fn save(
+        cluster: &ClusterArgs,
+        name: &str,
+        args: &RepeatArgs,
         replace: bool,
-    ) -> LocalBoxFuture<'a, Result<Erasures>> {
+    ) -> Result<Erasures> {
         let save = async move {
             let subjects = args.erasures.as_deref().map(read_file).transpose()?.unwrap_or_default();
             let (client, name) = (connect(cluster)?, name.to_owned());
@@ -135,7 +132,7 @@ impl Erasures {
             }
             Ok(all)
         };
-        unless_interrupted(save).boxed_local()
+        unless_interrupted(save).await
     }
 
     /// Adds the subjects of the present database. Returns the reason if there is no list to read.
@@ -204,36 +201,33 @@ impl Erasures {
     }
 
     /// Repeats the erasures after the upload, and removes the file.
-    pub fn repeat(&self) -> LocalBoxFuture<'_, Result<()>> {
-        let repeat = async move {
-            let name = &self.name;
-            if matches!(self.unread, Some(Unread::GateClosed)) {
-                note(format_args!(
-                    "note: the erasures of {name} could not be checked: the schema gate was closed"
-                ));
-            } else if let Some(Unread::Lost(why)) = &self.unread
-                && unless_interrupted(self.may_have_keys()).await.unwrap_or(true)
-            {
-                note(format_args!(
-                    "warning: the erasures of the earlier {name} are unknown ({why}), so erased \
+    pub async fn repeat(&self) -> Result<()> {
+        let name = &self.name;
+        if matches!(self.unread, Some(Unread::GateClosed)) {
+            note(format_args!(
+                "note: the erasures of {name} could not be checked: the schema gate was closed"
+            ));
+        } else if let Some(Unread::Lost(why)) = &self.unread
+            && unless_interrupted(self.may_have_keys()).await.unwrap_or(true)
+        {
+            note(format_args!(
+                "warning: the erasures of the earlier {name} are unknown ({why}), so erased \
                      keys may work again: give a saved list to `quire erasures repeat`"
-                ));
+            ));
+        }
+        let Some(file) = &self.file else { return Ok(()) };
+        let (db, advice) = (Cluster::new(self.client.database(name)), self.advice(file));
+        match unless_interrupted(erase(&db, &self.subjects)).await {
+            Ok(true) => {
+                let _ = std::fs::remove_file(file);
+                note(format_args!("note: repeated {} in {name}", count(&self.subjects)));
             }
-            let Some(file) = &self.file else { return Ok(()) };
-            let (db, advice) = (Cluster::new(self.client.database(name)), self.advice(file));
-            match unless_interrupted(erase(&db, &self.subjects)).await {
-                Ok(true) => {
-                    let _ = std::fs::remove_file(file);
-                    note(format_args!("note: repeated {} in {name}", count(&self.subjects)));
-                }
-                Ok(false) => note(format_args!(
-                    "warning: {name} has no table ev_key now: if its keys come back, {advice}"
-                )),
-                Err(error) => bail!("erased keys may work again in {name} ({error:#}): {advice}"),
-            }
-            Ok(())
-        };
-        repeat.boxed_local()
+            Ok(false) => note(format_args!(
+                "warning: {name} has no table ev_key now: if its keys come back, {advice}"
+            )),
+            Err(error) => bail!("erased keys may work again in {name} ({error:#}): {advice}"),
+        }
+        Ok(())
     }
 
     async fn may_have_keys(&self) -> Result<bool> {

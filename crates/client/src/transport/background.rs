@@ -51,8 +51,6 @@ impl Background {
     ) -> Option<JoinHandle<T>> {
         let own = if self.on_callers_runtime { None } else { self.own_runtime() };
         let runtime = own.or_else(|| Handle::try_current().ok())?;
-        // With the box, tokio's machinery is compiled once for all tasks.
-        let task: futures_util::future::BoxFuture<'static, T> = Box::pin(task);
         Some(runtime.spawn(task.with_current_subscriber()))
     }
 
