@@ -29,6 +29,7 @@ use tokio::time::Instant;
 
 use crate::member::replicas::{self, Issued};
 use crate::member::{Failure, Member};
+use crate::server::http::request::ConnectionId;
 use quire_base::DatabaseName;
 use quire_client::wire::pull::Revision;
 use quire_store::pages::Store;
@@ -47,8 +48,8 @@ const FRAMES_EXTRA: u32 = 4096;
 /// Limit of the copied pages of all logs of a node. Further parts keep snapshots.
 const COPIED_PAGES_MAX: usize = 32_768;
 
-/// A repair sends all pages to every replica. So the next one waits this long for each page.
-const REPAIR_PAUSE_PER_PAGE: Duration = Duration::from_millis(100);
+/// After a repair or a detour, replicas get all pages. So the next one waits this long for each page.
+const PAUSE_PER_PAGE: Duration = Duration::from_millis(100);
 
 /// The leader looks this often for pages that it need not keep.
 const SWEEP: Duration = Duration::from_secs(10);
@@ -118,6 +119,9 @@ enum Ending {
     Forgotten,
     /// A replica's file has other frames than the log. It may also have other pages.
     Repair,
+    /// A replica has stopped at the start of a bridge. Another client may have filled their file's
+    /// write-ahead log since, so the replica must empty it once more.
+    Detour,
 }
 
 pub(super) struct Generation {
@@ -131,6 +135,8 @@ pub(super) struct Generation {
     ending: Option<Ending>,
     /// When the last repair began, also in an earlier generation.
     repaired: Option<Instant>,
+    /// The same for the last detour.
+    detoured: Option<Instant>,
 }
 
 impl Generation {
@@ -189,7 +195,7 @@ impl Generation {
             logs.insert(current - FULL_BRIDGE, Log::new(None));
         }
 
-        Ok(Generation {
+        let mut generation = Generation {
             term,
             first,
             current,
@@ -197,12 +203,15 @@ impl Generation {
             store: Arc::downgrade(now.store),
             logs,
             ending: None,
-            repaired: if is_repair {
-                Some(Instant::now())
-            } else {
-                before.and_then(|it| it.repaired)
-            },
-        })
+            repaired: before.as_ref().and_then(|it| it.repaired),
+            detoured: before.as_ref().and_then(|it| it.detoured),
+        };
+        match before.and_then(|it| it.ending) {
+            Some(Ending::Repair) => generation.repaired = Some(Instant::now()),
+            Some(Ending::Detour) => generation.detoured = Some(Instant::now()),
+            Some(Ending::Forgotten) | None => {}
+        }
+        Ok(generation)
     }
 
     pub(super) fn has_issued(&self, number: u32) -> bool {
@@ -211,26 +220,46 @@ impl Generation {
 
     /// Returns what a replica lacks that has `has` frames of the generation `number`. After
     /// [`Lack::Forgotten`] this generation is over.
-    pub(super) fn lack(&mut self, number: u32, has: u32, now: &Present<'_>) -> Lack {
+    pub(super) fn lack(
+        &mut self,
+        number: u32,
+        has: u32,
+        now: &Present<'_>,
+        connection: ConnectionId,
+    ) -> Lack {
         if !self.has_issued(number) {
             return Lack::Unknown;
         }
         let Some(log) = self.logs.get_mut(&number) else { return Lack::Nothing };
-        if number != self.current && has > 0 {
+        let is_bridge = number != self.current;
+        if is_bridge && has > 0 {
             // One answer is enough to cross a bridge.
             log.note_stored(has);
             return Lack::Nothing;
         }
 
-        let lack = log.lack(has, now.revision.version);
-        let pause = REPAIR_PAUSE_PER_PAGE * now.page_count;
-        let may_repair = self.repaired.is_none_or(|at| at.elapsed() >= pause);
+        let has_stopped_here = is_bridge && !log.receive_replica();
+        let lack = log.lack(has, now.revision.version, connection);
+        let pause = PAUSE_PER_PAGE * now.page_count;
+        let has_paused = |last: Option<Instant>| last.is_none_or(|at| at.elapsed() >= pause);
         self.ending = match lack {
-            Lack::Frames(_) if may_repair && log.is_stuck(has) => Some(Ending::Repair),
+            Lack::Frames(_) if log.is_stuck(has) && has_paused(self.repaired) => {
+                Some(Ending::Repair)
+            }
+            Lack::Frames(_) if has_stopped_here && has_paused(self.detoured) => {
+                Some(Ending::Detour)
+            }
             Lack::Forgotten => Some(Ending::Forgotten),
             _ => return lack,
         };
         Lack::Forgotten
+    }
+
+    /// Notes that a replica gets no frames of the generation `number`, and so goes on to the next.
+    pub(super) fn send_on(&mut self, number: u32) {
+        if let Some(next) = self.logs.get_mut(&number.saturating_add(1)) {
+            next.expect_replica();
+        }
     }
 
     pub(super) fn log(&mut self, number: u32) -> Option<&mut Log> {

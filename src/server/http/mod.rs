@@ -109,7 +109,8 @@ impl Http {
 
         let services = self.services.clone();
         let (next, mut upgraded) = mpsc::channel(1);
-        let connection = Arc::new(HttpConnection { services, permit, caller, origin, next });
+        let id = rand::random();
+        let connection = Arc::new(HttpConnection { id, services, permit, caller, origin, next });
         Box::pin(self.serve_requests(stream, connection)).await?;
 
         // A request may have turned the connection into a WebSocket.

@@ -50,6 +50,9 @@ use super::problem::Problem;
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 const CALLER_HEADER: &str = "quire-caller";
 
+/// Header of a forwarded GET, with the [`ConnectionId`] of its client.
+const CONNECTION_HEADER: &str = "quire-connection";
+
 pub(crate) const KEY_HEADER: &str = "idempotency-key";
 
 /// Database of a URL without one.
@@ -80,7 +83,11 @@ pub(crate) struct Services {
     pub generations: Generations,
 }
 
+/// A random number that tells the connections of all members apart.
+pub(crate) type ConnectionId = u64;
+
 pub(crate) struct HttpConnection {
+    pub id: ConnectionId,
     pub services: Arc<Services>,
     pub permit: ConnectionPermit,
     /// The caller, as far as the connection proves it.
@@ -363,6 +370,12 @@ impl RequestParts {
 
     pub(super) fn generations(&self) -> &Generations {
         &self.connection.services.generations
+    }
+
+    /// Returns the connection on which the client has sent the request, also to another member.
+    pub(super) fn client_connection(&self) -> ConnectionId {
+        let named = self.header(CONNECTION_HEADER).filter(|_| self.is_forwarded);
+        named.and_then(|id| id.parse().ok()).unwrap_or(self.connection.id)
     }
 
     /// Waits until the node stops.

@@ -15,6 +15,7 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
+use crate::server::http::request::ConnectionId;
 use quire_store::pages::{PageNo, Snapshot};
 
 /// Limit of the copied pages of one log.
@@ -28,6 +29,12 @@ const AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Time in which a request counts as the sequel of the answer that ended at its frame.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
+
+/// Answers after which a sync ends, if the next request comes on the last answer's connection.
+const ROUNDS: u32 = 2;
+
+/// The same if it comes on another one. A proxy may open a connection for each request.
+const ROUNDS_MAX: u32 = 16;
 
 /// A replica is stuck after this many answers in a row that it has not stored.
 const UNSTORED_MAX: u32 = 3;
@@ -81,13 +88,21 @@ struct End {
     sent: Option<Instant>,
 }
 
-/// A replica asks until it gets no frames, which would never happen while others write. So a sync
-/// ends after its second answer. It goes on after the first one, because the next request may come
-/// from a restarted program, which must see all commits.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::server::http) enum Round {
-    First,
-    Second,
+/// One answer of a sync. A replica asks until it gets no frames, which would never happen while
+/// others write. So the leader ends a sync after some rounds, although there are newer commits.
+#[derive(Clone, Copy)]
+pub(in crate::server::http) struct Round {
+    /// Counts from 1.
+    number: u32,
+    connection: ConnectionId,
+}
+
+impl Round {
+    /// True when the sync ends with the next request. If that comes on another connection, it may
+    /// begin a new sync, after a crash or an error. Such a sync must have all commits.
+    fn is_last(self, next: ConnectionId) -> bool {
+        self.number >= if next == self.connection { ROUNDS } else { ROUNDS_MAX }
+    }
 }
 
 /// Answers from one frame on, after which no replica has asked for more.
@@ -120,6 +135,8 @@ pub(in crate::server::http) struct Log {
     unstored: BTreeMap<u32, Unstored>,
     /// When a replica has last shown that it stored an answer.
     stored: Option<Instant>,
+    /// Number of replicas that were sent on to this log, and have not asked for its frames yet.
+    expected: u32,
 }
 
 impl Log {
@@ -131,6 +148,7 @@ impl Log {
             forgotten: 0,
             unstored: BTreeMap::new(),
             stored: None,
+            expected: 0,
         }
     }
 
@@ -144,21 +162,33 @@ impl Log {
     }
 
     /// Returns what a replica with `has` frames lacks of the version `now`.
-    pub(super) fn lack(&mut self, has: u32, now: u64) -> Lack {
+    pub(super) fn lack(&mut self, has: u32, now: u64, connection: ConnectionId) -> Lack {
         let followed = self.note_stored(has);
         let version = match self.ends.get(&has) {
             Some(end) => Some(end.version),
             None if has == 0 => self.base,
             None => return Lack::Unknown,
         };
-        if version == Some(now) || followed == Some(Round::Second) {
+        if version == Some(now) || followed.is_some_and(|round| round.is_last(connection)) {
             return Lack::Nothing;
         }
 
         if has < self.forgotten || !self.parts_after(has).all(|part| part.is_readable()) {
             return Lack::Forgotten;
         }
-        Lack::Frames(if followed.is_some() { Round::Second } else { Round::First })
+        Lack::Frames(Round { number: followed.map_or(1, |round| round.number + 1), connection })
+    }
+
+    /// Notes that a replica empties its write-ahead log, and will then ask for the first frames.
+    pub(super) fn expect_replica(&mut self) {
+        self.expected = self.expected.saturating_add(1);
+    }
+
+    /// Notes a request for the first frames. Returns false if no replica was expected.
+    pub(super) fn receive_replica(&mut self) -> bool {
+        let was_expected = self.expected > 0;
+        self.expected = self.expected.saturating_sub(1);
+        was_expected
     }
 
     /// Notes that a replica has stored `has` frames. Returns the round of the answer that brought

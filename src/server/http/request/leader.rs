@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Body as _;
 use hyper::http::header::{ACCEPT, CONTENT_TYPE};
-use hyper::http::{HeaderValue, Request};
+use hyper::http::{HeaderValue, Method, Request};
 use tokio::time::Instant;
 
 use crate::server::http::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
@@ -27,7 +27,9 @@ use crate::server::http::repeat::Repeat;
 use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 
-use super::{CALLER_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Resend, Services};
+use super::{
+    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Resend, Services,
+};
 
 /// Number of first attempts that leaders may decline. The next one goes without a request id.
 const DECLINED_MAX: usize = 2;
@@ -254,6 +256,9 @@ impl HttpRequest {
         }
         if let Some(attempt) = attempt {
             request = request.header(ATTEMPT_HEADER, attempt.to_string());
+        }
+        if self.head.method == Method::GET {
+            request = request.header(CONNECTION_HEADER, self.connection.id);
         }
         let caller = serde_json::to_vec(&self.client.caller).unwrap_or_default();
         let caller = HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()?;

@@ -67,6 +67,20 @@ impl Files {
         Ok(())
     }
 
+    /// Goes on to the next generation that has frames, and returns them without storing them.
+    async fn fetch(&mut self, at: &mut Position, http: &mut Http) -> Result<Vec<u8>> {
+        loop {
+            let line = format!("GET /db/shop/sync/{}/{}/0", at.generation, at.frames + 1);
+            let reply = http.send(&line, "").await?;
+            if reply.status == 200 {
+                return Ok(reply.body.into());
+            }
+            ensure!(reply.json()["generation"].as_u64() > Some(at.generation), "{}", reply.text());
+            self.log.clear();
+            *at = Position { generation: at.generation + 1, frames: 0 };
+        }
+    }
+
     /// Syncs as libSQL does, and compares each state of the files with the database. Returns the
     /// number of frames.
     async fn sync(&mut self, at: &mut Position, http: &mut Http, seen: &mut Seen) -> Result<usize> {
@@ -177,7 +191,7 @@ async fn a_frame_keeps_its_page() -> Result<()> {
 }
 
 /// A program is killed after it has stored a bridge, and before it has noted that. It asks for the
-/// bridge again, after further commits.
+/// bridge again, after further commits. The first time it is sent on a detour, and then no more.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bridge_keeps_its_pages() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -192,19 +206,17 @@ async fn a_bridge_keeps_its_pages() -> Result<()> {
             http.ok("GET /db/shop/info", "").await?;
         }
 
-        let bridge = loop {
-            at.generation += 1;
-            let reply = http.send(&format!("GET /db/shop/sync/{}/1/0", at.generation), "").await?;
-            if reply.status != 400 {
-                break reply.body;
-            }
-        };
-        let mut unnoted = at;
-        files.store(&bridge, &mut unnoted, &mut seen)?;
-        ensure!((unnoted.frames > 500) == (leaders == 2), "{} frames", unnoted.frames);
+        for is_whole in [leaders == 2, true] {
+            let bridge = files.fetch(&mut at, &mut http).await?;
+            let mut unnoted = at;
+            files.store(&bridge, &mut unnoted, &mut seen)?;
+            ensure!((unnoted.frames > 500) == is_whole, "{} frames", unnoted.frames);
+            http.rows("shop", "UPDATE t SET n = n + 1 WHERE id % 400 = 0").await?;
+        }
 
-        http.rows("shop", "UPDATE t SET n = n + 1 WHERE id % 400 = 0").await?;
+        let current = http.ok("GET /db/shop/info", "").await?["current_generation"].as_u64();
         files.sync(&mut at, &mut http, &mut seen).await?;
+        assert_eq!(Some(at.generation), current);
     }
     Ok(())
 }
@@ -232,20 +244,79 @@ async fn frames_that_the_leader_has_dropped_end_the_generation() -> Result<()> {
     Ok(())
 }
 
+/// One client of a file loses the answer with a bridge. The other one crosses that bridge, and fills
+/// the write-ahead log with later frames. The first client then failed to store the bridge.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_has_stopped_at_a_bridge_goes_on_behind_another() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let mut http = Http::plain(cluster.address(1));
+    http.create("shop", FILL).await?;
+    let mut seen = Seen::default();
+    let (mut files, mut stopped) = export(&mut http).await?;
+    let mut other = stopped;
+    http.rows("shop", "UPDATE t SET n = 1 WHERE id = 1").await?;
+    cluster.transfer(None).await?;
+    files.fetch(&mut stopped, &mut http).await?;
+
+    for turn in 2..5 {
+        for at in [&mut other, &mut stopped] {
+            for _ in 0..2 {
+                http.rows("shop", &format!("UPDATE t SET n = n + 1 WHERE id = {turn}00")).await?;
+                files.sync(at, &mut http, &mut seen).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// A program is killed just before the last request of a sync, and restarts at once. Its first sync
 /// looked like that request, and so missed the commits in between.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sync_after_a_restart_has_all_commits() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let mut http = Http::plain(cluster.address(1));
-    http.create("shop", FILL).await?;
+    let cluster = Cluster::start(3).await?;
+    let mut writer = Http::plain(cluster.address(1));
+    writer.create("shop", FILL).await?;
     let mut seen = Seen::default();
-    let (mut files, mut at) = export(&mut http).await?;
+    for (member, answers) in [(1, 1), (1, 2), (2, 2), (3, 2)] {
+        let mut http = Http::plain(cluster.address(member));
+        let (mut files, mut at) = export(&mut http).await?;
+        for _ in 0..answers {
+            writer.rows("shop", "UPDATE t SET n = n + 1 WHERE id = 1").await?;
+            let answer = files.fetch(&mut at, &mut http).await?;
+            files.store(&answer, &mut at, &mut seen)?;
+        }
 
-    http.rows("shop", "UPDATE t SET n = 1 WHERE id = 1").await?;
-    let answer = http.send(&format!("GET /db/shop/sync/{}/1/0", at.generation), "").await?;
-    files.store(&answer.body, &mut at, &mut seen)?;
-    http.rows("shop", "UPDATE t SET n = 2 WHERE id = 2000").await?;
-    ensure!(files.sync(&mut at, &mut http, &mut seen).await? > 0);
+        writer.rows("shop", "UPDATE t SET n = n + 1 WHERE id = 2000").await?;
+        let mut restarted = Http::plain(cluster.address(member));
+        ensure!(files.sync(&mut at, &mut restarted, &mut seen).await? > 0);
+    }
+    Ok(())
+}
+
+/// There is a new commit before each request. A proxy may send each one on a new connection.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sync_ends_while_others_write() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let mut writer = Http::plain(cluster.address(1));
+    writer.create("shop", FILL).await?;
+    for (member, reconnects, expected) in [(1, false, 2), (2, false, 2), (2, true, 16)] {
+        let mut http = Http::plain(cluster.address(member));
+        let (_, mut at) = export(&mut http).await?;
+        let mut answers = 0;
+        while answers <= expected {
+            writer.rows("shop", "UPDATE t SET n = n + 1 WHERE id = 1").await?;
+            if reconnects {
+                http = Http::plain(cluster.address(member));
+            }
+            let line = format!("GET /db/shop/sync/{}/{}/0", at.generation, at.frames + 1);
+            let reply = http.send(&line, "").await?;
+            if reply.status != 200 {
+                break;
+            }
+            at.frames += reply.body.len() / (HEADER + PAGE);
+            answers += 1;
+        }
+        ensure!(answers == expected, "{answers} answers through member {member}");
+    }
     Ok(())
 }

@@ -148,13 +148,14 @@ async fn plan(
     let now = source.present();
     let generation = Generation::current(&mut known, &now).await?;
 
-    let round = match generation.lack(number, has, &now) {
+    let go_on = |generation: &mut Generation| {
+        generation.send_on(number);
+        Plan::GoOn { current: generation.current }
+    };
+    let round = match generation.lack(number, has, &now, call.client_connection()) {
         Lack::Unknown => return Err(unknown()),
-        Lack::Nothing => return Ok(Plan::GoOn { current: generation.current }),
-        Lack::Forgotten => {
-            let next = Generation::current(&mut known, &now).await?;
-            return Ok(Plan::GoOn { current: next.current });
-        }
+        Lack::Nothing => return Ok(go_on(generation)),
+        Lack::Forgotten => return Ok(go_on(Generation::current(&mut known, &now).await?)),
         Lack::Frames(round) => round,
     };
 
