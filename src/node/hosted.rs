@@ -23,7 +23,8 @@ use quire_config::{Config, Hosted};
 use quire_disk::{Disk, RealDisk};
 use quire_store::log::LogId;
 
-use self::founder::{ELECTION_MAX, FOUNDERS};
+use self::founder::ELECTION_MAX;
+pub(crate) use self::founder::FOUNDERS;
 use super::offline::{Offline, open_at_rest};
 use super::recovery::{losses, relist};
 use super::{Node, NodeError, StoredIdentity, Surroundings};

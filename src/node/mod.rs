@@ -392,6 +392,7 @@ impl Node {
         }
         if is_hosted {
             founder::call(&member).await;
+            tasks.push(tokio::spawn(founder::keep_calling(member.clone())));
             tasks.push(tokio::spawn(emptied::invite(member.clone())));
         }
         let verification = Verification {

@@ -4,7 +4,7 @@
 //! So an emptied first member looks like a new one. Three things tell them apart:
 //!
 //! 1. The host's directory shows that the node was a member (`HostDir::start`).
-//! 2. Its cluster calls it while it listens ([`Founder`]).
+//! 2. Its cluster calls it while it listens ([`Founder`], [`keep_calling`]).
 //! 3. Its cluster calls it later. The node has founded a cluster by then, and stops
 //!    (`recovery::losses`). The other members call it before their own start
 //!    returns ([`call`]), so that their hosts do not find it first.
@@ -24,7 +24,7 @@ use crate::raft::messages::Question;
 use quire_base::{NodeId, limits};
 
 /// A node with one of these ids founds a cluster, as in dqlite.
-pub(super) const FOUNDERS: [NodeId; 2] = [1, 0x2dc1_7185_8c31_55be];
+pub(crate) const FOUNDERS: [NodeId; 2] = [1, 0x2dc1_7185_8c31_55be];
 
 /// Longest default of `timeouts.bootstrap`. A leader calls an absent member more than twice a
 /// second, whatever the latency is.
@@ -38,6 +38,12 @@ const LOOK: Duration = Duration::from_millis(20);
 
 /// Time limit for consensus to report the members that the log has.
 const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Pause between two calls of the first member. It hears several while it listens.
+const CALL_PAUSE: Duration = Duration::from_millis(400);
+
+/// Pause after a call that hung. Such a call holds up the host's other dials.
+const HUNG_PAUSE: Duration = Duration::from_secs(30);
 
 /// Makes clients wait, and returns true, if the node would lead alone and must listen first. It
 /// cannot listen within its start, because other members may reach it only afterwards.
@@ -133,6 +139,19 @@ pub(crate) async fn call(member: &Member) {
         // The call has its effect there, so the answer does not matter.
         let _ =
             network.call(founder.id, &founder.address, Question::Ping, Bytes::new(), limit).await;
+    }
+}
+
+/// The task of each member. The leader calls the first member anyway. But a host dials one address
+/// at a time, so the leader's call can wait for seconds behind a machine that is switched off.
+pub(crate) async fn keep_calling(member: Arc<Member>) {
+    let mut pause = CALL_PAUSE;
+    loop {
+        sleep(pause).await;
+        let began = Instant::now();
+        call(&member).await;
+        let has_hung = began.elapsed() >= limits::PEER_CONNECT_TIMEOUT;
+        pause = if has_hung { HUNG_PAUSE } else { CALL_PAUSE };
     }
 }
 

@@ -4,11 +4,14 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::raw::Raw;
 use cluster_tests::{copy_dir, file_names, leader_known_to, wait_for};
 use quire_client::Client;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::time::timeout;
 
 use super::host::{Host, Library, kill, start, tls_flag};
 use super::output_of;
@@ -39,15 +42,25 @@ fn empty(host: &Host, kept: Kept) -> Result<()> {
 }
 
 async fn three_with_a_row(dir: &Path, flags: &[String]) -> Result<Vec<Host>> {
-    let mut hosts = Host::all(3, dir, flags)?;
+    with_a_row(Host::all(3, dir, flags)?, "000").await
+}
+
+async fn with_a_row(mut hosts: Vec<Host>, roles: &str) -> Result<Vec<Host>> {
     start(&mut hosts, Library::Quire).await?;
-    hosts[0].wait_for_roles("000").await?;
+    hosts[0].wait_for_roles(roles).await?;
     hosts[0].insist("exec CREATE TABLE IF NOT EXISTS t AS SELECT 'kept' AS v").await?;
     hosts[0].insist("exec PRAGMA user_version = 9").await?;
-    for host in &hosts {
-        wait_for("its list", async || Ok((listed_in_yaml(host)? == 3).then_some(()))).await?;
-    }
+    wait_for_lists(&hosts).await?;
     Ok(hosts)
+}
+
+/// go-dqlite renews its list of members only now and then.
+async fn wait_for_lists(hosts: &[Host]) -> Result<()> {
+    for host in hosts {
+        let is_whole = async || Ok((listed_in_yaml(host)? == hosts.len()).then_some(()));
+        wait_for("its list", is_whole).await?;
+    }
+    Ok(())
 }
 
 fn listed_in_yaml(host: &Host) -> Result<usize> {
@@ -111,6 +124,37 @@ async fn any_emptied_member_catches_up_whatever_was_left() -> Result<()> {
     each_catches_up(&[], tempfile::tempdir()?.path(), &cases).await?;
     let dir = tempfile::tempdir()?;
     each_catches_up(&[tls_flag(dir.path())?], dir.path(), &cases).await
+}
+
+/// Makes each dial to `address` hang, as if its machine were switched off: the port's queue is full.
+async fn switch_off(address: &str) -> Result<(TcpListener, Option<TcpStream>)> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address.parse()?)?;
+    let listener = socket.listen(0)?;
+    // A member's dial may have filled the queue first.
+    let filler = timeout(Duration::from_secs(1), TcpStream::connect(address)).await;
+    Ok((listener, filler.ok().transpose()?))
+}
+
+/// The new leader dials the stand-by, which takes go-dqlite 5 s. It calls nobody else meanwhile.
+#[tokio::test]
+#[ignore = "long"]
+async fn an_emptied_first_member_is_called_while_another_machine_is_off() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut hosts = with_a_row(Host::all(4, dir.path(), &[])?, "0001").await?;
+    let (_, members) = hosts[0].wait_for_roles("0001").await?;
+    let is_standby =
+        |host: &Host| members.iter().any(|it| it.ends_with(&format!("{},1", host.address)));
+    hosts.sort_by_key(is_standby);
+    hosts[3].kill().await?;
+    let _off = switch_off(&hosts[3].address).await?;
+    hosts[0].kill().await?;
+    all_have_the_row(&mut hosts[1..3]).await?;
+    empty(&hosts[0], Kept::Nothing)?;
+
+    start(&mut hosts[..1], Library::Quire).await?;
+    all_have_the_row(&mut hosts[..3]).await
 }
 
 /// Nobody calls the emptied member, and it does not even listen. Its directory must keep it back.
@@ -199,10 +243,7 @@ async fn an_old_copy_of_the_first_member_answers_no_client() -> Result<()> {
     start(&mut hosts[..1], Library::Quire).await?;
     hosts[0].kill().await?;
     copy_dir(&hosts[0].dir.join("quire"), &old)?;
-    start(&mut hosts, Library::Quire).await?;
-    hosts[0].wait_for_roles("000").await?;
-    hosts[0].insist("exec CREATE TABLE IF NOT EXISTS t AS SELECT 'kept' AS v").await?;
-    hosts[0].insist("exec PRAGMA user_version = 9").await?;
+    let mut hosts = with_a_row(hosts, "000").await?;
     hosts[0].kill().await?;
     all_have_the_row(&mut hosts[1..]).await?;
 
@@ -211,6 +252,6 @@ async fn an_old_copy_of_the_first_member_answers_no_client() -> Result<()> {
     hosts[0].spawn(Library::Quire)?.ask("start").await?;
     ensure!(Raw::open(&hosts[0].address, "shop").await.is_err());
     all_have_the_row(&mut hosts[1..]).await?;
-    ensure!(listed_in_yaml(&hosts[1])? == 3 && listed_in_yaml(&hosts[2])? == 3);
+    assert_eq!([listed_in_yaml(&hosts[1])?, listed_in_yaml(&hosts[2])?], [3, 3]);
     Ok(())
 }
