@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 
 use super::source::Source;
-use crate::node::hosted::HostDir;
+use crate::node::hosted::{FOUNDERS, HostDir};
 use quire_base::MemberInfo;
 use quire_cli::process::{CommandError, note, say};
+use quire_store::log::LogId;
 
 /// Advice for a member's directory that cannot be used.
 pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it out, and name only \
@@ -19,10 +20,9 @@ pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it o
 /// The state of a member's directory.
 pub(super) struct Log {
     pub dir: PathBuf,
-    /// Term and index of the last entry.
-    last: (u64, u64),
-    /// The same after a waiting recovery. Other members may have carried out theirs already.
-    rank: (u64, u64),
+    last: LogId,
+    /// The last entry after a waiting recovery. Other members may have carried out theirs already.
+    rank: LogId,
     pub members: Vec<MemberInfo>,
     /// dqlite's clusters have no id.
     cluster: Option<u64>,
@@ -30,7 +30,8 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn of_dqlite(source: &Source) -> Log {
-        let Source { dir, last, members, .. } = source.clone();
+        let Source { dir, last: (term, index), members, .. } = source.clone();
+        let last = LogId { term, index };
         Log { dir, last, rank: last, members, cluster: None }
     }
 
@@ -51,18 +52,13 @@ impl Log {
             if error.is_configuration() { error.into() } else { unreadable(error) }
         })?;
         let Some(last) = last else {
-            let (last, members) = ((0, 0), Vec::new());
+            let last = LogId { term: 0, index: 0 };
+            let members = Vec::new();
             return Ok(Log { dir: path.into(), last, rank: last, members, cluster: None });
         };
         let (cluster, members) = dir.cluster()?;
-        let recovered = dir.last_entry_after_start(last)?;
-        Ok(Log {
-            dir: path.into(),
-            last: (last.term, last.index),
-            rank: (recovered.term, recovered.index),
-            members,
-            cluster: Some(cluster),
-        })
+        let rank = dir.last_entry_after_start(last)?;
+        Ok(Log { dir: path.into(), last, rank, members, cluster: Some(cluster) })
     }
 
     fn is_of_other_cluster(&self, newest: &Log) -> bool {
@@ -70,8 +66,17 @@ impl Log {
             return own != other;
         }
         // A cluster begins with one member, which may have left since.
-        let is_listed = |it: &MemberInfo| newest.members.iter().any(|of| of.address == it.address);
-        self.members.len() > 1 && !self.members.iter().any(is_listed)
+        if self.members.len() <= 1 {
+            return false;
+        }
+
+        // That member has the same id in all clusters, so it counts only if it is alone.
+        let is_listed = |member: &MemberInfo| {
+            let is_same = |it: &MemberInfo| it.id == member.id && it.address == member.address;
+            let is_telling = newest.members.len() == 1 || !FOUNDERS.contains(&member.id);
+            is_telling && newest.members.iter().any(is_same)
+        };
+        !self.members.iter().any(is_listed)
     }
 
     fn addresses(&self) -> String {
@@ -110,7 +115,7 @@ pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
             say(format_args!("{shown}: no data"));
             continue;
         }
-        let (term, index) = log.last;
+        let LogId { term, index } = log.last;
         let mark = if std::ptr::eq(log, newest) { ", the newest" } else { "" };
         say(format_args!("{shown}: term {term}, entry {index}{mark}"));
         counted.insert(log.dir.canonicalize().unwrap_or_else(|_| log.dir.clone()));
@@ -124,4 +129,31 @@ pub(super) fn choose(logs: &[Log]) -> Result<usize, CommandError> {
         ));
     }
     Ok(at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_base::Role;
+
+    fn log(members: &[(u64, &str)]) -> Log {
+        let member = |&(id, address): &(u64, &str)| MemberInfo {
+            id,
+            address: address.into(),
+            role: Role::Voter,
+        };
+        let last = LogId { term: 1, index: 1 };
+        let members = members.iter().map(member).collect();
+        Log { dir: PathBuf::new(), last, rank: last, members, cluster: None }
+    }
+
+    #[test]
+    fn clusters_at_the_same_addresses_are_told_apart_by_their_members() {
+        let newest = log(&[(1, "a"), (20, "b"), (30, "c")]);
+        assert!(log(&[(1, "a"), (21, "b"), (31, "c")]).is_of_other_cluster(&newest));
+        assert!(log(&[(1, "x"), (20, "y")]).is_of_other_cluster(&newest));
+        assert!(!log(&[(1, "a"), (20, "b")]).is_of_other_cluster(&newest));
+        assert!(!log(&[(1, "a")]).is_of_other_cluster(&newest));
+        assert!(!newest.is_of_other_cluster(&log(&[(1, "a")])));
+    }
 }

@@ -43,6 +43,16 @@ pub struct Offline {
     pub databases: BTreeMap<String, u64>,
 }
 
+/// A node whose recovery waits cannot start, and so cannot repair its log.
+fn advice_on_damage(disk: &dyn Disk) -> &'static str {
+    if matches!(super::relist::pending(disk), Ok(Some(_))) {
+        "move this directory away, and put a copy of the newest member's in its place. A copy over \
+         the old files mixes two logs"
+    } else {
+        "start its node, which repairs the log if it can, stop the node, and run this command again"
+    }
+}
+
 impl Offline {
     /// Reads the data directory at `path`. Fails if its node runs or never belonged to a cluster,
     /// or if its log or checkpoint record cannot be read.
@@ -60,8 +70,8 @@ impl Offline {
         let (recorded, described) = Catalog::recorded_on(&*disk).map_err(failed)?;
         let look = ReadOnlyLog::at(&*disk, recorded.last).map_err(|error| match error {
             LogError::Damaged { segment, offset, .. } => failed(format!(
-                "segment {segment:016x} of its Raft log is damaged at byte {offset}: start its \
-                 node, which repairs the log if it can, stop the node, and run this command again"
+                "segment {segment:016x} of its Raft log is damaged at byte {offset}: {}",
+                advice_on_damage(&*disk)
             )),
             error => failed(error),
         })?;
