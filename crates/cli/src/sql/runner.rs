@@ -350,13 +350,22 @@ impl Shell {
 
     /// True when a trigger, a view or a default calls `last_insert_rowid()` or `changes()`.
     async fn schema_reads_counters(&mut self) -> bool {
-        const CANDIDATES: &str = "SELECT sql FROM (SELECT sql FROM main.sqlite_schema \
-            UNION ALL SELECT sql FROM temp.sqlite_schema) \
-            WHERE sql LIKE '%last_insert_rowid%' OR sql LIKE '%changes%'";
         // If the session cannot read, the second run fails too, and names the cause.
-        let found: Vec<String> =
-            self.session.query_as(CANDIDATES, params![]).await.unwrap_or_default();
-        found.iter().any(|definition| script::reads_counters(definition))
+        let schemas: Vec<(i64, String, String)> =
+            self.session.query_as("PRAGMA database_list", params![]).await.unwrap_or_default();
+        for (_, schema, _) in schemas {
+            let candidates = format!(
+                "SELECT sql FROM {}.sqlite_schema \
+                 WHERE sql LIKE '%last_insert_rowid%' OR sql LIKE '%changes%'",
+                quire_base::sql::lexer::quoted(&schema)
+            );
+            let found: Vec<String> =
+                self.session.query_as(&candidates, params![]).await.unwrap_or_default();
+            if found.iter().any(|definition| script::reads_counters(definition)) {
+                return true;
+            }
+        }
+        false
     }
 
     async fn one_by_one(&mut self, batch: &[Piece<'_>]) -> Result<(), ScriptEnd> {

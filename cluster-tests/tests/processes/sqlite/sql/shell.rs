@@ -90,6 +90,11 @@ async fn a_write_before_a_failed_one_keeps_its_rowid() -> Result<()> {
         .replace("VALUES (last_insert_rowid())", "DEFAULT VALUES");
     refused_at_last(&cluster.quire(&["sql", "defaulted", &script])?, "none of them has taken")?;
     assert_eq!(integer(&cluster, "defaulted", "SELECT count(*) FROM line").await?, 0);
+
+    let view = "ATTACH ':memory:' AS m; CREATE VIEW m.last AS SELECT last_insert_rowid();";
+    let script = SCRIPT.replace("VALUES (last_insert_rowid())", "SELECT * FROM m.last");
+    let script = script.replace("BEGIN; COMMIT;", &format!("{view} BEGIN; COMMIT;"));
+    refused_at_last(&cluster.quire(&["sql", "attached", &script])?, "none of them has taken")?;
     Ok(())
 }
 
