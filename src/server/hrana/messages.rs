@@ -182,6 +182,9 @@ impl TryFrom<TypedValue> for Argument {
             (ValueKind::Integer, Some(String(digits))) => digits.parse().ok().map(Value::Integer),
             (ValueKind::Integer, Some(Number(number))) => number.as_i64().map(Value::Integer),
             (ValueKind::Float, Some(Number(number))) => number.as_f64().map(Value::Float),
+            (ValueKind::Float, None) => {
+                return Err("a float has no value: JSON has no infinity or NaN");
+            }
             (ValueKind::Text, Some(String(text))) => Some(text.into()),
             (ValueKind::Blob, _) => {
                 typed.base64.and_then(|it| BASE64.decode(it).ok()).map(Value::from)
