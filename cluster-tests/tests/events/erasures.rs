@@ -148,6 +148,7 @@ async fn a_restore_repeats_the_erasures() -> Result<()> {
 
     // The cluster was lost, so only a saved list knows the erasures.
     operator.says("restore --replace lost shop.zst", 0, "erased keys may work again")?;
+    operator.says("restore missing shop.zst", 0, "erased keys may work again")?;
     operator.says("restore --erasures saved found shop.zst", 0, "repeated 1 erasure in found")?;
     operator.says("restore --erasures saved found shop.zst", 1, "use --replace")?;
     operator.says("restore --all --erasures saved .", 2, "for one database")?;

@@ -434,11 +434,11 @@ fn is_name_taken(choice: &Choice<'_>, all: &[Line], database: &str) -> bool {
     !has_name && holders.any(|it| (it.until_ms.is_none() || it.id > line.id()) && !has_lines(it.id))
 }
 
-/// True when another database, which the cluster lists as `database`, existed at the time `ms`.
+/// True when another database existed at the time `ms`, which has had the name `database`.
 fn has_listed_holder(line: &Line, database: &str, ms: u64) -> bool {
     let Some(facts) = &line.facts else { return false };
     let existed = |it: &Known| it.since_ms <= ms && it.until_ms.is_none_or(|until| ms < until);
-    facts.databases.iter().any(|it| it.name == database && it.id != line.id() && existed(it))
+    facts.databases.iter().any(|it| it.has_had_name(database) && it.id != line.id() && existed(it))
 }
 
 /// Fails if the only reading is probably not what the operator means.

@@ -24,6 +24,9 @@ const SUFFIX: &str = "-facts.json";
 const DROPPED_MAX: usize = 2000;
 const BYTES_MAX: u64 = 16 << 20;
 
+/// Earlier names of a database that stay in the list.
+const EARLIER_NAMES_MAX: usize = 8;
+
 /// Reads of a file that keeps changing.
 const READS_MAX: usize = 4;
 
@@ -58,6 +61,9 @@ pub struct Known {
     pub id: DatabaseId,
     /// Its last name.
     pub name: String,
+    /// The names that it had before, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_names: Vec<String>,
     /// `None` if the log no longer had the entry that made it.
     pub origin: Option<Origin>,
     /// The last time at which it did not exist yet, or 0.
@@ -66,6 +72,22 @@ pub struct Known {
     pub until_ms: Option<u64>,
     /// The time that its archive at this place keeps, or kept last.
     pub keep_ms: Option<u64>,
+}
+
+impl Known {
+    pub(super) fn has_had_name(&self, name: &str) -> bool {
+        self.name == name || self.earlier_names.iter().any(|it| it == name)
+    }
+
+    fn add_earlier_name(&mut self, name: String) {
+        if self.has_had_name(&name) {
+            return;
+        }
+        if self.earlier_names.len() >= EARLIER_NAMES_MAX {
+            self.earlier_names.remove(0);
+        }
+        self.earlier_names.push(name);
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,7 +159,10 @@ impl Facts {
     ) -> Vec<DatabaseId> {
         for known in &mut self.databases {
             match present.remove(&known.id) {
-                Some(name) => known.name = name,
+                Some(name) => {
+                    let before = std::mem::replace(&mut known.name, name);
+                    known.add_earlier_name(before);
+                }
                 None => known.until_ms = known.until_ms.or(Some(now_ms)),
             }
         }
@@ -145,8 +170,15 @@ impl Facts {
         let new = present.keys().copied().collect();
         let since_ms = self.written_ms.min(now_ms);
         for (id, name) in present {
-            let known = Known { id, name, origin: None, since_ms, until_ms: None, keep_ms: None };
-            self.databases.push(known);
+            self.databases.push(Known {
+                id,
+                name,
+                earlier_names: Vec::new(),
+                origin: None,
+                since_ms,
+                until_ms: None,
+                keep_ms: None,
+            });
         }
         self.written_ms = now_ms;
         self.tidy();
@@ -190,6 +222,11 @@ impl Facts {
                     known.origin = known.origin.or(earlier.origin);
                     known.keep_ms = known.keep_ms.or(earlier.keep_ms);
                     known.since_ms = earlier.since_ms;
+                    let own =
+                        std::mem::replace(&mut known.earlier_names, earlier.earlier_names.clone());
+                    for name in [earlier.name.clone()].into_iter().chain(own) {
+                        known.add_earlier_name(name);
+                    }
                 }
                 None if known.since_ms == 0 => {
                     known.since_ms = stored.written_ms.min(self.written_ms);

@@ -22,6 +22,8 @@ use crate::encryption::Identities;
 /// Names of databases that describe a cluster.
 const NAMES_MAX: usize = 5;
 
+const DROPPED: &str = "was dropped or replaced";
+
 /// What an operator has asked for.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
@@ -266,7 +268,7 @@ async fn find<'a>(
         return Finding::Target(choice);
     }
     if last.iter().all(is_over) {
-        return Finding::Absent("was dropped or replaced");
+        return Finding::Absent(DROPPED);
     }
 
     let AsOf::Time(ms) = as_of else { return Finding::Missing("it has no last version".into()) };
@@ -378,6 +380,9 @@ pub async fn plan<'a>(
     plan.add_unread(survey);
     if let Some(facts) = facts {
         plan.add_unarchived(facts, as_of);
+        if !scope.allows_stale && survey.has_current_facts(&plan.cluster) {
+            plan.add_unexplained_ends(facts);
+        }
     }
     Ok(plan)
 }
@@ -567,6 +572,31 @@ impl<'a> Plan<'a> {
             };
             let known = survey.facts_of(&self.cluster).and_then(|facts| facts.database(id));
             self.add_missing(id, known.map_or(directory, |it| &it.name), format!("{error:#}"));
+        }
+    }
+
+    /// Adds the databases whose line has ended after the list of databases was written. The place
+    /// may have been copied, or the cluster lost, before it got the files of a replacement.
+    fn add_unexplained_ends(&mut self, facts: &Facts) {
+        let is_unexplained = |line: &Line| {
+            let is_listed = facts.database(line.id()).is_some_and(|it| it.until_ms.is_none());
+            let has_successor = self.targets.contains_key(line.database())
+                || self.missing.iter().any(|it| it.database == line.database());
+            is_listed && !has_successor
+        };
+        let unexplained: Vec<&Line> = self
+            .absent
+            .extract_if(.., |(line, why)| *why == DROPPED && is_unexplained(line))
+            .map(|(line, _)| line)
+            .collect();
+
+        for line in unexplained {
+            let why = format!(
+                "it was dropped or replaced at the very end of this place, which lacks what \
+                 followed (--line {} restores it as it was before, and --allow-stale leaves it out)",
+                line.name
+            );
+            self.add_missing(line.id(), line.database(), why);
         }
     }
 

@@ -372,6 +372,7 @@ fn the_stored_facts_open_and_are_inherited() -> Result<()> {
         assert!(!dir.path().join(&name).exists(), "the file of the earlier leader stays");
         let known = Facts::read_all(&place, CLUSTER).await?.remove(0).databases;
         assert_eq!(known[2].keep_ms, Some(86_400_000));
+        assert_eq!(known[2].earlier_names, ["shop"]);
         let known: Vec<_> = known
             .iter()
             .map(|it| (it.name.as_str(), it.origin, it.since_ms, it.until_ms))

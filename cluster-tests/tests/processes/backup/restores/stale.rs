@@ -170,19 +170,21 @@ async fn a_gap_is_not_filled_by_a_database_that_took_the_name_later() -> Result<
     Ok(())
 }
 
-/// The same where the earlier `shop` never had an archive, and was dropped.
+/// The same where the earlier `books` never had an archive.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_without_an_archive_is_not_mistaken_for_its_successor() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[9]).await?;
-    create(&cluster, "books", [1]).await?;
-    settle(&cluster).await?;
-    let time = moment().await;
-    run(&cluster, "database drop books")?;
-    run(&cluster, "database rename shop books")?;
-    settle(&cluster).await?;
+    for command in ["database drop books", "database rename books old"] {
+        let (cluster, place) = start_with_shop(Options::new(1), &[9]).await?;
+        create(&cluster, "books", [1]).await?;
+        settle(&cluster).await?;
+        let time = moment().await;
+        run(&cluster, command)?;
+        run(&cluster, "database rename shop books")?;
+        settle(&cluster).await?;
 
-    let restore = format!("restore books {place} --as-of {time} --into copy");
-    says(&cluster, &restore, 1, &["was called shop then", "nothing was changed"])?;
+        let restore = format!("restore books {place} --as-of {time} --into copy");
+        says(&cluster, &restore, 1, &["was called shop then", "nothing was changed"])?;
+    }
     Ok(())
 }
 
@@ -238,5 +240,70 @@ async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()
     let one = format!("restore shop {mirror} --as-of latest --replace");
     says(&cluster, &one, 1, &["lacks the last commits", "--as-of 2"])?;
     assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+    Ok(())
+}
+
+/// The database was replaced after the copy, so its id is unknown there.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_database_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&cluster).await?;
+    let mirror = cluster.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    run(&cluster, "restore shop --as-of latest --replace")?;
+    insert(&cluster, "shop", [2]).await?;
+
+    let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
+    says(&cluster, &all, 1, &["shop: it is newer than all"])?;
+    assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+    says(&cluster, &format!("{all} --allow-stale"), 0, &[])?;
+    assert_eq!(rows(&cluster, "shop").await?, [1]);
+    Ok(())
+}
+
+/// The cluster is recovered, and its archive is off. The operator has only the place from before.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> Result<()> {
+    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&cluster).await?;
+    let mirror = cluster.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    recover(&mut cluster).await?;
+    run(&cluster, "archive off --all")?;
+    insert(&cluster, "shop", [2]).await?;
+
+    let time = moment().await;
+    for words in [format!("--all {mirror} --as-of {time}"), format!("shop {mirror} --as-of latest")]
+    {
+        says(&cluster, &format!("restore {words} --replace"), 1, &["no archive has what shop"])?;
+        assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+    }
+    Ok(())
+}
+
+/// A mirror has the last file of a replaced database, but neither the new line nor the new list.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    let mirror = old.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    run(&old, "restore shop --as-of latest --replace")?;
+    settle(&old).await?;
+    old.kill(1)?;
+    for file in files(&place)? {
+        let copy = Path::new(&mirror).join(file.strip_prefix(&place)?);
+        if file.to_string_lossy().contains("_shop.") && copy.parent().is_some_and(Path::exists) {
+            fs::copy(file, copy)?;
+        }
+    }
+
+    let new = start_another().await?;
+    let all = format!("restore --all {mirror} --as-of latest --write-to {place}");
+    let causes = ["shop: it was dropped or replaced at the very end", "archive of shop stays off"];
+    let said = says(&new, &all, 1, &causes)?;
+    let line = said.split("(--line ").nth(1).and_then(|rest| rest.split(' ').next());
+    run(&new, &format!("{all} --line {}", line.context("a line")?))?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

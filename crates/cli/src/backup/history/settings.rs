@@ -22,10 +22,11 @@ use quire_client::Client;
 
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
+use crate::backup::identity::Identity;
 use crate::data::database::explain;
 use crate::process::{note, say, shell_word};
 pub(crate) use archived::Archived;
-use archived::Rule;
+use archived::{Archive, Rule};
 use users::Accounts;
 
 /// The last public keys of the archived cluster.
@@ -43,6 +44,8 @@ pub(crate) struct Request<'a> {
     pub keys: Keys,
     /// The databases that are back, with the ids that they had.
     pub restored: &'a [(DatabaseName, DatabaseId)],
+    /// The same for those that existed, and are not back.
+    pub failed: &'a [(String, DatabaseId)],
     /// The place that is restored from.
     pub source: &'a str,
     /// Further places that archives and schedules may write to. `None` leaves them all off.
@@ -73,14 +76,9 @@ pub(crate) async fn restore(
     let own_keys: Vec<String> =
         serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
     // A cluster that goes back in time has all its settings from later decisions, even none.
-    let identity = match api.get("/cluster/name").await {
-        Ok(identity) => identity,
-        Err(_) => api.get("/cluster").await?,
-    };
-    let ancestors = identity["recovered_from"].as_array().into_iter().flatten();
-    let is_same_cluster = ancestors.chain([&identity["cluster"]]).any(|it| it == request.cluster);
-    let has_revoked = identity["has_revoked"] == true;
-    let has_own_users = has_revoked || accounts.has_own_users(&archived.accounts);
+    let identity = Identity::read(api).await?;
+    let is_same_cluster = identity.continues(request.cluster);
+    let has_own_users = identity.has_revoked || accounts.has_own_users(&archived.accounts);
     let is_new = !is_same_cluster && own_keys.is_empty() && !has_own_users;
 
     let mut changes =
@@ -99,7 +97,7 @@ pub(crate) async fn restore(
         let goes_back = is_same_cluster || (request.replaces && has_archives);
         changes.restore_schedules(if goes_back { write_to } else { &with_source }).await?;
     }
-    if identity["name"].is_null() && !is_same_cluster {
+    if identity.name.is_none() && !is_same_cluster {
         changes.restore_name().await;
     }
     // The users come last, because they may end the caller's access.
@@ -206,15 +204,26 @@ impl Changes<'_> {
             }
 
             let (destination, keep_seconds) = (&archive.destination, archive.keep_seconds);
-            let keep = format_duration(Duration::from_secs(keep_seconds)).to_string();
+            let keep = format_duration(Duration::from_secs(keep_seconds));
             let what = format!("the archive of {name} to {destination}");
             if is_among(destination, places).await {
                 self.has_taken_over = true;
                 let body = json!({ "destination": destination, "keep_seconds": keep_seconds });
                 self.put(format!("{what}, for {keep}"), &format!("/db/{name}/archive"), body).await;
             } else {
-                let (place, keep) = (shell_word(destination), shell_word(&keep));
-                warn_unnamed(&what, &format!("archive on {name} {place} --keep {keep}"));
+                warn_unnamed(&what, &command_for(name.as_str(), archive));
+            }
+        }
+
+        for (name, id) in self.request.failed {
+            let archive = archived.archives.iter().find(|it| it.id == *id);
+            let is_present = present.iter().any(|it| it["database"] == name.as_str());
+            if let Some(archive) = archive.filter(|_| !is_present) {
+                note(format_args!(
+                    "warning: the archive of {name} stays off, because that database is not \
+                     restored. Once it is, run `quire {}`",
+                    command_for(name, archive)
+                ));
             }
         }
     }
@@ -307,6 +316,12 @@ impl Changes<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the command that gives the database `name` such an archive.
+fn command_for(name: &str, archive: &Archive) -> String {
+    let keep = format_duration(Duration::from_secs(archive.keep_seconds)).to_string();
+    format!("archive on {name} {} --keep {}", shell_word(&archive.destination), shell_word(&keep))
 }
 
 /// A copy of a place has the settings of the original, which must not get this cluster's files. And

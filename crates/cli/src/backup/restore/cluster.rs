@@ -29,6 +29,8 @@ use crate::process::{note, shell_word, unless_interrupted};
 
 const SETTINGS: &str = "the users and settings";
 
+const NEWER: &str = "it is newer than all that this place knows of its cluster";
+
 /// Lines of absent databases that get a note each.
 const ABSENT_MAX: usize = 20;
 
@@ -102,23 +104,29 @@ impl Restore<'_> {
             None => Live::read(&self.api, &self.client, &plan.cluster, None).await?,
         };
         let mut failures = Failures::default();
-        add_unknown(survey, &plan, &live, scope, &mut failures);
+        let newer = newer_than_place(survey, &plan, &live, scope);
+        for name in newer.iter().filter(|name| !plan.targets.contains_key(*name)) {
+            failures.add(name, NEWER);
+        }
 
         let mut restored = Vec::new();
         for (name, choice) in &targets {
             let id = choice.line.id();
-            // Without the facts, as for an archive of 0.15, only the settings know what was off.
-            let was_off = choice.is_open_end()
-                && !survey.has_current_facts(&plan.cluster)
-                && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
-            if was_off && !scope.allows_stale {
-                failures.add(name, "its archive was off (--allow-stale restores its last version)");
-                continue;
-            }
-            let is_guarded = choice.is_open_end() && !scope.allows_stale;
-            if let Some(why) = live.why_ahead_of(choice.line).filter(|_| is_guarded) {
-                failures.add(name, format!("{why} (--allow-stale restores the archive's)"));
-                continue;
+            if choice.is_open_end() && !scope.allows_stale {
+                // Without the facts, as for an archive of 0.15, only the settings know what was off.
+                let was_off = !survey.has_current_facts(&plan.cluster)
+                    && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
+                let why_outdated = if was_off {
+                    Some("its archive was off".to_owned())
+                } else if newer.contains(&name.as_str()) {
+                    Some(NEWER.to_owned())
+                } else {
+                    live.why_ahead_of(&self.api, choice.line).await
+                };
+                if let Some(why) = why_outdated {
+                    failures.add(name, format!("{why} (--allow-stale restores its last version)"));
+                    continue;
+                }
             }
             match self.restore_database(name, choice, &mut failures).await {
                 Ok(()) => restored.push((name.clone(), id)),
@@ -135,7 +143,7 @@ impl Restore<'_> {
         match (archived, &system) {
             (Ok(archived), Some(choice)) => {
                 self.note_end(choice);
-                let settings = self.restore_settings(survey, choice, &archived, &restored);
+                let settings = self.restore_settings(survey, &plan, choice, &archived, &restored);
                 match unless_interrupted(settings).await {
                     Ok(failed) => failures.0.extend(failed),
                     Err(error) => failures.note(SETTINGS, error)?,
@@ -375,16 +383,23 @@ impl Restore<'_> {
     async fn restore_settings(
         &self,
         survey: &Survey,
+        plan: &Plan<'_>,
         system: &Choice<'_>,
         archived: &Archived,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<Vec<(String, String)>> {
+        let targets = plan.targets.iter().map(|(name, it)| ((*name).to_owned(), it.line.id()));
+        let missing = plan.missing.iter().map(|it| (it.database.clone(), it.id));
+        let mut failed: Vec<(String, DatabaseId)> = targets.chain(missing).collect();
+        failed.retain(|(_, id)| restored.iter().all(|(_, back)| back != id));
+
         let args = self.args;
         let request = settings::Request {
             cluster: system.line.cluster(),
             name: survey.facts.get(system.line.cluster()).and_then(|it| it.name.as_deref()),
             keys: self.newest_keys(survey, system, archived).await,
             restored,
+            failed: &failed,
             source: self.place_text,
             write_to: (!args.no_archives).then_some(&args.write_to[..]),
             replaces: args.replace,
@@ -396,26 +411,21 @@ impl Restore<'_> {
     }
 }
 
-/// Adds the running cluster's databases that are newer than all that the place knows.
-fn add_unknown(
+/// Returns the running cluster's databases that are newer than all that the place knows.
+fn newer_than_place<'a>(
     survey: &Survey,
     plan: &Plan<'_>,
-    live: &Live,
+    live: &'a Live,
     scope: &Scope<'_>,
-    failures: &mut Failures,
-) {
-    let Some(facts) = survey.facts.get(&plan.cluster) else { return };
+) -> Vec<&'a str> {
+    let Some(facts) = survey.facts.get(&plan.cluster) else { return Vec::new() };
     // A database that the list lacks was made after the list was written.
     if matches!(scope.as_of, AsOf::Time(ms) if ms <= facts.written_ms) {
-        return;
+        return Vec::new();
     }
 
     let planned = plan.ids();
-    for name in live.unknown(|id| planned.contains(&id) || facts.database(id).is_some()) {
-        if !plan.targets.contains_key(name) {
-            failures.add(name, "it is newer than all that this place knows of its cluster");
-        }
-    }
+    live.unknown(|id| planned.contains(&id) || facts.database(id).is_some())
 }
 
 fn why_no_settings(plan: &Plan<'_>) -> String {

@@ -60,7 +60,7 @@ pub(super) async fn restore_one(
     if args.replace && as_of == AsOf::Latest && args.past.line.is_empty() {
         let names = Some(vec![target.to_string()]);
         let live = Live::read(&api, &args.cluster.client()?, line.cluster(), names).await?;
-        if let Some(why) = live.why_ahead_of(&line) {
+        if let Some(why) = live.why_ahead_of(&api, &line).await {
             bail!("{why}. To go back all the same, give --as-of {}{UNCHANGED}", rebuilt.version);
         }
     }

@@ -1,0 +1,33 @@
+//! What a restore must know about the running cluster.
+
+use anyhow::Result;
+use serde::Deserialize;
+
+use crate::api::Api;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Identity {
+    /// The id under which archives and backups know the cluster.
+    pub cluster: String,
+    pub name: Option<String>,
+    recovered_from: Vec<String>,
+    /// True when a user was once removed, or a token revoked.
+    pub has_revoked: bool,
+}
+
+impl Identity {
+    pub(crate) async fn read(api: &Api) -> Result<Identity> {
+        let answer = match api.get("/cluster/name").await {
+            Ok(answer) => answer,
+            // A node of 0.15 tells only the id.
+            Err(_) => api.get("/cluster").await?,
+        };
+        Ok(serde_json::from_value(answer)?)
+    }
+
+    /// True when the running cluster is `cluster`, or was recovered from it.
+    pub(crate) fn continues(&self, cluster: &str) -> bool {
+        self.cluster == cluster || self.recovered_from.iter().any(|it| it == cluster)
+    }
+}
