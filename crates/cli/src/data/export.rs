@@ -136,6 +136,9 @@ async fn write(
         (_, None, Some(query)) => {
             let reads = sql::pieces(query).map(|piece| sql::is_read_only(piece.text));
             ensure!(reads.eq([true]), "--query takes one statement that only reads");
+            if let Some((name, _)) = sql::parameter_list(query).first() {
+                bail!("the parameter {name} would be NULL: write its value into --query");
+            }
             query.clone()
         }
         (_, Some(table), _) => {

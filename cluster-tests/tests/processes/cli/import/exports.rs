@@ -93,6 +93,7 @@ async fn a_text_is_no_formula_unless_the_export_is_exact() -> Result<()> {
     for (option, words) in [
         ("--table=none", "has no table none"),
         ("--query=DELETE FROM t RETURNING n", "only reads"),
+        ("--query=SELECT * FROM t WHERE n = :n", "the parameter :n would be NULL"),
         ("--query=SELECT json('{')", "malformed JSON"),
     ] {
         refused(&cluster.quire(&["export", "formulas", &path, option])?, words)?;

@@ -64,6 +64,8 @@ async fn a_text_that_became_a_number_gets_a_warning() -> Result<()> {
         Doubt::new(NEW, "m\n2024.09\n2024.10\n", "same-number", "2024.09 2024.1")
             .or("--type m=TEXT", "'2024.09' '2024.10'"),
         Doubt::new(NEW, "m\n10.2020\n", "same-number", "10.202"),
+        Doubt::new("CREATE TABLE t(sku)", "sku\n1.10\nB2\n", "same-number", "1.1 'B2'")
+            .or("--type sku=TEXT", "'1.10' 'B2'"),
         Doubt::new(T, "name,qty\na,4.00638E+12\n", "shortened", "'a',4006380000000"),
         Doubt::new(REAL, "name,qty\na,4.00638E+12\n", "shortened", "'a',4006380000000.0"),
         Doubt::new(NEW, phones, "code", "555123456,1.5")
@@ -74,6 +76,53 @@ async fn a_text_that_became_a_number_gets_a_warning() -> Result<()> {
             .or("--type tags=TEXT", "1,'3,4' 2,'7'"),
     ];
     check_all("texts", &doubts).await
+}
+
+/// `datetime()` gives NULL for each of these.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_that_sqlite_cannot_read_gets_a_warning() -> Result<()> {
+    const DATED: &str = "CREATE TABLE t(d DATETIME)";
+    let desk = Desk::new("clocks").await?;
+    for (schema, time) in [
+        (NEW, "2026-01-02 9:00"),
+        (NEW, "2026-01-02 10:00:00,250"),
+        (NEW, "2026-01-02 10:00:00.5 +0000 UTC"),
+        (NEW, "1880-01-02 09:00:00+00:53:28"),
+        (NEW, "Fri, 02 Jan 2026 10:00:00 GMT"),
+        (DATED, "Fri Jan  2 10:00:00 UTC 2026"),
+        (DATED, "2026-01-02 10h"),
+    ] {
+        let (text, rows) = (format!("d\n\"{time}\"\n"), format!("'{time}'"));
+        Doubt::new(schema, &text, "other-date", &rows).check(&desk).await?;
+    }
+    for (schema, time) in [(DATED, "2026-01-02T09:00:00.5 +01:00"), (NEW, "2026-01-02 9:00 lunch")]
+    {
+        let (text, rows) = (format!("d\n\"{time}\"\n"), format!("'{time}'"));
+        desk.check(schema, "import --strict", &text, Ok((&rows, ""))).await?;
+    }
+    Ok(())
+}
+
+/// SQLite says BLOB for a view's column without a type, so `10` became one byte.
+#[tokio::test(flavor = "multi_thread")]
+async fn digits_for_a_view_do_not_become_bytes_silently() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let view = "CREATE TABLE u(a); CREATE VIEW t AS SELECT * FROM u;
+        CREATE TRIGGER x INSTEAD OF INSERT ON t BEGIN INSERT INTO u VALUES(new.a); END";
+    run(&cluster, &["sql", "--create", "viewed", view])?;
+    let path = cluster.scratch("viewed.csv");
+    fs::write(&path, "a\n10\n")?;
+
+    let import = ["import", "viewed", &path, "--table=t", "--strict", "--accept=skipped-rows"];
+    refused_at_last(&cluster.quire(&import)?, "--strict allows no warning")?;
+    run(&cluster, &[&import[..], &["--type=a=NUMERIC"]].concat())?;
+    assert_eq!(
+        run(&cluster, &["sql", "viewed", "--mode=csv", "SELECT a + 1 AS n FROM u"])?
+            .trim_end()
+            .replace('\r', ""),
+        "n\n11"
+    );
+    Ok(())
 }
 
 /// Milliseconds gave the year 57971, and a form that fitted nothing was silent.

@@ -28,6 +28,8 @@ pub struct Column {
     pub is_integer: bool,
     pub is_boolean: bool,
     pub is_not_null: bool,
+    /// True in a view, where SQLite names a column without a type BLOB.
+    pub may_lack_type: bool,
     /// SQL of the default value.
     pub default: Option<String>,
 }
@@ -60,6 +62,7 @@ impl Column {
             is_integer: has(&["INT"]),
             is_boolean: has(&["BOOL"]),
             is_not_null: false,
+            may_lack_type: false,
             default: None,
         }
     }

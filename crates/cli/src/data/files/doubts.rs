@@ -141,13 +141,14 @@ impl Watch {
         // A type that the user has chosen says that the values are amounts.
         let name = column.name.to_ascii_lowercase();
         let is_named_label = LABEL_WORDS.iter().any(|word| name.ends_with(word));
-        let may_be_labels = is_guessed && (is_named_label || !digits.has_amount);
+        let lacks_type = is_guessed || column.kind == Kind::Any;
+        let may_be_labels = lacks_type && (is_named_label || !digits.has_amount);
         let last_zero = if !is_padded {
             None
         } else if may_be_labels || name.contains("version") {
             Some(Remark::SameNumber)
         } else {
-            is_guessed.then_some(Remark::LastZero)
+            lacks_type.then_some(Remark::LastZero)
         };
         Watch {
             at,
@@ -175,7 +176,9 @@ impl Watch {
         self.see_date(line, text, (value, remark), remarks)?;
 
         let has_plus = self.doubts_plus && remark.is_none() && text.starts_with('+');
-        let loses_zero = self.last_zero.is_some() && text.trim_end().ends_with('0');
+        let loses_zero = self.last_zero.is_some()
+            && text.trim_end().ends_with('0')
+            && !matches!(value, Value::Text(_));
         let is_watched = self.mark.is_some() || self.doubts_blanks || self.spellings.is_some();
         if (has_plus || loses_zero || is_watched) && *value != Value::Null {
             self.see_number(line, text.trim(), has_plus, remarks);

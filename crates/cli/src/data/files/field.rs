@@ -79,7 +79,8 @@ pub(super) fn read(
         && (is_bare || text.is_empty() && !options.keeps_text)
         && let Some(blob) = from_hexadecimal(text.strip_prefix("\\x").unwrap_or(text))
     {
-        return (Value::Blob(blob.into()), None);
+        let is_doubtful = column.may_lack_type && !text.starts_with('\\');
+        return (Value::Blob(blob.into()), is_doubtful.then_some(Remark::ViewBytes));
     }
     if kind != Kind::Number
         && let Some((date, remark)) = dates::read(trimmed, column, options)
@@ -180,6 +181,9 @@ pub(super) fn remark_on_text(text: &str, column: &Column) -> Option<Remark> {
         Kind::Number if column.is_boolean => Some(Remark::NotBoolean),
         Kind::Number => Some(Remark::NotNumber),
         Kind::Blob => Some(Remark::NotBlob),
+        Kind::Loose if column.is_date && spelling::is_unreadable_time(text) => {
+            Some(Remark::OtherDate)
+        }
         _ => spelling::is_other_date(text).then_some(Remark::OtherDate),
     }
 }

@@ -146,10 +146,9 @@ impl Input {
             return None;
         }
 
-        // After `< FILE`, the system knows the file. Only with these is its content complete.
+        // After `< FILE`, the system knows the file. SQLite then locks it, and finds its side files.
         let path = Path::new("/dev/stdin").canonicalize().ok()?;
-        let is_used = |suffix| beside(&path, suffix).metadata().is_ok_and(|file| file.len() > 0);
-        (is_used("-journal") || is_used("-wal")).then_some(path)
+        (path.is_file() && File::open(&path).is_ok()).then_some(path)
     }
 
     pub fn is_database(&self) -> bool {

@@ -55,6 +55,7 @@ pub enum Remark {
     NotBoolean,
     NotBlob,
     Bytes,
+    ViewBytes,
     MadeText,
     Mixed,
     LostDigits,
@@ -157,6 +158,10 @@ impl Remark {
             Remark::Bytes => {
                 ("values such as x'00' were read as bytes", "quotes in the file keep them text")
             }
+            Remark::ViewBytes => (
+                "values were read as hexadecimal bytes, but this column of a view may have no type",
+                "--type {column}=TEXT, =NUMERIC or =BLOB says what they are",
+            ),
             Remark::Ruler => ("a row of dashes was stored", "--skip-first 1 leaves it out"),
             Remark::RepeatedHeader => ("repeated headers were skipped", "--all-rows keeps them"),
             Remark::Totals => {

@@ -205,18 +205,54 @@ pub(super) fn is_iso_date(text: &str) -> bool {
     matches!(text.as_bytes(), [b'0'..=b'9', _, _, _, b'-', _, _, b'-', _, b'0'..=b'9', ..])
 }
 
-/// True when a time in ISO's form ends with a zone that SQLite cannot read: `+00`, `+0100`, `UTC`.
-fn has_other_zone(text: &str) -> bool {
-    let Some((_, time)) = text.split_at_checked("2024-01-31 ".len()) else { return false };
-    if time.as_bytes().get(2) != Some(&b':') {
+/// Returns the rest of `text`, if it begins with this shape. A `0` there stands for any digit.
+fn after_shape<'a>(text: &'a str, shape: &str) -> Option<&'a str> {
+    let (start, rest) = text.split_at_checked(shape.len())?;
+    let fits = |(byte, of): (u8, u8)| if of == b'0' { byte.is_ascii_digit() } else { byte == of };
+    start.bytes().zip(shape.bytes()).all(fits).then_some(rest)
+}
+
+/// True for a time of day that SQLite's functions read, such as `09:00:00.5+01:00`.
+fn is_readable_clock(text: &str) -> bool {
+    let Some(mut rest) = after_shape(text, "00:00") else { return false };
+    if let Some(after_seconds) = after_shape(rest, ":00") {
+        rest = match after_shape(after_seconds, ".0") {
+            Some(fraction) => fraction.trim_start_matches(|c: char| c.is_ascii_digit()),
+            None => after_seconds,
+        };
+    }
+    let zone = rest.trim();
+    ["", "Z", "z", "+00:00", "-00:00"].iter().any(|shape| after_shape(zone, shape) == Some(""))
+}
+
+/// Returns what follows a date in ISO's form and its separator.
+fn after_iso_date(text: &str) -> Option<&str> {
+    Some(after_shape(text, "0000-00-00")?.trim_start_matches([' ', 'T']))
+}
+
+/// For a column of dates: true when a text has digits, but SQLite's functions cannot read it.
+pub(super) fn is_unreadable_time(text: &str) -> bool {
+    match after_iso_date(text) {
+        Some(clock) => !clock.is_empty() && !is_readable_clock(clock),
+        None => text.contains(|c: char| c.is_ascii_digit()) && !is_readable_clock(text),
+    }
+}
+
+/// True for a date in ISO's form with a time that SQLite cannot read: `9:00`, `10:00+00`, `10:00 UTC`.
+fn has_other_clock(text: &str) -> bool {
+    let Some(clock) = after_iso_date(text) else { return false };
+    let has_hour = after_shape(clock, "0:00").or(after_shape(clock, "00:00")).is_some();
+    if !has_hour || is_readable_clock(clock) {
         return false;
     }
 
-    let zone = time.trim_start_matches(|c: char| c.is_ascii_digit() || c == ':' || c == '.').trim();
-    match zone.strip_prefix(['+', '-']) {
-        Some(offset) => !offset.is_empty() && offset.bytes().all(|byte| byte.is_ascii_digit()),
-        None => (2..=4).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_uppercase()),
-    }
+    // A text may also begin with a time, as a line of a log does.
+    let mut words = clock.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty());
+    let is_part = |word: &str| {
+        let is_zone = word.len() <= 4 && word.bytes().all(|byte| byte.is_ascii_uppercase());
+        is_zone || word == "am" || word == "pm"
+    };
+    words.all(is_part)
 }
 
 /// True for a date that SQLite's functions cannot read: `31/01/2024`, `Jan 31, 2024 10:00`.
@@ -227,8 +263,14 @@ pub(super) fn is_other_date(text: &str) -> bool {
         part.get(..3).is_some_and(|start| MONTHS.iter().any(|it| it.eq_ignore_ascii_case(start)))
     };
     if is_iso_date(text) {
-        return has_other_zone(text);
+        return has_other_clock(text);
     }
+    // Mail and HTTP begin with the day of the week.
+    let is_day = |start: &str| ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].contains(&start);
+    let text = match text.split_at_checked(3) {
+        Some((start, rest)) if rest.starts_with([',', ' ']) && is_day(start) => &rest[1..],
+        _ => text,
+    };
     if !(6..=32).contains(&text.len()) {
         return false;
     }

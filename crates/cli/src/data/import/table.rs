@@ -55,10 +55,12 @@ impl Table {
     async fn read_definition(&mut self, session: &mut Session) -> Result<(), DriverError> {
         const DEFINITIONS: &str = "SELECT type, sql FROM
             (SELECT * FROM sqlite_temp_schema UNION ALL SELECT * FROM sqlite_schema)
-            WHERE tbl_name = ? COLLATE NOCASE AND type IN ('table', 'trigger')";
+            WHERE tbl_name = ? COLLATE NOCASE AND type IN ('table', 'trigger', 'view')";
         let found: Vec<(String, String)> =
             session.query_as(DEFINITIONS, params![&*self.name]).await?;
         self.may_drop_rows = found.iter().any(|(kind, _)| kind == "trigger");
+        let is_view = found.iter().any(|(kind, _)| kind == "view");
+        self.columns.iter_mut().for_each(|column| column.may_lack_type = is_view);
 
         let definition = found.iter().find(|(kind, _)| kind == "table");
         let tokens: Vec<&str> = definition.iter().flat_map(|(_, sql)| lexer::tokens(sql)).collect();
