@@ -7,7 +7,9 @@ use super::takeover::{Advice, Files, Takeover};
 use crate::database::Tx;
 use crate::database::query::rows;
 use crate::error::Error;
-use quire_client::params;
+use crate::sections::{DownSection, Sections};
+use crate::statement::{self, Use, is_listed};
+use quire_client::{params, sql};
 
 /// What a run is about to do with the numbered files.
 pub(crate) struct Start {
@@ -29,6 +31,30 @@ impl Start {
     }
 }
 
+/// The database has none of the tables that the files of a baseline create.
+struct NoTables;
+
+/// Returns the tables that exist after these files have run.
+fn tables_after(texts: &[&str]) -> Vec<String> {
+    let mut tables: Vec<String> = Vec::new();
+    for text in texts {
+        let up = Sections::of("", text, DownSection::ByComments).up;
+        for piece in sql::pieces(&up) {
+            let is_lasting = !sql::leaves_state(piece.text)
+                && sql::words(piece.text).take(3).any(|word| is_listed(word, "TABLE"));
+            let (gone, new) = match statement::tables(piece.text)[..] {
+                [(Use::Create, new), ..] if is_lasting => (Some(new), Some(new)),
+                [(Use::Drop, gone), ..] => (Some(gone), None),
+                [(Use::Alter, gone), (Use::RenameTo, new), ..] => (Some(gone), Some(new)),
+                _ => (None, None),
+            };
+            tables.retain(|table| !gone.is_some_and(|gone| table.eq_ignore_ascii_case(gone)));
+            tables.extend(new.map(str::to_owned));
+        }
+    }
+    tables
+}
+
 impl Takeover {
     /// False for an empty database, which gets all files whatever the baseline is. The empty table
     /// of another tool does not count, and neither do the tables of `quire-events`.
@@ -36,15 +62,37 @@ impl Takeover {
         self.has_history() || !self.other_tables.is_empty()
     }
 
-    /// True when the files up to `baseline` create tables, and name none that the database has.
-    fn lacks_tables_of(&self, files: &Files<'_>, baseline: usize) -> bool {
+    /// Compares the database with the tables that the files up to `baseline` create. Fails if it
+    /// has none of them. Returns a warning if it lacks some.
+    fn compare_tables(
+        &self,
+        files: &Files<'_>,
+        baseline: usize,
+    ) -> Result<Option<String>, NoTables> {
         // A file in another language, or a placeholder, may stand for any name.
-        let texts: Option<String> = files.texts.iter().take(baseline + 1).copied().collect();
-        let Some(text) = texts.filter(|it| !it.contains("${")) else { return false };
+        let texts: Option<Vec<&str>> = files.texts.iter().take(baseline + 1).copied().collect();
+        let Some(texts) = texts.filter(|all| !all.iter().any(|it| it.contains("${"))) else {
+            return Ok(None);
+        };
 
-        let text = text.to_lowercase();
-        let is_named = |table: &String| text.contains(&table.to_lowercase());
-        text.contains("create table") && !self.other_tables.iter().any(is_named)
+        let expected = tables_after(&texts);
+        let is_missing = |table: &&String| {
+            let mut present = self.other_tables.iter().chain(&self.tables);
+            !present.any(|it| it.eq_ignore_ascii_case(table))
+        };
+        let missing: Vec<String> =
+            expected.iter().filter(is_missing).map(|it| it.escape_debug().to_string()).collect();
+        if missing.is_empty() {
+            return Ok(None);
+        }
+        if missing.len() == expected.len() {
+            return Err(NoTables);
+        }
+        Ok(Some(format!(
+            "the files of the baseline are recorded without running, although the database lacks \
+             their tables {}",
+            missing.join(", ")
+        )))
     }
 
     /// Fails if a history contradicts the run. Returns a warning if one leaves a doubt.
@@ -113,14 +161,15 @@ impl Takeover {
         }
         if !self.has_history() {
             // Another program may have made a table in a new database.
-            if start.baseline.is_some_and(|baseline| self.lacks_tables_of(files, baseline)) {
-                return Err(Error::other(format!(
+            return match start.baseline.map(|baseline| self.compare_tables(files, baseline)) {
+                Some(Err(NoTables)) => Err(Error::other(format!(
                     "{covers}, but the database has none of the tables of the covered files: to \
                      run them, leave the baseline out; only if it does contain them, {}",
                     advice.ignore_history
-                )));
-            }
-            return Ok(warning);
+                ))),
+                Some(Ok(lacking)) => Ok(lacking.or(warning)),
+                None => Ok(warning),
+            };
         }
 
         // A history that ends with an unknown version may be that of files which were merged.

@@ -272,7 +272,7 @@ impl<'a> Script<'a> {
             self.check_drop(table, number, rebuilds).await?;
         }
         // Alembic records its version with INSERT ... RETURNING.
-        if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete)
+        if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete | Verb::With)
             && sql::words(text).any(|word| is_listed(word, "RETURNING"))
         {
             return self.query(text, params![]).await.map(drop);

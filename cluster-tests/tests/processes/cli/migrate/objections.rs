@@ -65,6 +65,12 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
         ("UPDATE t SET n = ? RETURNING n", None, "the parameter ? would be NULL"),
         ("-- +goose ENVSUB ON\nUPDATE t SET n = '$N'", None, "the placeholder $N has no value"),
         (&liquibase, None, "condition of Liquibase"),
+        ("-- atlas:checkpoint\nINSERT INTO t VALUES (1);", None, "checkpoint of Atlas"),
+        (
+            "UPDATE t SET n = '{{.n}}';\n---- create above / drop below ----",
+            None,
+            "tern's template",
+        ),
         (DOWN, Some(("V2__b.sql.conf", "shouldExecute=false")), "pass --skip V2__b.sql;"),
         (DOWN, Some(("meta/_journal.json", journal)), "pass --skip V2__b.sql;"),
     ] {
@@ -77,7 +83,8 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
     }
 
     let settings = ("V2__b.sql.conf", "executeInTransaction = false");
-    let dir = &folder(cluster, name, &[("V1__a.sql", FIRST), (second, SECOND), settings])?;
+    let sql = "WITH c(i) AS (SELECT 12) UPDATE t SET n = (SELECT i FROM c) RETURNING n";
+    let dir = &folder(cluster, name, &[("V1__a.sql", FIRST), (second, sql), settings])?;
     run(cluster, &["migrate", name, dir])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 12);
     Ok(())

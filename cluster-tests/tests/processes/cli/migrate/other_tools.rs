@@ -349,7 +349,14 @@ async fn a_baseline_needs_the_tables_of_its_files() -> Result<()> {
     run(cluster, &["migrate", "m_early_events", dir, "--baseline", "2"])?;
     assert_eq!(integer(cluster, "m_early_events", TRACE).await?, 12);
 
-    run(cluster, &["sql", "--create", "m_early_table", "CREATE TABLE postcodes(code)"])?;
+    run(cluster, &["sql", "--create", "m_early_table", "CREATE TABLE n(code)"])?;
     let output = cluster.quire(&["migrate", "m_early_table", dir, "--baseline", "2"])?;
-    refused(&output, "has none of the tables of the covered files")
+    refused(&output, "has none of the tables of the covered files")?;
+
+    let more = "CREATE TABLE x(a); CREATE TABLE gone(a); CREATE TEMP TABLE y(a);
+        CREATE VIEW v AS SELECT 1; DROP TABLE gone; ALTER TABLE x RENAME TO sale;";
+    let dir = &folder(cluster, "m_early", &[("1_a.sql", FIRST), ("2_b.sql", more)])?;
+    run(cluster, &["sql", "--create", "m_early_part", FIRST.split_once('\n').unwrap().1])?;
+    let output = cluster.quire(&["migrate", "m_early_part", dir, "--baseline", "2"])?;
+    warned(&output, "the database lacks their tables sale\n").map(drop)
 }

@@ -66,6 +66,19 @@ impl Script<'_> {
                 comment.trim_end()
             ))?;
         }
+        if comments().any(|comment| comment.contains("atlas:checkpoint")) {
+            self.object(
+                "this checkpoint of Atlas would repeat the files before it: leave it out, or them"
+                    .to_owned(),
+            )?;
+        }
+        let is_of_tern = comments().any(|comment| comment.contains("create above / drop below"));
+        if is_of_tern && text.contains("{{") {
+            self.object(
+                "tern's template {{ }} would stay as it is: write its result into the file"
+                    .to_owned(),
+            )?;
+        }
         Ok(())
     }
 
