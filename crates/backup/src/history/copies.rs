@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 
-use super::choice::{Unclear, named};
+use super::choice::named;
 use super::directory::{Line, Piece};
 use super::facts::{Facts, Leader};
 use super::lineage::show_cluster;
 use super::name::{RANDOM_BITS, began_ms};
 use super::summary::show_time;
 use super::survey::Survey;
+use super::unclear::Unclear;
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;

@@ -18,14 +18,17 @@
 //! | `summary` | spans and notable commits, for an operator |
 //! | `condition` | what the leader finds when it looks at its own files |
 //! | `details` | replays notable commits, to find their SQL and their tables |
-//! | `choice` | finds the version that an operator means |
-//! | `plan` | does the same for all databases of a cluster |
+//! | `readings` | finds all versions that a time may mean |
+//! | `choice` | picks the one that an operator means |
+//! | `clusters`, `plan` | do the same for a whole cluster, and for each of its databases |
+//! | `unclear` | the error if the operator must choose |
 //! | `rebuild` | makes an SQLite file of one version, and checks a line |
 //!
 //! *Invariant*: a file never changes. It is removed only after another one has its commits, or
 //! after they have left the time that is kept.
 
 mod choice;
+mod clusters;
 mod condition;
 mod copies;
 mod details;
@@ -35,17 +38,20 @@ mod forks;
 mod lineage;
 mod name;
 mod plan;
+mod readings;
 mod rebuild;
 mod segment;
 mod summary;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod unclear;
 mod writer;
 
-pub use choice::{AsOf, Choice, choose};
+pub use choice::{AsOf, choose};
 pub use directory::{Directory, End, Line, check_mark, directory_of, mark};
 pub use name::{Link, began_ms};
+pub use readings::Choice;
 pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};
 pub use summary::{Span, SpanEnd, Summary, show_time, spans, summarize};
@@ -54,7 +60,7 @@ pub use writer::{Run, Writer};
 
 #[doc(hidden)]
 pub use {
-    choice::{Unclear, Wanted, select},
+    choice::{Wanted, select},
     condition::{Condition, Witness, check_storage},
     details::{REPLAYED_BYTES_MAX, add_details},
     directory::renew_mark,
@@ -64,4 +70,5 @@ pub use {
     segment::PageUse,
     summary::{Notable, Report, report},
     survey::Survey,
+    unclear::Unclear,
 };

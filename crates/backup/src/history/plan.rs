@@ -4,23 +4,20 @@
 //! operator can say which cluster or fork is meant, there is no plan until that is said.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 
 use quire_base::DatabaseId;
 
-use super::choice::{AsOf, Choice, Unclear, explain, list_spans, named, readings};
-use super::choice::{STEP_MIN_MS, rival_by_clock};
+use super::choice::{AsOf, explain, list_spans};
 use super::directory::Line;
 use super::facts::{Facts, Origin};
 use super::lineage::{last_lines, show_cluster};
+use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
 use super::summary::show_time;
 use super::survey::Survey;
+use super::unclear::Unclear;
 use crate::encryption::Identities;
-
-/// Names of databases that describe a cluster.
-const NAMES_MAX: usize = 5;
 
 const DROPPED: &str = "was dropped or replaced";
 
@@ -69,165 +66,6 @@ enum Finding<'a> {
     Unsure(Vec<Choice<'a>>),
     /// The last line of each side.
     Fork(Vec<&'a Line>),
-}
-
-/// Returns the cluster, if `word` is the name of a copy.
-fn cluster_of_copy(word: &str) -> Option<&str> {
-    word.split_once("-copy-").map(|(cluster, _)| cluster)
-}
-
-impl Survey {
-    fn facts_of(&self, cluster: &str) -> Option<&Facts> {
-        self.facts.get(cluster).map(|it| &**it)
-    }
-
-    pub(super) fn lines_in(&self, cluster: &str) -> Vec<&Line> {
-        self.lines.iter().filter(|line| line.cluster() == cluster).collect()
-    }
-
-    /// Also returns a cluster that has lost all files but its facts.
-    fn clusters(&self) -> BTreeSet<&str> {
-        let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
-        let has_databases = |facts: &Facts| facts.databases.iter().any(|it| it.until_ms.is_none());
-        let listed = self.facts.iter().filter(|(_, facts)| has_databases(facts));
-        let listed = listed.map(|(cluster, _)| cluster.as_str());
-        self.lines.iter().map(Line::cluster).chain(unread).chain(listed).collect()
-    }
-
-    /// Says what tells a cluster from others.
-    pub fn describe_cluster(&self, cluster: &str) -> String {
-        let title = show_cluster(cluster, self.facts_of(cluster));
-        let lines = self.lines_in(cluster);
-        let Some(first_ms) = lines.iter().map(|it| it.first_ms()).min() else {
-            return format!("{title}: its files are lost");
-        };
-        let end_ms = lines.iter().map(|it| it.end_ms()).max().unwrap_or(0);
-        let bytes: u64 = lines.iter().flat_map(|it| &it.pieces).map(|it| it.file.bytes).sum();
-
-        let mut living = last_lines(&lines);
-        living.retain(|it| !it.is_dropped() && !it.database().starts_with('_'));
-        let version = |it: &&Line| format!("{} at version {}", it.database(), it.last_version());
-        let mut names: Vec<String> = living.iter().take(NAMES_MAX).map(version).collect();
-        if living.len() > NAMES_MAX || living.is_empty() {
-            names.push(format!("{} databases in all", living.len()));
-        }
-        format!(
-            "{title}: {} to {}, {} KiB of files; {}",
-            show_time(first_ms),
-            show_time(end_ms),
-            bytes.div_ceil(1024),
-            names.join(", ")
-        )
-    }
-
-    /// True when `other` is no reading of `as_of`, because `cluster` was recovered from it, or it
-    /// from `cluster`.
-    fn rules_out(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
-        let recovery_ms = |new: &str, old: &str| {
-            let mut ancestors = self.facts_of(new)?.recovered_from.iter();
-            ancestors.find(|it| it.cluster == old).map(|it| it.until_ms)
-        };
-        let others = self.lines_in(other);
-
-        if let Some(until_ms) = recovery_ms(cluster, other) {
-            // A database may have gone on, and been dropped, between two recoveries.
-            let is_own = |it: &&Line| {
-                it.cluster() == cluster || recovery_ms(cluster, it.cluster()).is_some()
-            };
-            let own: Vec<&Line> = self.lines.iter().filter(is_own).collect();
-            let is_continued = |old: &&Line| {
-                old.is_dropped() || own.iter().any(|new| new.id() == old.id() && new.follows(old))
-            };
-            return match as_of {
-                AsOf::Time(ms) => until_ms <= ms && others.iter().all(|it| it.latest_ms() <= ms),
-                _ => last_lines(&others).iter().all(is_continued),
-            };
-        }
-        match (recovery_ms(other, cluster), as_of) {
-            (Some(recovery_ms), AsOf::Time(ms)) => {
-                let mut pieces = others.iter().flat_map(|it| &it.pieces);
-                ms < recovery_ms && pieces.all(|it| ms < it.file.name.earliest_ms)
-            }
-            _ => false,
-        }
-    }
-
-    /// Returns the lines that the values of `--line` name.
-    fn asked_lines(&self, words: &[String]) -> Result<Vec<&Line>> {
-        let everything: Vec<&Line> = self.lines.iter().collect();
-        let mut asked = Vec::new();
-        for word in words.iter().filter(|it| cluster_of_copy(it).is_none()) {
-            let lines = named(&everything, word);
-            ensure!(!lines.is_empty(), "there is no line {word}: see `quire history`");
-            asked.extend(lines);
-        }
-        Ok(asked)
-    }
-
-    fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Line]) -> Result<String> {
-        let of_copy = scope.lines.iter().find_map(|word| cluster_of_copy(word));
-        let cluster = self.choose_cluster(scope, scope.from_cluster.or(of_copy), asked)?;
-        ensure!(of_copy.is_none_or(|it| it == cluster), "that copy is of another cluster");
-        Ok(cluster)
-    }
-
-    /// If the wanted cluster has a fork, returns the copy that is meant. A plan then needs the
-    /// survey of [`Survey::read_copy`].
-    pub fn copy_for(&self, scope: &Scope<'_>) -> Result<Option<Arc<Facts>>> {
-        let cluster = self.cluster_for(scope, &self.asked_lines(scope.lines)?)?;
-        let copy = self.choose_copy(&cluster, scope.lines)?;
-        let names_copy = scope.lines.iter().any(|word| cluster_of_copy(word).is_some());
-        ensure!(copy.is_some() || !names_copy, "the cluster has no fork here: leave out --line");
-        Ok(copy)
-    }
-
-    /// True when `word` is the id or the name of `cluster`, or the name of a cluster that it may
-    /// have replaced. After a second loss, the name alone would choose the state of the first loss.
-    fn may_mean(&self, word: &str, cluster: &str, scope: &Scope<'_>) -> bool {
-        let Some(facts) = self.facts_of(cluster) else { return word == cluster };
-        let has_begun = match scope.as_of {
-            AsOf::Time(ms) => facts.leaders.first().is_some_and(|it| it.since_ms <= ms),
-            AsOf::Latest | AsOf::Version(_) => true,
-        };
-        let is_successor = has_begun
-            && scope.own != Some(cluster)
-            && self.facts.values().any(|named| facts.may_stand_for(word, named));
-
-        word == cluster || facts.name.as_deref() == Some(word) || is_successor
-    }
-
-    fn choose_cluster(
-        &self,
-        scope: &Scope<'_>,
-        asked: Option<&str>,
-        lines: &[&Line],
-    ) -> Result<String> {
-        let as_of = scope.as_of;
-        let all = self.clusters();
-        ensure!(!all.is_empty(), "there is no archive");
-        let is_asked = |cluster: &&str| {
-            asked.is_none_or(|asked| self.may_mean(asked, cluster, scope))
-                && (lines.is_empty() || lines.iter().any(|line| line.cluster() == *cluster))
-        };
-        let possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
-
-        let is_only = |cluster: &&&str| {
-            possible.iter().all(|other| other == *cluster || self.rules_out(cluster, other, as_of))
-        };
-        if let Some(cluster) = possible.iter().find(is_only) {
-            return Ok((*cluster).to_owned());
-        }
-
-        let (why, listed) = if possible.is_empty() {
-            ("there is no archive of such a cluster", Vec::from_iter(all))
-        } else if asked.is_some() {
-            ("there are archives of several clusters that this name may mean", possible)
-        } else {
-            ("there are archives of several clusters", possible)
-        };
-        let option = |it: &&str| (format!("--from-cluster {it}"), self.describe_cluster(it));
-        bail!(Unclear { why: why.to_owned(), options: listed.iter().map(option).collect() })
-    }
 }
 
 /// `lines` are those of one database, and `all` those of its cluster.

@@ -1,0 +1,233 @@
+//! Finds all versions that a time, a version or `latest` may mean. Each one is a *reading*.
+//!
+//! *Invariant*: nothing is chosen here. A clock that was set back gives a time several readings.
+
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow, ensure};
+
+use super::choice::AsOf;
+use super::directory::{File, Line, Piece};
+use super::lineage::last_lines;
+use super::rebuild::is_damage;
+use super::segment::{self, Time};
+use super::summary::{SpanEnd, spans};
+use crate::encryption::Identities;
+
+/// Time that goes back by this much shows a clock that was set back, and not two members' clocks.
+pub(super) const STEP_MIN_MS: u64 = 1000;
+
+pub struct Choice<'a> {
+    pub line: &'a Line,
+    pub version: u64,
+    /// Name that the database had then.
+    pub database: &'a str,
+    /// Two lines share the files before their fork.
+    file: Option<&'a Arc<File>>,
+    /// True when the wanted time is after the line's end. The database may have changed by then.
+    pub(super) is_past_end: bool,
+    /// For a wanted time: the next time that the archive has after it.
+    pub(super) until_ms: Option<u64>,
+}
+
+impl<'a> Choice<'a> {
+    fn new(line: &'a Line, piece: &'a Piece, version: u64) -> Choice<'a> {
+        let database = &piece.file.name.database;
+        Choice {
+            line,
+            version,
+            database,
+            file: Some(&piece.file),
+            is_past_end: false,
+            until_ms: None,
+        }
+    }
+
+    pub(super) fn last(line: &'a Line) -> Choice<'a> {
+        let version = line.last_version();
+        Choice {
+            line,
+            version,
+            database: line.database(),
+            file: None,
+            is_past_end: false,
+            until_ms: None,
+        }
+    }
+
+    /// True when it is the end of its line, and the database may have had later commits.
+    #[doc(hidden)]
+    pub fn is_open_end(&self) -> bool {
+        self.file.is_none() && self.line.replaced_by.is_none()
+    }
+
+    /// Returns the flags that choose it, and what tells it from others.
+    pub(super) fn option(&self) -> (String, String) {
+        (format!("--line {} --as-of {}", self.line.name, self.version), self.line.describe())
+    }
+
+    /// `other` is of the same line, or of a later one.
+    fn equals(&self, other: &Choice<'_>) -> bool {
+        let shares_file = self.file.zip(other.file).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
+        let is_joint = self.version == self.line.last_version() && self.line.meets(other.line);
+        self.version == other.version
+            && (shares_file || is_joint || self.line.name == other.line.name)
+    }
+}
+
+/// A version, with two times at which it was the newest.
+struct Period {
+    version: u64,
+    from: Time,
+    until_ms: u64,
+}
+
+/// Returns the periods of a segment that `is_wanted` accepts.
+async fn periods(
+    piece: &Piece,
+    keys: &Identities,
+    is_wanted: impl Fn(&Period) -> bool,
+) -> Result<Vec<Period>> {
+    let mut found = Vec::new();
+    let mut last = None;
+    let mut pass = |first, next: (u64, Time)| {
+        let (version, from) = last.replace(next).unwrap_or(first);
+        let period = Period { version, from, until_ms: next.1.ms };
+        if next.0 <= piece.to && is_wanted(&period) {
+            found.push(period);
+        }
+    };
+    let mut each = |head: &segment::Head, record: segment::Record<'_>| {
+        pass((head.begin.version, head.begin.time), (record.header.base_version + 1, record.time));
+        Ok(())
+    };
+    let head = segment::read(&piece.file.place, piece.file.bytes, keys, &mut each).await?;
+    pass((head.begin.version, head.begin.time), (head.end.version, head.end.time));
+    Ok(found)
+}
+
+/// A clock that was ahead has stamped commits too late. If the time goes back after `choice`, those
+/// commits may be from before the wanted time. Returns the version at which it goes back. `lines`
+/// are those that may have followed.
+pub(super) async fn rival_by_clock<'a>(
+    choice: &Choice<'a>,
+    lines: &[&'a Line],
+    keys: &Identities,
+) -> Result<Option<Choice<'a>>> {
+    let Some(until_ms) = choice.until_ms else { return Ok(None) };
+    let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
+
+    // In its own line, the step is between two commits.
+    let own = choice.line;
+    let goes_back = |it: &Period| {
+        it.version > choice.version && is_before(it.until_ms) && it.until_ms < it.from.ms
+    };
+    for piece in own.segments().filter(|it| it.to > choice.version) {
+        if is_before(piece.file.name.earliest_ms)
+            && let Some(step) = periods(piece, keys, goes_back).await?.first()
+        {
+            return Ok(Some(Choice::new(own, piece, step.version)));
+        }
+    }
+
+    // A later line has its own step, or has begun with the corrected clock.
+    let is_early = |it: &&Piece| {
+        it.file.name.database == choice.database && is_before(it.file.name.earliest_ms)
+    };
+    for line in lines.iter().copied().filter(|it| it.follows(own)) {
+        let early: Vec<&Piece> = line.segments().filter(is_early).collect();
+        let (Some(first), Some(last)) = (early.first(), early.last()) else { continue };
+        // Another database may have had the name before, and end later under another one.
+        let index = segment::read_head(&last.file.place, last.file.bytes).await?.end.index;
+        if line.id() != own.id() && own.end.is_some_and(|end| index < end.index) {
+            continue;
+        }
+
+        let steps = periods(first, keys, |it| it.until_ms < it.from.ms).await?;
+        let version = steps.first().map_or(first.file.name.from, |it| it.version);
+        let rival = Choice::new(line, first, version);
+        if !choice.equals(&rival) {
+            return Ok(Some(rival));
+        }
+    }
+    Ok(None)
+}
+
+async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<Vec<Choice<'a>>> {
+    let mut found = Vec::new();
+    match as_of {
+        AsOf::Latest => return Ok(vec![Choice::last(line)]),
+        AsOf::Version(version) => {
+            // A missing file has its versions too. The restore then names that file.
+            let piece = line.pieces.iter().find(|it| version <= it.to);
+            found.extend(piece.map(|piece| Choice::new(line, piece, version)));
+        }
+        AsOf::Time(ms) => {
+            // The restore of a version that a missing file had names that file.
+            let holes = spans(line).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
+            for span in holes.filter(|it| it.last_ms <= ms) {
+                let next = line.segments().find(|it| it.file.name.from > span.last_version);
+                let next = next.filter(|it| ms < it.file.name.earliest_ms);
+                found.extend(next.map(|next| Choice::new(line, next, span.last_version + 1)));
+            }
+            let covers =
+                |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
+            for piece in line.segments().filter(covers) {
+                // A wrong clock can make several.
+                let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
+                let read = periods(piece, keys, has_time).await.map_err(|error| {
+                    if !is_damage(&error) {
+                        return error;
+                    }
+                    anyhow!("{error}: the last version before it is {}", piece.file.name.from)
+                });
+                for Period { version, from, until_ms } in read? {
+                    ensure!(
+                        from.is_known,
+                        "the commits up to version {version} have no time, because their leader ran \
+                         an earlier version of quire: name a version"
+                    );
+                    let until_ms = Some(until_ms);
+                    found.push(Choice { until_ms, ..Choice::new(line, piece, version) });
+                }
+            }
+        }
+    }
+    // Older files that have not expired yet lack their backup.
+    let first = line.backups().next().map_or(0, |backup| backup.to);
+    found.retain(|it| it.version >= first);
+    Ok(found)
+}
+
+/// Returns each version that `as_of` may mean. `lines` are in the order of a survey.
+pub(super) async fn readings<'a>(
+    lines: &[&'a Line],
+    as_of: AsOf,
+    keys: &Identities,
+) -> Result<Vec<Choice<'a>>> {
+    let last = last_lines(lines);
+    if as_of == AsOf::Latest {
+        return Ok(last.into_iter().map(Choice::last).collect());
+    }
+
+    let mut found: Vec<Choice<'a>> = Vec::new();
+    for line in lines {
+        for choice in fitting(line, as_of, keys).await? {
+            found.retain(|other| !other.equals(&choice));
+            found.push(choice);
+        }
+    }
+
+    // An idle database writes no files, so a line's last version may hold long after its end.
+    let AsOf::Time(ms) = as_of else { return Ok(found) };
+    for line in lines.iter().filter(|it| !it.is_dropped() && it.end_ms() <= ms) {
+        let is_unchanged = lines.iter().any(|next| line.meets(next) && ms < next.first_ms());
+        let is_open = last.iter().any(|it| it.name == line.name);
+        let is_found =
+            found.iter().any(|it| it.line.name == line.name && it.version == line.last_version());
+        if (is_unchanged || is_open) && !is_found {
+            found.push(Choice { is_past_end: !is_unchanged, ..Choice::last(line) });
+        }
+    }
+    Ok(found)
+}
