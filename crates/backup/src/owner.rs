@@ -52,24 +52,28 @@ impl Header {
     pub(super) fn owns(&self, earlier: &Header) -> bool {
         let is_same_cluster = match &earlier.cluster {
             Some(_) => earlier.cluster == self.cluster,
-            None => self.foreign_until.as_ref() < Some(&earlier.taken),
+            None => self.foreign_until.as_ref().is_none_or(|until| *until < earlier.taken),
         };
-        let schedules = self.schedule.as_ref().zip(earlier.schedule.as_ref());
-        is_same_cluster
-            && self.database == earlier.database
-            && schedules.is_none_or(|(a, b)| a == b)
+        let is_of_other_schedule = match (&self.schedule, &earlier.schedule) {
+            (Some(own), Some(other)) => own != other,
+            _ => false,
+        };
+        is_same_cluster && self.database == earlier.database && !is_of_other_schedule
     }
 
     /// Returns the time of the newest unnamed backup that is not of this backup's cluster. No older
     /// unnamed backup is of that cluster either. `earlier` has the oldest backup first.
     pub(super) fn find_foreign(&self, earlier: &[&Header]) -> Option<String> {
-        let is_shared = earlier.iter().any(|it| it.cluster.is_some() && it.cluster != self.cluster);
-        let own = earlier.iter().copied().filter(|it| it.cluster == self.cluster).chain([self]);
         // A verdict is kept, because the version of this database will overtake any other.
+        let own = earlier.iter().copied().filter(|it| it.cluster == self.cluster).chain([self]);
         let noted = own.filter_map(|it| it.foreign_until.clone()).max();
+
+        // Where a second cluster writes, an unnamed backup may be that one's, whatever its version.
+        let is_shared = earlier.iter().any(|it| it.cluster.is_some() && it.cluster != self.cluster);
         let mut later = self;
         for backup in earlier.iter().rev() {
-            if backup.cluster.is_none() && (is_shared || !backup.may_precede(later)) {
+            let is_foreign = backup.cluster.is_none() && (is_shared || !backup.may_precede(later));
+            if is_foreign {
                 return noted.max(Some(backup.taken.clone()));
             }
             later = backup;
@@ -80,24 +84,31 @@ impl Header {
 
 /// Returns the position of each cluster's newest backup in `headers`, which has the oldest first.
 pub fn newest_by_cluster(headers: &[&Header]) -> BTreeMap<String, usize> {
-    let positions = headers.iter().enumerate();
-    let mut newest: BTreeMap<_, _> =
-        positions.map(|(at, it)| (it.cluster_or_unnamed().to_owned(), at)).collect();
-    let named = headers.iter().rposition(|it| it.cluster.is_some());
-    if let (2, Some(named), Some(&unnamed)) = (newest.len(), named, newest.get(UNNAMED)) {
-        // During a rolling upgrade, a cluster makes backups of both kinds in any order.
-        let is_one_history = match unnamed > named {
-            true => headers[named].may_precede(headers[unnamed]),
-            false => {
-                let foreign = headers[named].find_foreign(&headers[..named]);
-                foreign.as_ref() < Some(&headers[unnamed].taken)
-            }
-        };
-        if is_one_history {
-            newest = [(headers[named].cluster_or_unnamed().to_owned(), named.max(unnamed))].into();
-        }
+    let mut newest = BTreeMap::new();
+    for (at, header) in headers.iter().enumerate() {
+        newest.insert(header.cluster_or_unnamed().to_owned(), at);
+    }
+
+    // The unnamed backups may be those of the only other cluster, from before its upgrade.
+    if newest.len() == 2
+        && let Some(&unnamed) = newest.get(UNNAMED)
+        && let Some(named) = headers.iter().rposition(|it| it.cluster.is_some())
+        && is_one_history(headers, named, unnamed)
+    {
+        let cluster = headers[named].cluster_or_unnamed().to_owned();
+        return BTreeMap::from([(cluster, named.max(unnamed))]);
     }
     newest
+}
+
+/// True when the backups at these two positions may be of one database. During a rolling upgrade, a
+/// cluster makes backups of both kinds in any order.
+fn is_one_history(headers: &[&Header], named: usize, unnamed: usize) -> bool {
+    if named < unnamed {
+        return headers[named].may_precede(headers[unnamed]);
+    }
+    let foreign_until = headers[named].find_foreign(&headers[..named]);
+    foreign_until.is_none_or(|until| until < headers[unnamed].taken)
 }
 
 #[cfg(test)]

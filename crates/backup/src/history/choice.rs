@@ -1,4 +1,9 @@
-//! Finds the version that an operator means.
+//! Finds the version that an operator means. [`select`] takes these steps:
+//!
+//! 1. It keeps the lines that the operator's flags allow, which must be of one cluster.
+//! 2. It finds all readings of the target in them.
+//! 3. It drops the readings of databases that did not have the name then.
+//! 4. It looks for a reason why the only reading may be the wrong one.
 //!
 //! *Invariant*: if a target fits several versions, or none for certain, nothing is chosen. The
 //! error then lists what the archive has.
@@ -12,7 +17,7 @@ use super::facts::{Known, Origin};
 use super::lineage::show_cluster;
 use super::readings::{Choice, readings, rival_by_clock};
 use super::summary::{show_time, spans};
-use super::unclear::{Unclear, listed};
+use super::unclear::{Alternative, Unclear, listed};
 use crate::encryption::Identities;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +76,7 @@ pub(super) fn named<'a>(lines: &[&'a Line], word: &str) -> Vec<&'a Line> {
 
 /// Returns the lines among which the operator wants to choose.
 fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
-    let everything: Vec<&Line> = all.iter().collect();
-    let mut lines = everything.clone();
+    let mut lines: Vec<&Line> = all.iter().collect();
     if !wanted.lines.is_empty() {
         let asked: Vec<&Line> = wanted.lines.iter().flat_map(|it| named(&lines, it)).collect();
         lines.retain(|line| asked.iter().any(|it| it.name == line.name));
@@ -91,8 +95,7 @@ fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
             wanted.lines.iter().map(String::as_str).chain(wanted.from_cluster).collect();
         let why =
             format!("there is no archive of {} with {}", wanted.database, words.join(" and "));
-        let option = |line: &&Line| (format!("--line {}", line.name), line.describe());
-        bail!(Unclear { why, options: everything.iter().map(option).collect() });
+        bail!(Unclear { why, options: all.iter().map(Alternative::of_line).collect() });
     }
 
     let own = lines.iter().copied().find(|line| Some(line.cluster()) == wanted.own);
@@ -120,7 +123,7 @@ fn may_fit(line: &Line, as_of: AsOf) -> bool {
 fn keep_one_family(lines: &mut Vec<&Line>, as_of: AsOf) -> Result<()> {
     let possible: Vec<&Line> = lines.iter().copied().filter(|it| may_fit(it, as_of)).collect();
     if possible.iter().any(|a| possible.iter().any(|b| !a.is_related(b))) {
-        let option = |line: &&Line| (format!("--from-cluster {}", line.cluster()), line.describe());
+        let option = |line: &&Line| Alternative::of_cluster(line.cluster(), line.describe());
         let why = format!("{as_of} fits several histories, of different clusters");
         bail!(Unclear { why, options: possible.iter().map(option).collect() });
     }
@@ -186,81 +189,102 @@ fn has_listed_holder(line: &Line, database: &str, ms: u64) -> bool {
     facts.databases.iter().any(|it| it.has_had_name(database) && it.id != line.id() && existed(it))
 }
 
-/// Fails if the only reading is probably not what the operator means.
-fn check_only(
+/// Fails if `choice` is after a fork. The other copy has no line of its own for a database that it
+/// has not changed, so it gives no second reading.
+fn check_undisputed(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Result<()> {
+    let line = choice.line;
+    let disputed_from = line.disputed_from.filter(|first| choice.version >= *first);
+    let Some(first) = disputed_from.filter(|_| wanted.lines.is_empty()) else { return Ok(()) };
+
+    let mut options = vec![choice.option()];
+    if first > line.first_version() {
+        options.push(Alternative {
+            flags: format!("--line {} --as-of {}", line.name, first - 1),
+            description: "the last version that all copies have".to_owned(),
+        });
+    }
+    let why = format!(
+        "{} fits only one side of a fork, because two copies of the cluster wrote here",
+        wanted.as_of
+    );
+    bail!(Unclear { why, options })
+}
+
+/// Says why the operator may mean another cluster than that of `choice`.
+fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -> Option<String> {
+    if wanted.is_explicit() {
+        return None;
+    }
+    let Wanted { database, as_of, .. } = *wanted;
+    let line = choice.line;
+
+    if let Some(own) = wanted.own.filter(|own| *own != line.cluster()) {
+        let is_ancestor =
+            all.iter().any(|it| it.cluster() == own && it.descends_from(line.cluster()));
+        if !is_ancestor {
+            return Some(format!("{as_of} fits only the archive of another cluster"));
+        }
+    }
+
+    // Production may have lost its files, and only those of staging are left.
+    let other = line.namesakes.first().filter(|_| !wanted.is_own_meant)?;
+    Some(format!(
+        "{as_of} fits only {}. But {} had a database {database} too, of which this place has no file",
+        show_cluster(line.cluster(), line.facts.as_deref()),
+        show_cluster(&other.cluster, Some(other))
+    ))
+}
+
+/// Says why the operator may mean another database of this name. `lines` are those of the cluster.
+fn doubt_about_name(
     choice: &Choice<'_>,
     all: &[Line],
     lines: &[&Line],
     wanted: &Wanted<'_>,
-) -> Result<()> {
+) -> Option<String> {
     let Wanted { database, as_of, .. } = *wanted;
     let line = choice.line;
-    let is_foreign = wanted.own.is_some_and(|own| {
-        let is_ancestor =
-            all.iter().any(|it| it.cluster() == own && it.descends_from(line.cluster()));
-        line.cluster() != own && !is_ancestor
-    });
-    let is_cluster_known = wanted.is_explicit() || wanted.is_own_meant;
-    let had_name = choice.database == database && !matches!(as_of, AsOf::Version(_));
-    let is_renamed = !had_name
-        && line.database() != database
-        && lines.iter().any(|it| it.database() == database);
-    // That other database may have had the name then, during a gap of its archive.
-    let has_had_name =
-        |other: &&Line| other.pieces.iter().any(|it| it.file.name.database == database);
-    let had_other_holder = match as_of {
-        AsOf::Time(ms) if !had_name => {
-            lines.iter().filter(|other| other.id() != line.id()).any(has_had_name)
-                || has_listed_holder(line, database, ms)
-        }
-        _ => false,
-    };
-    let is_by_name = match as_of {
-        AsOf::Latest => true,
-        AsOf::Time(_) => !had_name,
-        AsOf::Version(_) => false,
-    };
 
-    // The other copy has no line of its own for a database that it has not changed.
-    let disputed_from = line.disputed_from.filter(|first| choice.version >= *first);
-    if let Some(first) = disputed_from.filter(|_| wanted.lines.is_empty()) {
-        let why = format!(
-            "{as_of} fits only one side of a fork, because two copies of the cluster wrote here"
-        );
-        let mut options = vec![choice.option()];
-        if first > line.first_version() {
-            let flags = format!("--line {} --as-of {}", line.name, first - 1);
-            options.push((flags, "the last version that all copies have".to_owned()));
-        }
-        bail!(Unclear { why, options });
+    // A version does not say at which moment the name is meant.
+    let had_name = choice.database == database && !matches!(as_of, AsOf::Version(_));
+    let has_other_holder =
+        line.database() != database && lines.iter().any(|it| it.database() == database);
+    if !had_name && has_other_holder {
+        return Some(format!("{as_of} fits only a database that was renamed"));
+    }
+    if !wanted.lines.is_empty() {
+        return None;
     }
 
-    let why = if is_foreign && !wanted.is_explicit() {
-        format!("{as_of} fits only the archive of another cluster")
-    } else if let Some(other) = line.namesakes.first().filter(|_| !is_cluster_known) {
-        format!(
-            "{as_of} fits only {}. But {} had a database {database} too, of which this place has no file",
-            show_cluster(line.cluster(), line.facts.as_deref()),
-            show_cluster(&other.cluster, Some(other))
-        )
-    } else if is_renamed {
-        format!("{as_of} fits only a database that was renamed")
-    } else if had_other_holder && wanted.lines.is_empty() {
-        format!(
-            "{as_of} fits only a database that was called {} then. Another one has had the name \
-             {database}, and its archive lacks that time",
-            choice.database
-        )
-    } else if is_by_name && wanted.lines.is_empty() && is_name_taken(choice, all, database) {
+    match as_of {
+        AsOf::Time(ms) if !had_name => {
+            // Another database may have had the name then, during a gap of its archive.
+            let has_had_name =
+                |other: &&Line| other.pieces.iter().any(|it| it.file.name.database == database);
+            let mut others = lines.iter().filter(|other| other.id() != line.id());
+            if others.any(has_had_name) || has_listed_holder(line, database, ms) {
+                return Some(format!(
+                    "{as_of} fits only a database that was called {} then. Another one has had the \
+                     name {database}, and its archive lacks that time",
+                    choice.database
+                ));
+            }
+        }
+        AsOf::Latest => {}
+        AsOf::Time(_) | AsOf::Version(_) => return None,
+    }
+    is_name_taken(choice, all, database).then(|| {
         format!(
             "the last database {database} has no archive here, only an earlier one of that name"
         )
-    } else if let Some(why) = line.why_stale().filter(|_| as_of == AsOf::Latest) {
-        format!("{as_of} fits only an outdated state of {database}, because {why}")
-    } else {
-        return Ok(());
-    };
-    bail!(Unclear { why, options: vec![choice.option()] })
+    })
+}
+
+/// Says why the end of the line is not the database's last state.
+fn doubt_about_end(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Option<String> {
+    let Wanted { database, as_of, .. } = *wanted;
+    let why = choice.line.why_stale().filter(|_| as_of == AsOf::Latest)?;
+    Some(format!("{as_of} fits only an outdated state of {database}, because {why}"))
 }
 
 /// Finds the one version that `wanted` means. `all` are the lines of a survey. A time means the
@@ -290,7 +314,13 @@ pub async fn select<'a>(
     let Some(choice) = found.pop().filter(|it| !it.is_past_end) else {
         bail!("the archive of {database} does not have {as_of}. It has {}", list_spans(&lines));
     };
-    check_only(&choice, all, &lines, wanted)?;
+    check_undisputed(&choice, wanted)?;
+    let doubt = doubt_about_cluster(&choice, all, wanted)
+        .or_else(|| doubt_about_name(&choice, all, &lines, wanted))
+        .or_else(|| doubt_about_end(&choice, wanted));
+    if let Some(why) = doubt {
+        bail!(Unclear { why, options: vec![choice.option()] });
+    }
     Ok(choice)
 }
 

@@ -14,7 +14,7 @@ use super::lineage::{last_lines, show_cluster};
 use super::plan::Scope;
 use super::summary::show_time;
 use super::survey::Survey;
-use super::unclear::Unclear;
+use super::unclear::{Alternative, Unclear};
 
 /// Names of databases that describe a cluster.
 const NAMES_MAX: usize = 5;
@@ -173,7 +173,7 @@ impl Survey {
         } else {
             ("there are archives of several clusters", possible)
         };
-        let option = |it: &&str| (format!("--from-cluster {it}"), self.describe_cluster(it));
+        let option = |it: &&str| Alternative::of_cluster(it, self.describe_cluster(it));
         bail!(Unclear { why: why.to_owned(), options: listed.iter().map(option).collect() })
     }
 }

@@ -16,7 +16,7 @@ use super::lineage::show_cluster;
 use super::name::{RANDOM_BITS, began_ms};
 use super::summary::show_time;
 use super::survey::Survey;
-use super::unclear::Unclear;
+use super::unclear::{Alternative, Unclear};
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;
@@ -247,8 +247,10 @@ impl Survey {
 
         let why = "the command fits several histories, because two copies of the cluster wrote \
                    here, and all databases must come from one";
-        let option =
-            |it: &Arc<Facts>| (format!("--line {}", it.copy_name()), self.describe_copy(it));
+        let option = |it: &Arc<Facts>| Alternative {
+            flags: format!("--line {}", it.copy_name()),
+            description: self.describe_copy(it),
+        };
         bail!(Unclear { why: why.to_owned(), options: copies.iter().map(option).collect() })
     }
 }

@@ -70,5 +70,5 @@ pub use {
     segment::PageUse,
     summary::{Notable, Report, report},
     survey::Survey,
-    unclear::Unclear,
+    unclear::{Alternative, Unclear},
 };

@@ -1,4 +1,8 @@
-//! Finds the version of each database that a cluster had at one time.
+//! Finds the version of each database that a cluster had at one time. [`plan`] takes these steps:
+//!
+//! 1. It finds out what the lines of each database say about that time.
+//! 2. It gives each name to one of the databases that claim it.
+//! 3. It adds the databases that have no line, from the cluster's list.
 //!
 //! *Invariant*: each database that existed then is a target, or is missing with its reason. If the
 //! operator can say which cluster or fork is meant, there is no plan until that is said.
@@ -16,7 +20,7 @@ use super::lineage::{last_lines, show_cluster};
 use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
 use super::summary::show_time;
 use super::survey::Survey;
-use super::unclear::Unclear;
+use super::unclear::{Alternative, Unclear};
 use crate::encryption::Identities;
 
 const DROPPED: &str = "was dropped or replaced";
@@ -117,8 +121,45 @@ async fn find<'a>(
     Finding::Missing(format!("{as_of} is in a gap of its archive, which has {spans}"))
 }
 
-fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<(String, String)> {
-    lines.into_iter().map(|line| (format!("--line {}", line.name), line.describe())).collect()
+fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Alternative> {
+    lines.into_iter().map(Alternative::of_line).collect()
+}
+
+/// Fails with `why` if the operator has anything to choose.
+fn ask(options: Vec<Alternative>, why: impl FnOnce() -> String) -> Result<()> {
+    if options.is_empty() {
+        return Ok(());
+    }
+    bail!(Unclear { why: why(), options })
+}
+
+/// Fails if the operator wants the last state of a cluster that has gone on at another place.
+fn check_not_left(survey: &Survey, cluster: &str, scope: &Scope<'_>) -> Result<()> {
+    let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
+    let facts = survey.facts_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
+    let Some(facts) = facts else { return Ok(()) };
+
+    let why = format!(
+        "{} turned off its archives here at {}, so this place lacks all that came later. Restore \
+         from the place that it used then. This one has an outdated state",
+        show_cluster(cluster, Some(facts)),
+        show_time(facts.written_ms)
+    );
+    let description = survey.describe_cluster(cluster);
+    let options = vec![Alternative { flags: "--allow-stale".to_owned(), description }];
+    bail!(Unclear { why, options })
+}
+
+/// Groups `lines` by their database. A line of `asked` stands alone for its database.
+fn by_database<'a>(lines: &[&'a Line], asked: &[&Line]) -> BTreeMap<DatabaseId, Vec<&'a Line>> {
+    let mut databases: BTreeMap<DatabaseId, Vec<&Line>> = BTreeMap::new();
+    for line in lines.iter().copied() {
+        let is_asked = asked.iter().any(|it| it.name == line.name);
+        if is_asked || asked.iter().all(|it| it.id() != line.id()) {
+            databases.entry(line.id()).or_default().push(line);
+        }
+    }
+    databases
 }
 
 /// Plans the restore of a whole cluster.
@@ -129,35 +170,14 @@ pub async fn plan<'a>(
 ) -> Result<Plan<'a>> {
     let as_of = scope.as_of;
     let asked = survey.asked_lines(scope.lines)?;
+    let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
     let cluster = survey.cluster_for(scope, &asked)?;
     ensure!(!survey.copies.contains_key(&cluster), "the cluster has just forked: try again");
     ensure!(asked.iter().all(|it| it.cluster() == cluster), "the lines are of several clusters");
+    check_not_left(survey, &cluster, scope)?;
 
-    // A named line stands for its database.
-    let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
-    let mut databases: BTreeMap<DatabaseId, Vec<&Line>> = BTreeMap::new();
     let own = survey.lines_in(&cluster);
-    for line in own.iter().copied() {
-        if is_asked(line) || asked.iter().all(|it| it.id() != line.id()) {
-            databases.entry(line.id()).or_default().push(line);
-        }
-    }
-
     let facts = survey.facts_of(&cluster);
-    let left = facts.filter(|it| it.archived.is_empty() && as_of == AsOf::Latest);
-    if let Some(left) = left.filter(|_| !scope.allows_stale) {
-        let why = format!(
-            "{} turned off its archives here at {}, so this place lacks all that came later. \
-             Restore from the place that it used then. This one has an outdated state",
-            show_cluster(&cluster, facts),
-            show_time(left.written_ms)
-        );
-        bail!(Unclear {
-            why,
-            options: vec![("--allow-stale".to_owned(), survey.describe_cluster(&cluster))]
-        });
-    }
-
     let mut plan = Plan {
         title: show_cluster(&cluster, facts),
         cluster,
@@ -165,11 +185,13 @@ pub async fn plan<'a>(
         missing: Vec::new(),
         absent: Vec::new(),
     };
+
+    // These findings can be judged only when all databases are known.
     let mut choices = Vec::new();
     let mut too_early = Vec::new();
     let mut unsure = Vec::new();
     let mut options = Vec::new();
-    for lines in databases.values() {
+    for lines in by_database(&own, &asked).values() {
         let [.., newest] = lines[..] else { continue };
         match find(lines, &own, as_of, keys).await {
             Finding::Target(choice) => {
@@ -194,26 +216,20 @@ pub async fn plan<'a>(
     for readings in unsure {
         options.extend(plan.add_unsure(&readings, as_of, is_asked));
     }
-    if !options.is_empty() {
-        let cause =
-            if has_forks { "two copies of the cluster wrote here" } else { "a clock was set back" };
-        let why = format!(
-            "{as_of} fits several histories, because {cause}. Give one line for each database"
-        );
-        bail!(Unclear { why, options });
-    }
-
-    let options = plan.find_created_again(as_of, is_asked);
-    if !options.is_empty() {
-        let why = format!(
+    let cause =
+        if has_forks { "two copies of the cluster wrote here" } else { "a clock was set back" };
+    ask(options, || {
+        format!("{as_of} fits several histories, because {cause}. Give one line for each database")
+    })?;
+    ask(plan.find_created_again(as_of, is_asked), || {
+        format!(
             "{as_of} fits several histories, because a database was dropped, and a client has \
              created it again. Give one line for each such name"
-        );
-        bail!(Unclear { why, options });
-    }
+        )
+    })?;
 
     for (first, newest) in too_early {
-        plan.judge_early((first, newest), &own, as_of);
+        plan.judge_early(first, newest, &own, as_of);
     }
     plan.add_unread(survey);
     if let Some(facts) = facts {
@@ -278,7 +294,7 @@ impl<'a> Plan<'a> {
         &self,
         as_of: AsOf,
         is_asked: impl Fn(&Line) -> bool,
-    ) -> Vec<(String, String)> {
+    ) -> Vec<Alternative> {
         let mut options = Vec::new();
         for (name, Choice { line, .. }) in &self.targets {
             // A rename was an operator's will, and so was an import.
@@ -304,7 +320,7 @@ impl<'a> Plan<'a> {
         choices: Vec<Choice<'a>>,
         has_forks: bool,
         is_asked: impl Fn(&Line) -> bool,
-    ) -> Vec<(String, String)> {
+    ) -> Vec<Alternative> {
         let mut claims: BTreeMap<&str, Vec<Choice<'a>>> = BTreeMap::new();
         for choice in choices {
             claims.entry(choice.database).or_default().push(choice);
@@ -346,7 +362,7 @@ impl<'a> Plan<'a> {
         readings: &[Choice<'a>],
         as_of: AsOf,
         is_asked: impl Fn(&Line) -> bool,
-    ) -> Vec<(String, String)> {
+    ) -> Vec<Alternative> {
         let [Choice { line, database, .. }, ..] = *readings else { return Vec::new() };
         match self.targets.get(database).map(|it| it.line) {
             Some(other) if is_asked(other) => {
@@ -358,7 +374,7 @@ impl<'a> Plan<'a> {
         }
 
         self.targets.remove(database);
-        let flags: Vec<String> = readings.iter().map(|it| it.option().0).collect();
+        let flags: Vec<String> = readings.iter().map(|it| it.option().flags).collect();
         let why = format!(
             "{as_of} fits several histories{}: restore it alone, with {}",
             explain(readings),
@@ -370,7 +386,7 @@ impl<'a> Plan<'a> {
 
     /// Decides whether a database existed at a time before its first version. `first` and `newest`
     /// are its lines, and `all` those of the cluster.
-    fn judge_early(&mut self, (first, newest): (&'a Line, &'a Line), all: &[&Line], as_of: AsOf) {
+    fn judge_early(&mut self, first: &'a Line, newest: &'a Line, all: &[&Line], as_of: AsOf) {
         // Its times are too late if the clock was set back after the database was made.
         let since_ms = first.known().map_or(0, |it| it.since_ms);
         let own_times = first.pieces.iter().map(|it| it.file.name.earliest_ms);

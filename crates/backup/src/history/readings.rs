@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, bail, ensure};
 
 use super::choice::AsOf;
 use super::directory::{File, Line, Piece};
@@ -12,11 +12,13 @@ use super::lineage::last_lines;
 use super::rebuild::is_damage;
 use super::segment::{self, Time};
 use super::summary::{SpanEnd, spans};
+use super::unclear::Alternative;
 use crate::encryption::Identities;
 
 /// Time that goes back by this much shows a clock that was set back, and not two members' clocks.
 pub(super) const STEP_MIN_MS: u64 = 1000;
 
+/// One version of one line.
 pub struct Choice<'a> {
     pub line: &'a Line,
     pub version: u64,
@@ -61,9 +63,9 @@ impl<'a> Choice<'a> {
         self.file.is_none() && self.line.replaced_by.is_none()
     }
 
-    /// Returns the flags that choose it, and what tells it from others.
-    pub(super) fn option(&self) -> (String, String) {
-        (format!("--line {} --as-of {}", self.line.name, self.version), self.line.describe())
+    pub(super) fn option(&self) -> Alternative {
+        let flags = format!("--line {} --as-of {}", self.line.name, self.version);
+        Alternative { flags, description: self.line.describe() }
     }
 
     /// `other` is of the same line, or of a later one.
@@ -73,6 +75,13 @@ impl<'a> Choice<'a> {
         self.version == other.version
             && (shares_file || is_joint || self.line.name == other.line.name)
     }
+}
+
+/// A version, with one time at which it was the newest.
+#[derive(Clone, Copy)]
+struct Moment {
+    version: u64,
+    time: Time,
 }
 
 /// A version, with two times at which it was the newest.
@@ -89,20 +98,23 @@ async fn periods(
     is_wanted: impl Fn(&Period) -> bool,
 ) -> Result<Vec<Period>> {
     let mut found = Vec::new();
-    let mut last = None;
-    let mut pass = |first, next: (u64, Time)| {
-        let (version, from) = last.replace(next).unwrap_or(first);
-        let period = Period { version, from, until_ms: next.1.ms };
-        if next.0 <= piece.to && is_wanted(&period) {
+    let mut previous: Option<Moment> = None;
+    // Each commit ends the period of the version before it, and so does the segment's end.
+    let mut end_period = |head: &segment::Head, next: Moment| {
+        let first = Moment { version: head.begin.version, time: head.begin.time };
+        let begin = previous.replace(next).unwrap_or(first);
+        let period = Period { version: begin.version, from: begin.time, until_ms: next.time.ms };
+        if next.version <= piece.to && is_wanted(&period) {
             found.push(period);
         }
     };
     let mut each = |head: &segment::Head, record: segment::Record<'_>| {
-        pass((head.begin.version, head.begin.time), (record.header.base_version + 1, record.time));
+        end_period(head, Moment { version: record.header.base_version + 1, time: record.time });
         Ok(())
     };
+
     let head = segment::read(&piece.file.place, piece.file.bytes, keys, &mut each).await?;
-    pass((head.begin.version, head.begin.time), (head.end.version, head.end.time));
+    end_period(&head, Moment { version: head.end.version, time: head.end.time });
     Ok(found)
 }
 
@@ -153,49 +165,63 @@ pub(super) async fn rival_by_clock<'a>(
     Ok(None)
 }
 
+/// Returns the versions of `line` that fit `as_of`, and can be reached from a backup.
 async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<Vec<Choice<'a>>> {
-    let mut found = Vec::new();
-    match as_of {
+    let mut found = match as_of {
         AsOf::Latest => return Ok(vec![Choice::last(line)]),
         AsOf::Version(version) => {
             // A missing file has its versions too. The restore then names that file.
             let piece = line.pieces.iter().find(|it| version <= it.to);
-            found.extend(piece.map(|piece| Choice::new(line, piece, version)));
+            Vec::from_iter(piece.map(|piece| Choice::new(line, piece, version)))
         }
         AsOf::Time(ms) => {
-            // The restore of a version that a missing file had names that file.
-            let holes = spans(line).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
-            for span in holes.filter(|it| it.last_ms <= ms) {
-                let next = line.segments().find(|it| it.file.name.from > span.last_version);
-                let next = next.filter(|it| ms < it.file.name.earliest_ms);
-                found.extend(next.map(|next| Choice::new(line, next, span.last_version + 1)));
-            }
-            let covers =
-                |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
-            for piece in line.segments().filter(covers) {
-                // A wrong clock can make several.
-                let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
-                let read = periods(piece, keys, has_time).await.map_err(|error| {
-                    if !is_damage(&error) {
-                        return error;
-                    }
-                    anyhow!("{error}: the last version before it is {}", piece.file.name.from)
-                });
-                for Period { version, from, until_ms } in read? {
-                    ensure!(
-                        from.is_known,
-                        "the commits up to version {version} have no time, because their leader ran \
-                         an earlier version of quire: name a version"
-                    );
-                    let until_ms = Some(until_ms);
-                    found.push(Choice { until_ms, ..Choice::new(line, piece, version) });
-                }
-            }
+            let mut found = in_missing_files(line, ms);
+            found.append(&mut in_segments(line, ms, keys).await?);
+            found
         }
-    }
+    };
+
     // Older files that have not expired yet lack their backup.
     let first = line.backups().next().map_or(0, |backup| backup.to);
     found.retain(|it| it.version >= first);
+    Ok(found)
+}
+
+/// Returns a version of each missing file that had the time `ms`. Its restore names that file.
+fn in_missing_files(line: &Line, ms: u64) -> Vec<Choice<'_>> {
+    let mut found = Vec::new();
+    let before_holes = spans(line).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
+    for span in before_holes.filter(|it| it.last_ms <= ms) {
+        let next = line.segments().find(|it| it.file.name.from > span.last_version);
+        if let Some(next) = next.filter(|it| ms < it.file.name.earliest_ms) {
+            found.push(Choice::new(line, next, span.last_version + 1));
+        }
+    }
+    found
+}
+
+/// Returns the versions that were the newest at the time `ms`. A wrong clock can make several.
+async fn in_segments<'a>(line: &'a Line, ms: u64, keys: &Identities) -> Result<Vec<Choice<'a>>> {
+    let covers = |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
+    let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
+
+    let mut found = Vec::new();
+    for piece in line.segments().filter(covers) {
+        let fitting = match periods(piece, keys, has_time).await {
+            Err(error) if is_damage(&error) => {
+                bail!("{error}: the last version before it is {}", piece.file.name.from)
+            }
+            read => read?,
+        };
+        for Period { version, from, until_ms } in fitting {
+            ensure!(
+                from.is_known,
+                "the commits up to version {version} have no time, because their leader ran an \
+                 earlier version of quire: name a version"
+            );
+            found.push(Choice { until_ms: Some(until_ms), ..Choice::new(line, piece, version) });
+        }
+    }
     Ok(found)
 }
 

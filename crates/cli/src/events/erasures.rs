@@ -113,7 +113,8 @@ impl Erasures {
     ) -> Result<Erasures> {
         let save = async move {
             let subjects = args.erasures.as_deref().map(read_file).transpose()?.unwrap_or_default();
-            let (client, name) = (connect(cluster)?, name.to_owned());
+            let client = connect(cluster)?;
+            let name = name.to_owned();
             let mut all = Erasures { client, name, subjects, file: None, unread: None };
             if replace && !args.no_erasures {
                 all.unread = all.read_replaced().await?;
@@ -126,7 +127,8 @@ impl Erasures {
                 let file = write_file(&all.name, &all.subjects).map_err(|error| {
                     anyhow!("cannot save the erasures of {} ({error}){UNCHANGED}", all.name)
                 })?;
-                let (name, shown) = (&all.name, file.display());
+                let name = &all.name;
+                let shown = file.display();
                 note(format_args!("note: {shown} keeps the erasures until {name} has them again"));
                 all.file = Some(file);
             }
@@ -155,7 +157,8 @@ impl Erasures {
         }
         let db = Cluster::new(self.client.database(&self.name));
         let Err(error) = read_erased(&db, &mut self.subjects).await else { return Ok(None) };
-        let (name, why) = (&self.name, error.to_string());
+        let name = &self.name;
+        let why = error.to_string();
         ensure!(
             DAMAGED.iter().any(|words| why.contains(words)),
             "cannot read the erasures of {name} ({why}): try again, or use --no-erasures{UNCHANGED}"
@@ -216,7 +219,8 @@ impl Erasures {
             ));
         }
         let Some(file) = &self.file else { return Ok(()) };
-        let (db, advice) = (Cluster::new(self.client.database(name)), self.advice(file));
+        let db = Cluster::new(self.client.database(name));
+        let advice = self.advice(file);
         match unless_interrupted(erase(&db, &self.subjects)).await {
             Ok(true) => {
                 let _ = std::fs::remove_file(file);
@@ -290,7 +294,8 @@ fn read_file(path: &Path) -> Result<Vec<String>> {
 
 /// Writes a new file. Prefers the working directory, because a restart may empty the temporary one.
 fn write_file(database: &str, subjects: &[String]) -> std::io::Result<PathBuf> {
-    let (prefix, mut new) = (format!("erasures-{database}-"), tempfile::Builder::new());
+    let prefix = format!("erasures-{database}-");
+    let mut new = tempfile::Builder::new();
     new.prefix(&prefix).suffix(".txt");
     let mut file = new.tempfile_in(".").or_else(|_| new.tempfile())?;
     file.write_all(lines(subjects).as_bytes())?;

@@ -279,8 +279,8 @@ pub(crate) async fn note_other_clusters(api: &Api, database: &DatabaseName) {
 /// Shows each reading of an unclear target on a line of its own. Returns the error without them.
 pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
     let Some(unclear) = error.downcast_ref::<Unclear>() else { return error };
-    for (flags, what) in &unclear.options {
-        note(format_args!("{flags}: {what}"));
+    for option in &unclear.options {
+        note(format_args!("{}: {}", option.flags, option.description));
     }
     anyhow!("{}{UNCHANGED}", unclear.summary())
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, bail, ensure};
 use bytesize::ByteSize;
 
-use quire_backup::history::Unclear;
+use quire_backup::history::{Alternative, Unclear};
 use quire_backup::listing::{self, Found};
 use quire_backup::owner::{UNNAMED, newest_by_cluster};
 use quire_backup::{Header, Place};
@@ -124,13 +124,14 @@ impl Candidates {
         }
         let Some(at) = at else { return Ok(None) };
 
-        let Candidate { backup: listing::Backup { file, taken, .. }, header } = &self.all[at];
-        let is_past = *taken <= SystemTime::now() + CLOCKS_APART_MAX;
+        let last = &self.all[at];
+        let file = &last.backup.file;
+        let is_past = last.backup.taken <= SystemTime::now() + CLOCKS_APART_MAX;
         ensure!(is_past, "{file} has a date in the future, so it may not be the newest: {ADVICE}");
-        let (of, name) = (&header.database, &self.name);
+        let of = &last.header.database;
+        let name = &self.name;
         ensure!(of == name.as_str(), "{file} is a backup of {of}, not of {name}: {ADVICE}");
 
-        let last = &self.all[at];
         let is_of_same_cluster = |it: &&Candidate| it.header.cluster == last.header.cluster;
         let earlier: Vec<&Candidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
         check_order(&earlier, last)?;
@@ -218,13 +219,13 @@ fn choose_cluster(
     let option = |(cluster, header): (&&str, &&Header)| {
         let name = header.cluster_name.as_deref().unwrap_or(cluster);
         let what = format!("the cluster {name}, with {} as its last backup", describe(header));
-        (format!("--from-cluster {cluster}"), what)
+        Alternative::of_cluster(cluster, what)
     };
 
     let why = match (&possible[..], asked) {
         ([cluster], _) => {
-            for (flag, what) in newest.iter().filter(|(it, _)| *it != cluster).map(option) {
-                note(format_args!("note: passed over {flag}: {what}"));
+            for other in newest.iter().filter(|(it, _)| *it != cluster).map(option) {
+                note(format_args!("note: passed over {}: {}", other.flags, other.description));
             }
             return Ok((*cluster).to_owned());
         }
