@@ -49,7 +49,8 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
-use hyper::http::{Method, StatusCode};
+use hyper::body::Body as _;
+use hyper::http::{Method, StatusCode, Version};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -174,10 +175,17 @@ impl Http {
         let (mut head, body) = request.into_parts();
         let version = head.version;
         let body = UnreadBody::new(Body::new(body));
+        let socket = (version == Version::HTTP_10).then(|| connection.permit.state().clone());
         head.extensions.insert(Arrival { connection, body: body.clone() });
 
         let response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
         body.discard(&context.access, version).await;
+
+        // HTTP/1.0, which nginx speaks by default, has no chunks. An answer without a length ends
+        // with its connection, so a part would pass for the whole.
+        if let Some(socket) = socket.filter(|_| response.size_hint().exact().is_none()) {
+            socket.reset_unless_shut_down();
+        }
 
         let has_run_sql = response.extensions().get::<RanSql>().is_some();
         let durations = if has_run_sql { &self.sql_durations } else { &self.other_durations };

@@ -14,6 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -55,6 +56,8 @@ pub struct SocketState {
     pub(super) is_last: AtomicBool,
     /// Number of clients that use a database. They keep the socket too.
     requests: AtomicUsize,
+    /// Set if the other side would take a close for the end of an answer.
+    needs_reset: AtomicBool,
     close: Notify,
 }
 
@@ -174,6 +177,7 @@ impl SocketState {
             kept: AtomicBool::new(false),
             is_last: AtomicBool::new(false),
             requests: AtomicUsize::new(0),
+            needs_reset: AtomicBool::new(false),
             close: Notify::new(),
         })
     }
@@ -191,6 +195,12 @@ impl SocketState {
     pub fn keep(&self, kept: bool) {
         self.kept.store(kept, Ordering::Relaxed);
         self.touch();
+    }
+
+    /// From the next write on, the connection ends with a reset, unless it is shut down. The kernel
+    /// also does that if the node is killed.
+    pub(crate) fn reset_unless_shut_down(&self) {
+        self.needs_reset.store(true, Ordering::Relaxed);
     }
 
     fn touch_if_ready<T>(&self, polled: Poll<T>) -> Poll<T> {
@@ -310,6 +320,21 @@ impl WatchedStream {
         let _ = tokio::time::timeout(limits::REFUSAL_READ_MAX, until_closed).await;
     }
 
+    fn prepare_reset(&self) -> io::Result<()> {
+        if !self.state.needs_reset.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.set_linger(Some(Duration::ZERO))
+    }
+
+    /// Under TLS, the stream further inside has the socket, and the same state.
+    fn set_linger(&self, linger: Option<Duration>) -> io::Result<()> {
+        match (self.stream() as &dyn Any).downcast_ref::<TcpStream>() {
+            Some(tcp) => Ok(rustix::net::sockopt::set_socket_linger(tcp, linger)?),
+            None => Ok(()),
+        }
+    }
+
     pub(crate) fn stream(&self) -> &dyn Stream {
         &*self.stream
     }
@@ -365,6 +390,7 @@ impl AsyncWrite for WatchedStream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.prepare_reset()?;
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         self.state.touch_if_ready(written)
     }
@@ -374,6 +400,7 @@ impl AsyncWrite for WatchedStream {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.prepare_reset()?;
         let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
         self.state.touch_if_ready(written)
     }
@@ -387,6 +414,10 @@ impl AsyncWrite for WatchedStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.state.needs_reset.load(Ordering::Relaxed) {
+            // A reset would drop the bytes that have not left yet.
+            self.set_linger(None)?;
+        }
         Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }
@@ -394,7 +425,6 @@ impl AsyncWrite for WatchedStream {
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
-    use std::time::Duration;
 
     use futures::FutureExt;
 
