@@ -381,3 +381,40 @@ async fn several_reads_need_neither_the_write_slot_nor_the_role_write() -> Resul
     assert_eq!(admin.rows("shop", stored).await?, json!([[2, 2]]));
     Ok(())
 }
+
+/// nginx speaks HTTP/1.0, where a close ends the answer. Half of a replica's pages passed for all.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cut_answer_of_http_1_0_ends_with_a_reset() -> Result<()> {
+    use std::io::{ErrorKind, Read as _, Write as _};
+
+    let mut cluster = Cluster::start(1).await?;
+    let address = cluster.address(1).to_owned();
+    let begin = |sql: &str| {
+        let mut stream = std::net::TcpStream::connect(&address)?;
+        let head = format!("POST /db/main/query HTTP/1.0\r\nContent-Length: {}", sql.len());
+        stream.write_all(format!("{head}\r\n\r\n{sql}").as_bytes())?;
+        stream.read_exact(&mut [0; 1000])?;
+        anyhow::Ok(stream)
+    };
+    let end = |mut stream: std::net::TcpStream| {
+        stream.read_to_end(&mut Vec::new()).map_err(|error| error.kind())
+    };
+
+    let rows = "FROM generate_series(1, 300000)";
+    assert!(end(begin(&format!("SELECT value {rows}"))?).is_ok_and(|bytes| bytes > 2_000_000));
+    let failing = format!("SELECT json(iif(value < 50000, value, '{{')) {rows}");
+    assert_eq!(end(begin(&failing)?), Err(ErrorKind::ConnectionReset));
+    let killed = begin(&format!("SELECT zeroblob(10000) {rows}"))?;
+    cluster.kill(1)?;
+    assert_eq!(end(killed), Err(ErrorKind::ConnectionReset));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_not_taken_for_the_creation_of_a_database() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut http = Http::plain(cluster.address(1));
+    http.send("PUT /db/copy", "SQLite format 3\0").await?.refuses(400, "BAD_REQUEST")?;
+    assert_eq!(http.ok("PUT /db/copy", "{}").await?["created"], true);
+    Ok(())
+}

@@ -85,6 +85,12 @@ pub(super) async fn create_database(call: HttpRequest) -> Answer {
     let name = call.database()?;
     let creation = Operation::create_database(name.as_str());
     call.client.require(creation.need).await?;
+    // Some clients send an object without meaning. Any other body was meant as the content.
+    if !matches!(call.read_body().await?.trim_ascii_start(), [] | [b'{', ..] | b"null") {
+        let why = "this path takes no body: send an SQLite file to /db/NAME/file";
+        return Err(Problem::bad("BAD_REQUEST", why));
+    }
+
     call.at_leader(|| async {
         let member = call.member();
         let is_new = matches!(member.existing(&name).await, Err(Failure::NoDatabase(_)));

@@ -230,7 +230,7 @@ impl Query {
             return Ok(());
         };
         for (sql, _) in settings {
-            session.run(sql).await?;
+            session.start_for_client(sql, Vec::new(), RowForm::None, false).await?;
         }
         self.give_key(call, session)?;
         self.stream(session, vacuum, params, out).await

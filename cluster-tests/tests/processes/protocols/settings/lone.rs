@@ -113,7 +113,10 @@ async fn a_lone_off_holds_back_the_actions_until_its_on() -> Result<()> {
         assert_eq!(http.rows("lone-off", CHILDREN).await?, json!([[1]]));
         http.rows("lone-off", "INSERT INTO child VALUES (1)").await?;
     }
-    Ok(())
+
+    // A VACUUM runs outside of a transaction, and uses no OFF.
+    callers[0].run(&format!("{OFF}; VACUUM")).await?;
+    fails(callers[0].run("DELETE FROM parent").await, IN_DOUBT)
 }
 
 #[tokio::test(flavor = "multi_thread")]
