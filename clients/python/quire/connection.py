@@ -19,6 +19,7 @@ from typing import TypeVar
 from . import retry, sql, wire
 from .credentials import Credentials, Path, parse_url
 from .link import Cluster
+from .parts import Parts
 from .session import Session
 from .sql import Kind, Statement
 from .transaction import LastRowid
@@ -308,9 +309,10 @@ class Cursor:
         if statement.kind is not Kind.WRITE:
             raise ProgrammingError("executemany() can only execute DML statements.")
         changes = 0
-        with self.connection._lock:
+        with self.connection._lock, Parts() as parts:
             for row in parameters:
                 answer, _ = self.connection._run(statement, sql.bind(statement, row))
+                parts.note(statement, self.connection.in_transaction)
                 changes += answer.changes or 0
         if statement.is_dml:
             self.rowcount = changes
@@ -318,13 +320,14 @@ class Cursor:
 
     def executescript(self, script: str, /) -> "Cursor":
         self._check_open()
-        with self.connection._lock:
+        with self.connection._lock, Parts() as parts:
             is_legacy = self.connection.autocommit == LEGACY_TRANSACTION_CONTROL
             if is_legacy and self.connection.in_transaction:
                 self.connection.commit()
             for text in sql.split(script):
                 statement = sql.parse(text)
                 self.connection._run(statement, [None] * len(statement.parameters), may_begin=False)
+                parts.note(statement, self.connection.in_transaction)
         return self
 
     def fetchone(self):

@@ -41,6 +41,27 @@ class LostMessages(NodeTest):
         self.assertFalse(self.shop.in_transaction)
         self.assert_numbers(99)
 
+    def test_a_call_that_has_stored_a_part_invites_no_repeat(self):
+        self.proxy.lose_request(b"VALUES (2)", then=self.insert_other_row)
+        with self.assertRaisesRegex(quire.OutcomeUnknown, "first statements of this call"):
+            self.shop.executescript(
+                "INSERT INTO t VALUES (0); BEGIN IMMEDIATE; SELECT count(*) FROM t;"
+                "INSERT INTO t VALUES (2); COMMIT"
+            )
+        self.assert_numbers(0, 99)
+
+        shop = self.connect(self.proxy_url, isolation_level=None, failover_timeout=0.5)
+
+        def numbers():
+            yield (3,)
+            self.enterContext(mock.patch("quire.session.Session._call", side_effect=quire.NoLeader))
+            yield (4,)
+
+        with self.assertRaisesRegex(quire.OutcomeUnknown, "first statements of this call"):
+            shop.executemany("INSERT INTO t VALUES (?)", numbers())
+        with self.assertRaises(quire.NoLeader):
+            shop.executemany("INSERT INTO t VALUES (?)", [(5,)])
+
     def test_a_write_is_executed_once(self):
         self.shop.isolation_level = None
         for rowid, lose in enumerate([self.proxy.lose_answer, self.proxy.lose_request], 1):
