@@ -190,7 +190,7 @@ impl Node {
     /// serves the clients; `None` means the current runtime. `has_directory` is true if the disk is
     /// the real directory `config.data_dir`, which then gets a control socket.
     async fn assemble(
-        config: Config,
+        mut config: Config,
         on: Surroundings,
         clients: Option<Handle>,
         has_directory: bool,
@@ -273,6 +273,10 @@ impl Node {
         }
         let timeouts = timeouts_of(&config);
         let is_hosted = config.hosted.is_some();
+        if is_hosted && relist::has_recovered(&log.state()) {
+            // An operator has listed this node, so its cluster is no second one by mistake.
+            config.bootstrap = false;
+        }
         let listen = match 3 * timeouts.election_max {
             // The host's first request waits that long.
             listen if is_hosted => listen.min(founder::LISTEN_MAX),

@@ -33,6 +33,10 @@ pub(crate) type Connect = Arc<dyn Fn(&CStr) -> Option<OwnedFd> + Send + Sync>;
 const BACKOFF: u32 = 3;
 const BACKOFF_MAX: Duration = Duration::from_secs(15);
 
+/// Delay of the first call to an address, which may hang. A new leader asks for all members at once,
+/// and must reach those that have voted for it before their election timeout.
+const FIRST_CALL_DELAY: Duration = Duration::from_millis(100);
+
 /// Age up to which a late socket is used. The other member soon closes a silent one.
 const LATE_MAX: Duration = Duration::from_secs(3);
 
@@ -47,6 +51,7 @@ struct Peer {
     /// Set if the last call failed.
     retry_at: Option<Instant>,
     called_at: Option<Instant>,
+    first_asked_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -133,6 +138,7 @@ impl Queue {
         } else if peer.retry_at.is_none_or(|at| at <= Instant::now()) {
             peer.waiting.retain(|it| !it.is_canceled());
             peer.waiting.push_back(sender);
+            peer.first_asked_at.get_or_insert_with(Instant::now);
             self.changed.notify_one();
         }
         receiver
@@ -142,11 +148,16 @@ impl Queue {
         let mut guard = self.peers.lock();
         while let Some(peers) = guard.as_mut() {
             let wanted = peers.iter().filter(|(_, peer)| !peer.waiting.is_empty());
-            let next = wanted.min_by_key(|(_, peer)| (peer.retry_at.is_some(), peer.called_at));
-            let Some(address) = next.map(|(address, _)| address.clone()) else {
+            let Some((address, peer)) = wanted.min_by_key(|(_, peer)| peer.rank()) else {
                 self.changed.wait(&mut guard);
                 continue;
             };
+            if let Some(due) = peer.first_call_due().filter(|due| Instant::now() < *due) {
+                self.changed.wait_until(&mut guard, due);
+                continue;
+            }
+
+            let address = address.clone();
             let began = Instant::now();
             let call = || connect(&CString::new(address.as_str()).ok()?);
             let socket = MutexGuard::unlocked(&mut guard, call);
@@ -158,6 +169,15 @@ impl Queue {
 }
 
 impl Peer {
+    /// Those that worked come first, then the unknown ones, and then those that failed.
+    fn rank(&self) -> impl Ord + use<> {
+        (self.retry_at.is_some(), self.called_at.is_none(), self.called_at)
+    }
+
+    fn first_call_due(&self) -> Option<Instant> {
+        Some(self.first_asked_at.filter(|_| self.called_at.is_none())? + FIRST_CALL_DELAY)
+    }
+
     fn deliver(&mut self, socket: Option<OwnedFd>, began: Instant) {
         let now = Instant::now();
         self.called_at = Some(now);
@@ -204,6 +224,18 @@ mod tests {
         [true, true, false].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
         assert_eq!([busy, live, dead].map(|it| block_on(it).is_ok()), [true, true, false]);
         assert_eq!(calls.try_iter().collect::<Vec<_>>(), ["live", "dead"]);
+    }
+
+    #[test]
+    fn a_member_that_worked_comes_before_an_unknown_one() {
+        let (queue, calls, answer, _thread) = host();
+        let worked = Peer { called_at: Some(Instant::now()), ..Peer::default() };
+        queue.peers.lock().as_mut().unwrap().insert("voter".to_owned(), worked);
+        let busy = queue.ask("busy");
+        assert_eq!(calls.recv().unwrap(), "busy");
+        let (unknown, voter) = (queue.ask("unknown"), queue.ask("voter"));
+        [true, true, false].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
+        assert_eq!([busy, voter, unknown].map(|it| block_on(it).is_ok()), [true, true, false]);
     }
 
     #[test]

@@ -65,12 +65,14 @@ impl Log {
         if let Some((own, other)) = self.cluster.zip(newest.cluster) {
             return own != other;
         }
-        // A cluster begins with one member, which may have left since.
-        if self.members.len() <= 1 {
-            return false;
+        match self.members.len() {
+            0 => return false,
+            // A lone member leads, so no member of its cluster can be ahead of it.
+            1 => return self.rank != newest.rank || self.members != newest.members,
+            _ => {}
         }
 
-        // That member has the same id in all clusters, so it counts only if it is alone.
+        // The first member has the same id in all clusters, so it counts only if it is alone.
         let is_listed = |member: &MemberInfo| {
             let is_same = |it: &MemberInfo| it.id == member.id && it.address == member.address;
             let is_telling = newest.members.len() == 1 || !FOUNDERS.contains(&member.id);
@@ -153,7 +155,7 @@ mod tests {
         assert!(log(&[(1, "a"), (21, "b"), (31, "c")]).is_of_other_cluster(&newest));
         assert!(log(&[(1, "x"), (20, "y")]).is_of_other_cluster(&newest));
         assert!(!log(&[(1, "a"), (20, "b")]).is_of_other_cluster(&newest));
-        assert!(!log(&[(1, "a")]).is_of_other_cluster(&newest));
+        assert!(log(&[(1, "a")]).is_of_other_cluster(&newest));
         assert!(!newest.is_of_other_cluster(&log(&[(1, "a")])));
     }
 }

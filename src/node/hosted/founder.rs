@@ -42,9 +42,6 @@ const MEMBERS_WAIT_MAX: Duration = Duration::from_secs(1);
 /// Pause between two calls of the first member. It hears several while it listens.
 const CALL_PAUSE: Duration = Duration::from_millis(400);
 
-/// Pause after a call that hung. Such a call holds up the host's other dials.
-const HUNG_PAUSE: Duration = Duration::from_secs(30);
-
 /// Makes clients wait, and returns true, if the node would lead alone and must listen first. It
 /// cannot listen within its start, because other members may reach it only afterwards.
 pub(crate) async fn prepare(member: &Member, is_copy: bool, listen: Duration) -> bool {
@@ -145,13 +142,9 @@ pub(crate) async fn call(member: &Member) {
 /// The task of each member. The leader calls the first member anyway. But a host dials one address
 /// at a time, so the leader's call can wait for seconds behind a machine that is switched off.
 pub(crate) async fn keep_calling(member: Arc<Member>) {
-    let mut pause = CALL_PAUSE;
     loop {
-        sleep(pause).await;
-        let began = Instant::now();
+        sleep(CALL_PAUSE).await;
         call(&member).await;
-        let has_hung = began.elapsed() >= limits::PEER_CONNECT_TIMEOUT;
-        pause = if has_hung { HUNG_PAUSE } else { CALL_PAUSE };
     }
 }
 

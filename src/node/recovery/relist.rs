@@ -87,6 +87,11 @@ pub(crate) fn pending_term(disk: &dyn Disk) -> Result<Option<u64>, NodeError> {
     Ok(Pending::load(disk)?.map(|(pending, _)| pending.term))
 }
 
+/// True when the log has the entry of a list. No election reaches its term.
+pub(crate) fn has_recovered(log: &LogState) -> bool {
+    log.last.is_some_and(|last| last.term >= TERMS_SKIPPED)
+}
+
 /// Stores the list for the next start. It replaces a list that still waits.
 pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), NodeError> {
     let wrong = |why: &str| NodeError::Configuration(format!("the list of members: {why}"));

@@ -142,6 +142,32 @@ async fn members_that_are_recovered_apart_wait_for_the_newest() -> Result<()> {
     Ok(())
 }
 
+/// The first member gets a second list, as the only voter. Another member still has the first list,
+/// and calls it. The first member took that for a sign that it had founded a second cluster.
+#[tokio::test]
+#[ignore = "long"]
+async fn a_recovered_first_member_goes_on_beside_an_earlier_recovery() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut hosts = Host::all(3, dir.path(), &[])?;
+    start(&mut hosts, Library::Quire).await?;
+    let (_, members) = hosts[0].wait_for_roles("000").await?;
+    hosts[0].ask("exec CREATE TABLE written(id INTEGER PRIMARY KEY)").await?;
+    super::host::kill(&mut hosts).await?;
+    let first = members.iter().find(|it| it.contains(&hosts[0].address)).context("no member")?;
+    hosts[0].spawn(Library::Quire)?.ask(&format!("reconfigure {first}")).await?;
+    hosts[1].spawn(Library::Quire)?.ask(&format!("reconfigure {}", members.join(" "))).await?;
+
+    start(&mut hosts[..1], Library::Quire).await?;
+    // A start returns only after its call of the first member.
+    hosts[1].spawn(Library::Quire)?.ask("start").await?;
+    ensure!(
+        cluster_tests::leader_known_to(&hosts[0].address).await == Some(hosts[0].address.clone())
+    );
+    hosts[0].ask("exec INSERT INTO written VALUES(1)").await?;
+    ensure!(hosts[0].ask(COUNT).await? == "1");
+    Ok(())
+}
+
 /// A web page can send a request to a port of its browser's machine.
 #[tokio::test]
 #[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
