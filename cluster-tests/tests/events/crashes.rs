@@ -55,8 +55,9 @@ where
             println!("{crashes} crashes");
             return ended?;
         }
-        due = tokio::time::Instant::now() + Duration::from_secs(5);
         engine.crash().await?;
+        // On a busy machine the restart itself takes that long, and the work would get no turn.
+        due = tokio::time::Instant::now() + Duration::from_secs(5);
         crashes += 1;
         running.0.store(crashes >= setting("CRASHES", 2), Ordering::Relaxed);
     }
