@@ -117,6 +117,29 @@ async fn no_later_copy_and_no_change_has_an_erased_key() -> Result<()> {
     Ok(())
 }
 
+/// The replacement of `main` closes the gate for a moment, and the next list could not be read.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gate_keeps_no_erasure_from_being_repeated() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let updates = dir.path().join("schema");
+    std::fs::create_dir(&updates)?;
+    std::fs::write(updates.join("0001_t.sql"), "CREATE TABLE t(a);")?;
+    let options = cluster_tests::Options::new(1).set("schema.dir", &updates.to_string_lossy());
+    let operator = Operator { cluster: Cluster::start_with(options).await?, dir };
+    let db = operator.database("shop")?;
+    schema::create_schema(&*db).await?;
+    let keys = Keys::open(db.clone()).await?;
+    let ann = keys.seal("ann", b"tea").await?;
+    operator.run("backup --all backups", 0)?;
+    keys.erase("ann").await?;
+
+    operator.says("restore --all --replace backups", 0, "repeated 1 erasure in shop")?;
+    operator.run("restore --replace main backups", 0)?;
+    operator.says("restore --replace shop backups", 0, "repeated 1 erasure in shop")?;
+    assert_eq!(keys.unseal(&ann).await?, None);
+    Ok(())
+}
+
 /// An operator restores a backup from before some erasures. Past bug: their keys worked again, and
 /// nothing said so.
 #[tokio::test(flavor = "multi_thread")]

@@ -58,13 +58,14 @@ async fn wake_new_archives(member: &Arc<Member>, behind: &mut Vec<Behind>) -> Re
 /// An archive that has not reached `version`.
 struct Behind {
     state: State,
-    version: u64,
+    /// `None` for a dropped database, whose archive must record the drop.
+    version: Option<u64>,
 }
 
 impl Behind {
     /// Has the archiver write at once. Returns `None` if its archive is complete.
     fn wake(member: &Member, id: DatabaseId, state: State) -> Option<Behind> {
-        let version = member.catalog().by_id(id)?.applied().version;
+        let version = member.catalog().by_id(id).map(|store| store.applied().version);
         let behind = Behind { state, version };
         if behind.has_caught_up() {
             return None;
@@ -78,6 +79,10 @@ impl Behind {
     }
 
     fn has_caught_up(&self) -> bool {
-        self.state.borrow().version >= Some(self.version)
+        let state = self.state.borrow();
+        match self.version {
+            Some(version) => state.version >= Some(version),
+            None => state.is_dropped,
+        }
     }
 }

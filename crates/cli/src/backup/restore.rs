@@ -151,10 +151,12 @@ async fn own_cluster(args: &RestoreArgs) -> Result<Option<String>> {
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
-    let Chosen { files, mut failures, .. } = match database {
+    let Chosen { mut files, mut failures, .. } = match database {
         Some(name) => unless_interrupted(choose_one(args, name, source)).await?,
         None => unless_interrupted(choose_all(args, &client, source)).await?,
     };
+
+    put_gate_last(&client, &mut files).await;
 
     let mut restored = Vec::new();
     let mut unrepeated = Vec::new();
@@ -196,6 +198,14 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
         unrepeated.join(", ")
     );
     Ok(())
+}
+
+/// A schema gate may stay closed once its database is replaced. The erasures of the other databases
+/// could not be read then.
+async fn put_gate_last<T>(client: &Client, databases: &mut [(DatabaseName, T)]) {
+    if let Ok(gate) = client.schema().await {
+        databases.sort_by_key(|(name, _)| gate.database.as_str() == Some(name.as_str()));
+    }
 }
 
 /// True if a signal has ended a step of the restore.

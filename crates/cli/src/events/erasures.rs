@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
+use tokio::time::{Instant, sleep};
 
 use crate::output::escape::one_line;
 use quire_client::wire::code;
@@ -27,6 +28,10 @@ const DAMAGED: [&str; 4] =
 
 /// Time limit for the read that only decides about a warning.
 const PROBE_MAX: Duration = Duration::from_secs(10);
+
+/// Longest wait for a schema gate to open, and the pause between two looks at it.
+const GATE_WAIT_MAX: Duration = Duration::from_secs(5);
+const GATE_LOOK: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, Args)]
 pub struct ErasuresArgs {
@@ -149,7 +154,7 @@ impl Erasures {
             Err(DriverError::Sqlite { .. }) => false,
             Err(error) => return Err(explain(error)),
         };
-        if self.client.schema().await.is_ok_and(|gate| gate.open == 0) {
+        if self.does_gate_stay_closed().await {
             return Ok(Some(Unread::GateClosed));
         }
         if is_missing {
@@ -164,6 +169,18 @@ impl Erasures {
             "cannot read the erasures of {name} ({why}): try again, or use --no-erasures{UNCHANGED}"
         );
         Ok(Some(Unread::Lost(why)))
+    }
+
+    /// A gate closes for a moment when its database is replaced, as by the command before this one.
+    async fn does_gate_stay_closed(&self) -> bool {
+        let deadline = Instant::now() + GATE_WAIT_MAX;
+        while self.client.schema().await.is_ok_and(|gate| gate.open == 0) {
+            if Instant::now() >= deadline {
+                return true;
+            }
+            sleep(GATE_LOOK).await;
+        }
+        false
     }
 
     /// Takes the error of the upload. Keeps the file if the database may have been replaced.
@@ -208,7 +225,9 @@ impl Erasures {
         let name = &self.name;
         if matches!(self.unread, Some(Unread::GateClosed)) {
             note(format_args!(
-                "note: the erasures of {name} could not be checked: the schema gate was closed"
+                "warning: the erasures of the earlier {name} are unknown (the schema gate was \
+                 closed), so if it has erased keys, they may work again: give a saved list to \
+                 `quire erasures repeat`"
             ));
         } else if let Some(Unread::Lost(why)) = &self.unread
             && unless_interrupted(self.may_have_keys()).await.unwrap_or(true)

@@ -159,3 +159,18 @@ async fn going_back_in_time_revives_no_schedule() -> Result<()> {
     assert_eq!(run(&cluster, "backup schedule list --mode jsonl")?, "");
     Ok(())
 }
+
+/// The new cluster archives already, so each restored database is written out at once.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_keys_come_back_before_the_first_database() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let identity = old.scratch("identity");
+    change_key(&old, &identity)?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let said = run(&new, &format!("restore --all {place} --as-of latest --identity {identity}"))?;
+    ensure!(said.starts_with("set encryption for"), "{said}");
+    Ok(())
+}

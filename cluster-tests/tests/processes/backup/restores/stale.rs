@@ -255,13 +255,36 @@ async fn a_replaced_database_is_not_set_back_to_the_end_of_a_mirror() -> Result<
 
     let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
     says(&cluster, &all, 1, &["shop: it is newer than all"])?;
+    let one = format!("restore shop {mirror} --as-of latest --replace");
+    says(&cluster, &one, 1, &["was dropped or replaced since"])?;
     assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
     says(&cluster, &format!("{all} --allow-stale"), 0, &[])?;
     assert_eq!(rows(&cluster, "shop").await?, [1]);
+
+    run(&cluster, "database drop shop")?;
+    says(&cluster, &all, 1, &["was dropped or replaced since"]).map(drop)
+}
+
+/// The running cluster was restored from the place, and has the name of the lost one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, "cluster name production")?;
+    settle(&old).await?;
+    old.kill(1)?;
+    let mirror = old.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+
+    let new = start_another().await?;
+    run(&new, &format!("restore --all {place} --as-of latest"))?;
+    insert(&new, "shop", [2]).await?;
+    let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
+    says(&new, &all, 1, &["shop has gone on in the running cluster"])?;
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
     Ok(())
 }
 
-/// The cluster is recovered, and its archive is off. The operator has only the place from before.
+/// The cluster is recovered. The operator has only the place from before.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> Result<()> {
     let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -269,13 +292,17 @@ async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> 
     let mirror = cluster.scratch("mirror");
     copy_dir(Path::new(&place), Path::new(&mirror))?;
     recover(&mut cluster).await?;
-    run(&cluster, "archive off --all")?;
     insert(&cluster, "shop", [2]).await?;
 
     let time = moment().await;
     for words in [format!("--all {mirror} --as-of {time}"), format!("shop {mirror} --as-of latest")]
     {
-        says(&cluster, &format!("restore {words} --replace"), 1, &["no archive has what shop"])?;
+        says(
+            &cluster,
+            &format!("restore {words} --replace"),
+            1,
+            &["shop has gone on in the running"],
+        )?;
         assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
     }
     Ok(())
@@ -305,5 +332,39 @@ async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Resul
     let line = said.split("(--line ").nth(1).and_then(|rest| rest.split(' ').next());
     run(&new, &format!("{all} --line {}", line.context("a line")?))?;
     assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}
+
+/// The mirror knows neither the swap of two names, nor the removal of a user.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_undoes_no_later_rename_and_revives_no_user() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "next", [7]).await?;
+    run(&cluster, &format!("archive on next {place}"))?;
+    run(&cluster, "user add bob --role write")?;
+    settle(&cluster).await?;
+    let mirror = cluster.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    for words in ["database rename shop old", "database rename next shop", "user remove bob"] {
+        run(&cluster, words)?;
+    }
+
+    let all = format!("restore --all {mirror} --as-of {} --replace --with-users", moment().await);
+    says(&cluster, &all, 1, &["renamed to old", "renamed to shop", "may have changed them"])?;
+    assert_eq!(rows(&cluster, "shop").await?, [7]);
+    ensure!(!run(&cluster, "user list")?.contains("bob"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drop_just_before_a_stop_is_archived() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    run(&old, "database drop shop")?;
+    old.stop(1)?;
+
+    let new = start_another().await?;
+    at_control(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    assert_eq!(databases(&new).await?, [""; 0]);
     Ok(())
 }

@@ -173,6 +173,15 @@ impl Source {
         Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
     }
 
+    /// True when the running cluster has all commits of `database` in its archive at `place`.
+    pub(crate) async fn is_complete_at(
+        api: &Api,
+        database: &DatabaseName,
+        place: Option<&str>,
+    ) -> bool {
+        Source::find_soon(api, database, place).await.is_ok_and(|(source, _)| source.is_complete)
+    }
+
     fn show_places(&self) -> String {
         let places: Vec<String> = self.places.iter().map(Place::to_string).collect();
         places.join(" or ")

@@ -42,10 +42,6 @@ pub(crate) struct Request<'a> {
     /// Its name.
     pub name: Option<&'a str>,
     pub keys: Keys,
-    /// The databases that are back, with the ids that they had.
-    pub restored: &'a [(DatabaseName, DatabaseId)],
-    /// The same for those that existed, and are not back.
-    pub failed: &'a [(String, DatabaseId)],
     /// The place that is restored from.
     pub source: &'a str,
     /// Further places that archives and schedules may write to. `None` leaves them all off.
@@ -65,57 +61,87 @@ pub(crate) async fn is_among(destination: &str, places: &[String]) -> bool {
     find_same(destination, places.iter().map(absolute).collect()).await.contains(&true)
 }
 
-/// Makes the changes. Returns those that have failed, with the reasons.
-pub(crate) async fn restore(
-    api: &Api,
-    client: &Client,
-    archived: &Archived,
-    request: &Request<'_>,
-) -> Result<Vec<(String, String)>> {
-    let accounts: Accounts = serde_json::from_value(api.get("/accounts").await?)?;
-    let own_keys: Vec<String> =
-        serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
-    // A cluster that goes back in time has all its settings from later decisions, even none.
-    let identity = Identity::read(api).await?;
-    let is_same_cluster = identity.continues(request.cluster);
-    let has_own_users = identity.has_revoked || accounts.has_own_users(&archived.accounts);
-    let is_new = !is_same_cluster && own_keys.is_empty() && !has_own_users;
-
-    let mut changes =
-        Changes { api, client, archived, request, has_taken_over: false, failures: Vec::new() };
-    let is_encryption_sound = changes.restore_keys(&own_keys, is_same_cluster).await;
-    if is_encryption_sound && let Some(write_to) = request.write_to {
-        let with_source = [write_to, &[request.source.to_owned()]].concat();
-        let present = api.get("/archives").await?;
-        changes
-            .restore_archives(&present, if is_same_cluster { write_to } else { &with_source })
-            .await;
-
-        // A schedule that was removed since would delete the backups of the state that is replaced.
-        // That also holds for a cluster that an earlier restore has set up.
-        let has_archives = present["archives"].as_array().is_some_and(|all| !all.is_empty());
-        let goes_back = is_same_cluster || (request.replaces && has_archives);
-        changes.restore_schedules(if goes_back { write_to } else { &with_source }).await?;
-    }
-    if identity.name.is_none() && !is_same_cluster {
-        changes.restore_name().await;
-    }
-    // The users come last, because they may end the caller's access.
-    changes.restore_users(&accounts, is_new || request.with_users).await?;
-    Ok(changes.failures)
-}
-
-struct Changes<'a> {
+/// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
+pub(crate) struct Changes<'a> {
     api: &'a Api,
     client: &'a Client,
     archived: &'a Archived,
-    request: &'a Request<'a>,
+    request: Request<'a>,
+    identity: Identity,
+    had_keys: bool,
+    /// False if new files might be less protected than those of the archived cluster.
+    is_encryption_sound: bool,
     /// True once this cluster writes to a place of the archived one.
     has_taken_over: bool,
     failures: Vec<(String, String)>,
 }
 
-impl Changes<'_> {
+impl<'a> Changes<'a> {
+    /// Restores the keys.
+    pub(crate) async fn begin(
+        api: &'a Api,
+        client: &'a Client,
+        archived: &'a Archived,
+        request: Request<'a>,
+    ) -> Result<Changes<'a>> {
+        let own_keys: Vec<String> =
+            serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
+        let mut changes = Changes {
+            api,
+            client,
+            archived,
+            request,
+            identity: Identity::read(api).await?,
+            had_keys: !own_keys.is_empty(),
+            is_encryption_sound: false,
+            has_taken_over: false,
+            failures: Vec::new(),
+        };
+        changes.is_encryption_sound = changes.restore_keys(&own_keys).await;
+        Ok(changes)
+    }
+
+    /// Restores the rest. `restored` has the databases that are back, with the ids that they had, and
+    /// `failed` the others. Returns the changes that have failed, with the reasons.
+    pub(crate) async fn finish(
+        mut self,
+        restored: &[(DatabaseName, DatabaseId)],
+        failed: &[(&str, DatabaseId)],
+    ) -> Result<Vec<(String, String)>> {
+        let accounts: Accounts = serde_json::from_value(self.api.get("/accounts").await?)?;
+        let is_same_cluster = self.is_same_cluster();
+        let has_own_users =
+            self.identity.has_revoked || accounts.has_own_users(&self.archived.accounts);
+        let is_new = !is_same_cluster && !self.had_keys && !has_own_users;
+
+        if self.is_encryption_sound
+            && let Some(write_to) = self.request.write_to
+        {
+            let with_source = [write_to, &[self.request.source.to_owned()]].concat();
+            let present = self.api.get("/archives").await?;
+            let places = if is_same_cluster { write_to } else { &with_source };
+            self.restore_archives(&present, places, restored, failed).await;
+
+            // A schedule that was removed since would delete the backups of the state that is
+            // replaced. That also holds for a cluster that an earlier restore has set up.
+            let has_archives = present["archives"].as_array().is_some_and(|all| !all.is_empty());
+            let goes_back = is_same_cluster || (self.request.replaces && has_archives);
+            let places = if goes_back { write_to } else { &with_source };
+            self.restore_schedules(places, restored).await?;
+        }
+        if self.identity.name.is_none() && !is_same_cluster {
+            self.restore_name().await;
+        }
+        // The users come last, because they may end the caller's access.
+        self.restore_users(&accounts, is_new || self.request.with_users, restored).await?;
+        Ok(self.failures)
+    }
+
+    /// A cluster that goes back in time has all its settings from later decisions, even none.
+    fn is_same_cluster(&self) -> bool {
+        self.identity.continues(self.request.cluster)
+    }
+
     fn announce(&self, what: impl Display) {
         let verb = if self.request.is_dry_run { "would set" } else { "set" };
         say(format_args!("{verb} {what}"));
@@ -139,9 +165,9 @@ impl Changes<'_> {
     }
 
     /// Returns false if new files might be less protected than those of the archived cluster.
-    async fn restore_keys(&mut self, own: &[String], is_same_cluster: bool) -> bool {
-        let request = self.request;
-        let keeps_own = (is_same_cluster || !own.is_empty()) && !request.with_keys;
+    async fn restore_keys(&mut self, own: &[String]) -> bool {
+        let request = &self.request;
+        let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
         let archived = match &request.keys {
             Keys::Known(keys) => keys,
             Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return true,
@@ -168,7 +194,8 @@ impl Changes<'_> {
         let instead =
             if own.is_empty() { String::new() } else { format!(" instead of {}", own.join(", ")) };
         let what = format!("encryption for {keys}{instead}");
-        self.put(what, "/encryption", json!({ "recipients": archived })).await
+        let body = json!({ "recipients": archived });
+        self.put(what, "/encryption", body).await
     }
 
     /// A cluster that goes on in a place gets the name too. Otherwise, after a second loss, the name
@@ -180,7 +207,13 @@ impl Changes<'_> {
     }
 
     /// `answer` is the running cluster's list of its archives.
-    async fn restore_archives(&mut self, answer: &Json, places: &[String]) {
+    async fn restore_archives(
+        &mut self,
+        answer: &Json,
+        places: &[String],
+        restored: &[(DatabaseName, DatabaseId)],
+        failed: &[(&str, DatabaseId)],
+    ) {
         let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
         let archived = self.archived;
         if let Some(rule) = &archived.rule {
@@ -196,7 +229,7 @@ impl Changes<'_> {
             self.restore_rule(&rule, places, has_rules || !present.is_empty()).await;
         }
 
-        for (name, id) in self.request.restored {
+        for (name, id) in restored {
             let Some(archive) = self.archived.archive_of(name, *id) else { continue };
             // An earlier `--keep` could be shorter, and would remove history.
             if present.iter().any(|it| it["database"] == name.as_str()) {
@@ -215,9 +248,9 @@ impl Changes<'_> {
             }
         }
 
-        for (name, id) in self.request.failed {
+        for (name, id) in failed {
             let archive = archived.archives.iter().find(|it| it.id == *id);
-            let is_present = present.iter().any(|it| it["database"] == name.as_str());
+            let is_present = present.iter().any(|it| it["database"] == *name);
             if let Some(archive) = archive.filter(|_| !is_present) {
                 note(format_args!(
                     "warning: the archive of {name} stays off, because that database is not \
@@ -248,7 +281,11 @@ impl Changes<'_> {
         }
     }
 
-    async fn restore_schedules(&mut self, places: &[String]) -> Result<()> {
+    async fn restore_schedules(
+        &mut self,
+        places: &[String],
+        restored: &[(DatabaseName, DatabaseId)],
+    ) -> Result<()> {
         let (client, archived) = (self.client, self.archived);
         let present = client.schedules().await.map_err(explain)?;
         for schedule in &archived.schedules {
@@ -263,7 +300,7 @@ impl Changes<'_> {
 
             let every = format_duration(Duration::from_millis(*every_ms)).to_string();
             let what = format!("the schedule of {database} to {destination}");
-            let is_back = self.request.restored.iter().any(|(name, _)| name.as_str() == database);
+            let is_back = restored.iter().any(|(name, _)| name.as_str() == database);
             if database != "*" && !is_back {
                 note(format_args!(
                     "warning: {what} stays off, because that database is not restored"
@@ -286,10 +323,15 @@ impl Changes<'_> {
         Ok(())
     }
 
-    async fn restore_users(&mut self, present: &Accounts, is_wanted: bool) -> Result<()> {
+    async fn restore_users(
+        &mut self,
+        present: &Accounts,
+        is_wanted: bool,
+        restored: &[(DatabaseName, DatabaseId)],
+    ) -> Result<()> {
         let archived = self.archived;
         let changes = present.changes(&archived.accounts);
-        let restored = self.request.restored.iter().map(|(name, _)| name);
+        let restored = restored.iter().map(|(name, _)| name);
         let with_readers =
             restored.filter(|name| archived.readers.iter().any(|it| it == name.as_str()));
 

@@ -4,7 +4,6 @@
 //! *Invariant*: nothing changes while the cluster or a fork is unclear. After that, no fault keeps
 //! a sound database away, and the command fails if anything that existed is not back.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -16,14 +15,14 @@ use quire_backup::history::{Scope, Survey, Unclear};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
-use super::live::Live;
-use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview};
+use super::live::{Live, Origin};
+use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview, put_gate_last};
 use crate::api::Api;
 use crate::backup::history::past::{LISTINGS_MAX, Source};
 use crate::backup::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
 };
-use crate::backup::history::settings::{self, Archived, Keys};
+use crate::backup::history::settings::{self, Archived, Changes, Keys};
 use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
 
@@ -82,11 +81,12 @@ impl Restore<'_> {
         };
         let mut plan = unless_interrupted(plan).await?;
         let system = plan.targets.remove(DatabaseName::system().as_str());
-        let mut targets = BTreeMap::new();
+        let mut targets = Vec::new();
         for (name, choice) in &plan.targets {
-            targets.insert(DatabaseName::new(name)?, choice);
+            targets.push((DatabaseName::new(name)?, choice));
         }
-        check_free(self.args, &self.client, targets.keys()).await?;
+        check_free(self.args, &self.client, targets.iter().map(|(name, _)| name)).await?;
+        put_gate_last(&self.client, &mut targets).await;
         let archived = match &system {
             Some(choice) => self.read_settings(choice.line, choice.version).await,
             None => Err(anyhow!(why_no_settings(&plan))),
@@ -98,15 +98,32 @@ impl Restore<'_> {
         }
         note_unused(survey, &plan);
 
+        let origin = Origin {
+            cluster: &plan.cluster,
+            name: survey.facts.get(&plan.cluster).and_then(|it| it.name.as_deref()),
+            place: Some(self.place_text),
+            as_of: scope.as_of,
+        };
         // The operator who has chosen one copy of a cluster wants that copy's state.
         let live = match self.fork {
             Some(_) => Live::default(),
-            None => Live::read(&self.api, &self.client, &plan.cluster, None).await?,
+            None => Live::read(&self.api, &self.client, &origin, None).await?,
         };
         let mut failures = Failures::default();
         let newer = newer_than_place(survey, &plan, &live, scope);
         for name in newer.iter().filter(|name| !plan.targets.contains_key(*name)) {
             failures.add(name, NEWER);
+        }
+
+        // An archive that is on already would write the restored databases without encryption.
+        let mut settings = None;
+        if let (Ok(archived), Some(choice)) = (&archived, &system) {
+            let request = self.settings_request(survey, choice, archived).await;
+            let begin = async {
+                self.check_settings_current(&live, choice)?;
+                Changes::begin(&self.api, &self.client, archived, request).await
+            };
+            settings = Some(begin.await);
         }
 
         let mut restored = Vec::new();
@@ -121,7 +138,7 @@ impl Restore<'_> {
                 } else if newer.contains(&name.as_str()) {
                     Some(NEWER.to_owned())
                 } else {
-                    live.why_ahead_of(&self.api, choice.line).await
+                    live.why_ahead_of(&self.api, &origin, name, choice.line).await
                 };
                 if let Some(why) = why_outdated {
                     failures.add(name, format!("{why} (--allow-stale restores its last version)"));
@@ -140,17 +157,16 @@ impl Restore<'_> {
         let existing = self.client.databases().await.unwrap_or_default();
         self.add_missing(survey, &plan, archived.as_ref().ok(), &existing, &mut failures);
 
-        match (archived, &system) {
-            (Ok(archived), Some(choice)) => {
-                self.note_end(choice);
-                let settings = self.restore_settings(survey, &plan, choice, &archived, &restored);
-                match unless_interrupted(settings).await {
-                    Ok(failed) => failures.0.extend(failed),
-                    Err(error) => failures.note(SETTINGS, error)?,
-                }
+        if let (Some(settings), Some(choice)) = (settings, &system) {
+            self.note_end(choice);
+            let failed = not_restored(&plan, &restored);
+            match unless_interrupted(async { settings?.finish(&restored, &failed).await }).await {
+                Ok(failed) => failures.0.extend(failed),
+                Err(error) => failures.note(SETTINGS, error)?,
             }
-            (Ok(_), None) => {}
-            (Err(error), _) => failures.note(SETTINGS, error)?,
+        }
+        if let Err(error) = archived {
+            failures.note(SETTINGS, error)?;
         }
         failures.finish(self.args, restored.len())
     }
@@ -219,6 +235,20 @@ impl Restore<'_> {
                 Vec::from_iter(archived.destinations()).join(", ")
             );
         }
+        Ok(())
+    }
+
+    /// Fails if the operator wants the users or keys of a time that the archive may lack. A user who
+    /// was removed before that time would come back.
+    fn check_settings_current(&self, live: &Live, system: &Choice<'_>) -> Result<()> {
+        let args = self.args;
+        let is_wanted = (args.with_users || args.with_keys) && !args.allow_stale;
+        let may_be_outdated = live.is_related() && system.is_open_end() && self.confirmed.is_none();
+        ensure!(
+            !(is_wanted && may_be_outdated),
+            "the running cluster may have changed them since the end of this archive (--allow-stale \
+             restores their last version)"
+        );
         Ok(())
     }
 
@@ -379,36 +409,36 @@ impl Restore<'_> {
         Keys::Known(recipients)
     }
 
-    /// Returns what has failed, and why.
-    async fn restore_settings(
-        &self,
-        survey: &Survey,
-        plan: &Plan<'_>,
-        system: &Choice<'_>,
+    async fn settings_request<'a>(
+        &'a self,
+        survey: &'a Survey,
+        system: &Choice<'a>,
         archived: &Archived,
-        restored: &[(DatabaseName, DatabaseId)],
-    ) -> Result<Vec<(String, String)>> {
-        let targets = plan.targets.iter().map(|(name, it)| ((*name).to_owned(), it.line.id()));
-        let missing = plan.missing.iter().map(|it| (it.database.clone(), it.id));
-        let mut failed: Vec<(String, DatabaseId)> = targets.chain(missing).collect();
-        failed.retain(|(_, id)| restored.iter().all(|(_, back)| back != id));
-
+    ) -> settings::Request<'a> {
         let args = self.args;
-        let request = settings::Request {
+        settings::Request {
             cluster: system.line.cluster(),
             name: survey.facts.get(system.line.cluster()).and_then(|it| it.name.as_deref()),
             keys: self.newest_keys(survey, system, archived).await,
-            restored,
-            failed: &failed,
             source: self.place_text,
             write_to: (!args.no_archives).then_some(&args.write_to[..]),
             replaces: args.replace,
             with_users: args.with_users,
             with_keys: args.with_keys,
             is_dry_run: args.dry_run,
-        };
-        settings::restore(&self.api, &self.client, archived, &request).await
+        }
     }
+}
+
+/// Returns the databases that existed, and are not among `restored`.
+fn not_restored<'a>(
+    plan: &'a Plan<'_>,
+    restored: &[(DatabaseName, DatabaseId)],
+) -> Vec<(&'a str, DatabaseId)> {
+    let targets = plan.targets.iter().map(|(name, choice)| (*name, choice.line.id()));
+    let missing = plan.missing.iter().map(|it| (it.database.as_str(), it.id));
+    let is_away = |(_, id): &(&str, DatabaseId)| restored.iter().all(|(_, back)| back != id);
+    targets.chain(missing).filter(is_away).collect()
 }
 
 /// Returns the running cluster's databases that are newer than all that the place knows.

@@ -1,13 +1,13 @@
-//! Compares an archive with the running cluster that has written it.
+//! Compares an archive with the running cluster that has written it, or has gone on from it.
 //!
 //! *Invariant*: no database is set back to the end of its own archive while it has later commits.
 //! That end is older than the operator has asked for, as after an outage, or in a copy of the place.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 
-use quire_backup::history::Line;
+use quire_backup::history::{AsOf, Line};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
@@ -15,12 +15,33 @@ use crate::api::Api;
 use crate::backup::history::past::Source;
 use crate::backup::identity::Identity;
 
-/// The databases of the running cluster, by id.
+/// Where a restore takes its data from.
+pub(super) struct Origin<'a> {
+    /// The id of the archived cluster, and its name.
+    pub cluster: &'a str,
+    pub name: Option<&'a str>,
+    /// The place, if the operator has named one.
+    pub place: Option<&'a str>,
+    pub as_of: AsOf,
+}
+
+/// What the running cluster is to the archived one.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Relation {
+    #[default]
+    Stranger,
+    Same,
+    /// It was recovered from the archived cluster, or has taken over its name.
+    Successor,
+}
+
+/// The databases of the running cluster.
 #[derive(Default)]
 pub(super) struct Live {
+    relation: Relation,
     databases: BTreeMap<DatabaseId, LiveDatabase>,
-    /// True when the running cluster was recovered from the archived one.
-    is_recovered: bool,
+    /// Those that are too damaged to tell their version. They may be replaced.
+    damaged: BTreeSet<String>,
 }
 
 struct LiveDatabase {
@@ -28,59 +49,103 @@ struct LiveDatabase {
     version: u64,
 }
 
+async fn relation_to(api: &Api, origin: &Origin<'_>) -> Relation {
+    let Ok(own) = Identity::read(api).await else { return Relation::Stranger };
+    if own.cluster == origin.cluster {
+        return Relation::Same;
+    }
+    if own.continues(origin.cluster) {
+        return Relation::Successor;
+    }
+
+    // A new cluster may have got the name before its restore. It wants the last state of the old
+    // one, but a time may mean its own past.
+    let has_name = origin.name.is_some() && own.name.as_deref() == origin.name;
+    if has_name && matches!(origin.as_of, AsOf::Time(_)) && has_archives(api).await {
+        return Relation::Successor;
+    }
+    Relation::Stranger
+}
+
+async fn has_archives(api: &Api) -> bool {
+    let answer = api.get("/archives").await.unwrap_or_default();
+    answer["archives"].as_array().is_some_and(|all| !all.is_empty())
+}
+
 impl Live {
-    /// Reads `names`, or all databases. Returns none unless the running cluster is `cluster`, or was
-    /// recovered from it.
+    /// Reads the database `only`, or all. Reads none if the cluster is a stranger to `origin`.
     pub(super) async fn read(
         api: &Api,
         client: &Client,
-        cluster: &str,
-        names: Option<Vec<String>>,
+        origin: &Origin<'_>,
+        only: Option<&DatabaseName>,
     ) -> Result<Live> {
-        let Ok(identity) = Identity::read(api).await else { return Ok(Live::default()) };
-        if !identity.continues(cluster) {
-            return Ok(Live::default());
+        let mut live = Live { relation: relation_to(api, origin).await, ..Live::default() };
+        if live.relation == Relation::Stranger {
+            return Ok(live);
         }
 
-        let names = match names {
-            Some(names) => names,
-            None => client.databases().await?,
-        };
-        let mut databases = BTreeMap::new();
+        let mut names = client.databases().await?;
+        names.retain(|name| only.is_none_or(|only| only.as_str() == name));
         for name in names {
-            // A database that is too damaged to tell its version may be replaced.
             if let Ok(digest) = client.digest(&name, false).await {
-                databases.insert(digest.database, LiveDatabase { name, version: digest.version });
+                let database = LiveDatabase { name, version: digest.version };
+                live.databases.insert(digest.database, database);
+            } else {
+                live.damaged.insert(name);
             }
         }
-        Ok(Live { databases, is_recovered: identity.cluster != cluster })
+        Ok(live)
     }
 
-    /// Says so if the database of `line` has, or may have, commits beyond the end of that line.
-    pub(super) async fn why_ahead_of(&self, api: &Api, line: &Line) -> Option<String> {
-        let LiveDatabase { name, version } = self.databases.get(&line.id())?;
-        let last = line.last_version();
-        if !self.is_recovered {
-            return (*version > last).then(|| {
-                format!(
-                    "this archive lacks the last commits: it ends with version {last}, but {name} \
-                     has version {version}"
-                )
-            });
-        }
+    pub(super) fn is_related(&self) -> bool {
+        self.relation != Relation::Stranger
+    }
 
-        // A recovery can lose commits, and then use their versions again. So versions prove nothing.
-        let is_archived = Source::complete(api, &DatabaseName::new(name).ok()?).await;
-        (!is_archived).then(|| {
-            format!(
-                "this archive ends before the cluster's recovery, with version {last}, and no \
-                 archive has what {name} has committed since"
-            )
-        })
+    pub(super) fn has(&self, name: &DatabaseName) -> bool {
+        self.databases.values().any(|it| it.name == name.as_str())
+    }
+
+    /// Says so if the database `name` has had, or may have had, commits beyond the end of `line`.
+    pub(super) async fn why_ahead_of(
+        &self,
+        api: &Api,
+        origin: &Origin<'_>,
+        name: &DatabaseName,
+        line: &Line,
+    ) -> Option<String> {
+        if line.is_dropped() || self.damaged.contains(name.as_str()) {
+            return None;
+        }
+        let since = match (self.relation, self.databases.get(&line.id())) {
+            (Relation::Stranger, _) => return None,
+            // The restore would replace the database that has its name now.
+            (Relation::Same, Some(live)) if live.name != name.as_str() => {
+                format!("that database has been renamed to {} since", live.name)
+            }
+            (Relation::Same, Some(live)) if live.version <= line.last_version() => return None,
+            (Relation::Same, Some(live)) => format!("{} has version {}", live.name, live.version),
+            // Its archive would have ended with a last file.
+            (Relation::Same, None) => "that database was dropped or replaced since".to_owned(),
+            // Versions prove nothing here. A recovery can lose some, and then use them again.
+            (Relation::Successor, _) => {
+                if !self.has(name) || Source::is_complete_at(api, name, origin.place).await {
+                    return None;
+                }
+                format!("{name} has gone on in the running cluster, which does not archive it here")
+            }
+        };
+        let last = line.last_version();
+        Some(format!(
+            "this archive lacks the last commits: it ends with version {last}, but {since}"
+        ))
     }
 
     /// Returns the names of the databases for which `is_known` fails.
     pub(super) fn unknown(&self, is_known: impl Fn(DatabaseId) -> bool) -> Vec<&str> {
+        if self.relation != Relation::Same {
+            return Vec::new();
+        }
         let unknown = self.databases.iter().filter(|(id, _)| !is_known(**id));
         unknown.map(|(_, database)| database.name.as_str()).collect()
     }

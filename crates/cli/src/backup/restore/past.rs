@@ -13,7 +13,7 @@ use quire_client::Client;
 use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
-use super::live::Live;
+use super::live::{Live, Origin};
 use super::{RestoreArgs, check_free, preview};
 use crate::backup::history::past::{Request, describe};
 use crate::backup::keys::persist;
@@ -57,10 +57,12 @@ pub(super) async fn restore_one(
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
 
-    if args.replace && as_of == AsOf::Latest && args.past.line.is_empty() {
-        let names = Some(vec![target.to_string()]);
-        let live = Live::read(&api, &args.cluster.client()?, line.cluster(), names).await?;
-        if let Some(why) = live.why_ahead_of(&api, &line).await {
+    if args.replace && args.into.is_none() && as_of == AsOf::Latest && args.past.line.is_empty() {
+        let origin = Origin { cluster: line.cluster(), name: None, place, as_of };
+        let live = Live::read(&api, &args.cluster.client()?, &origin, Some(&name)).await?;
+        if live.has(&name)
+            && let Some(why) = live.why_ahead_of(&api, &origin, &name, &line).await
+        {
             bail!("{why}. To go back all the same, give --as-of {}{UNCHANGED}", rebuilt.version);
         }
     }
