@@ -22,6 +22,8 @@ async fn a_line_that_may_be_data_is_not_skipped_silently() -> Result<()> {
             .or("--no-header --type c3=TEXT", "'ann',NULL,NULL 'bob','rome','x' 'carl','oslo','5'"),
     ];
     check_all("lines", &doubts).await?;
+    let footer = Doubt::new(NEW, "name\ntea\n(1 row)\n", "totals", "'tea' '(1 row)'");
+    check_all("footer", &[footer.or("--skip-last 1", "'tea'")]).await?;
 
     let desk = Desk::new("notes").await?;
     let left_out = "note: lines were left out (1, first in line 5: \"Source: office\")";
@@ -33,8 +35,21 @@ async fn a_line_that_may_be_data_is_not_skipped_silently() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn numbers_for_booleans_leave_ids_and_amounts_alone() -> Result<()> {
     let desk = Desk::new("coded").await?;
-    let survey = "id,agrees\n1,1\n2,2\n3,2\n";
-    desk.check(NEW, "import --strict --booleans 1/2", survey, Ok(("1,1 2,0 3,0", ""))).await
+    let integers = "CREATE TABLE t(children INTEGER, agrees INTEGER)";
+    let booleans = "CREATE TABLE t(children INTEGER, agrees BOOLEAN)";
+    let csv = "children,agrees\n1,1\n2,2.0\n";
+    let json = r#"{"children":1,"agrees":1} {"children":2,"agrees":2}"#;
+    for survey in [csv, json] {
+        for schema in [NEW, integers] {
+            desk.check(schema, "import --booleans 1/2", survey, Err("name the column")).await?;
+            let named = "import --strict --booleans agrees=1/2";
+            desk.check(schema, named, survey, Ok(("1,1 2,0", ""))).await?;
+        }
+        desk.check(booleans, "import --strict --booleans 1/2", survey, Ok(("1,1 2,0", ""))).await?;
+    }
+
+    let unanswered = Doubt::new(booleans, "children,agrees\n1,0\n2,2\n", "not-boolean", "1,0 2,0");
+    unanswered.by("import --booleans 1/2").or("--null-in agrees=0", "1,NULL 2,0").check(&desk).await
 }
 
 /// pandas writes the index of a frame as labels, and an API puts facts beside its rows. Both were

@@ -19,11 +19,11 @@ use quire_client::Value;
 use quire_client::wire::ValueRef;
 
 use super::column::{Column, Kind};
-use super::dates;
 use super::layout::{SEPARATORS, is_data};
 use super::plan::Options;
 use super::remarks::Remark;
 use super::spelling::{self, Amount, Decimal, Number, Plain};
+use super::{booleans, dates};
 
 pub(super) const NULL: &str = "\\N";
 
@@ -87,10 +87,8 @@ pub(super) fn read(
     {
         return (date.into(), Some(remark));
     }
-    if kind == Kind::Number
-        && let Some(boolean) = options.boolean_in(column, trimmed)
-    {
-        return (Value::Integer(boolean.into()), None);
+    if let Some(boolean) = booleans::read(trimmed, column, &options.booleans) {
+        return boolean;
     }
 
     let number = || number(trimmed, column, reading.decimal);

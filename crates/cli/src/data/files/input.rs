@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, Cursor, Read};
+use std::os::fd::AsFd as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
@@ -13,6 +14,7 @@ use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_text::{Encoding, Reader};
 
 use super::remarks::{Finding, Remark};
+use super::stamp::Stamp;
 
 const HEAD_BYTES: u64 = 64 << 10;
 
@@ -66,6 +68,7 @@ pub struct Input {
     /// True when the bytes can be read again at `path`.
     is_plain: bool,
     is_compressed: bool,
+    stamp: Option<Stamp>,
 }
 
 /// Returns the path of a database's `-wal` or `-journal`.
@@ -97,7 +100,7 @@ impl Input {
     }
 
     fn decompressed(path: &Path) -> io::Result<Input> {
-        let begin = |mut rest: Box<dyn Read + Send>, is_plain: bool| {
+        let begin = |mut rest: Box<dyn Read + Send>, is_plain: bool, stamp: Option<Stamp>| {
             let mut head = Vec::new();
             rest.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
             io::Result::Ok(Input {
@@ -106,16 +109,20 @@ impl Input {
                 rest,
                 is_plain,
                 is_compressed: false,
+                stamp,
             })
         };
         let input = if path == "-" {
             let style = indicatif::ProgressStyle::with_template("{bytes} read");
             let progress = ProgressBar::no_length().with_style(style.map_err(io::Error::other)?);
-            begin(Box::new(progress.wrap_read(io::stdin())), false)?
+            let stamp = Stamp::of(&io::stdin().as_fd().try_clone_to_owned()?.into())?;
+            begin(Box::new(progress.wrap_read(io::stdin())), false, stamp)?
         } else {
             let file = File::open(path)?;
             let metadata = file.metadata()?;
-            begin(Box::new(progress_bar(metadata.len()).wrap_read(file)), metadata.is_file())?
+            let stamp = Stamp::of(&file)?;
+            let rest = progress_bar(metadata.len()).wrap_read(file);
+            begin(Box::new(rest), metadata.is_file(), stamp)?
         };
         let decoder = match input.head[..] {
             [0x1F, 0x8B, ..] => {
@@ -126,7 +133,7 @@ impl Input {
             }
             _ => return Ok(input),
         };
-        Ok(Input { is_compressed: true, ..begin(Box::new(decoder), false)? })
+        Ok(Input { is_compressed: true, ..begin(Box::new(decoder), false, None)? })
     }
 
     pub fn is_empty(&self) -> bool {
@@ -230,7 +237,11 @@ impl Input {
     }
 
     pub fn into_stream(self) -> Box<dyn Read + Send> {
-        Box::new(Cursor::new(self.head).chain(self.rest))
+        let bytes = Cursor::new(self.head).chain(self.rest);
+        match self.stamp {
+            Some(stamp) => Box::new(bytes.chain(stamp)),
+            None => Box::new(bytes),
+        }
     }
 
     /// Returns a file with the bytes, for several passes. A pipe is copied into `$TMPDIR`.

@@ -15,6 +15,7 @@ use base64::prelude::*;
 use quire_client::Value;
 use quire_client::wire::ValueRef;
 
+use super::booleans;
 use super::column::{self, COLUMNS_MAX, Column, Finder, Kind};
 use super::doubts::{Digits, PointHints, Watch};
 use super::objects::{LABELS, scan};
@@ -229,6 +230,7 @@ fn read(raw: &str, column: &Column, options: &Options) -> Result<(Value, Option<
             read_string(text, column, options)
         }
         _ if options.means_null(raw, &column.name) => (Value::Null, None),
+        _ if let Some(boolean) = booleans::read(raw, column, &options.booleans) => boolean,
         _ if let Some((date, remark)) = dates::read(raw, column, options) => {
             (date.into(), Some(remark))
         }
@@ -266,10 +268,8 @@ fn read_string(text: String, column: &Column, options: &Options) -> (Value, Opti
         return (text.into(), remark);
     }
 
-    if column.kind == Kind::Number
-        && let Some(boolean) = options.boolean_in(column, trimmed)
-    {
-        return (Value::Integer(boolean.into()), None);
+    if let Some(boolean) = booleans::read(trimmed, column, &options.booleans) {
+        return boolean;
     }
     match field::number(trimmed, column, options.decimal) {
         // SQLite knows neither a decimal comma nor blanks outside of ASCII.

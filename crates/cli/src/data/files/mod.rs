@@ -3,6 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `input` | a file or a pipe: its compression and its format |
+//! | `stamp` | notices that the file has changed meanwhile |
 //! | `statements` | the statements of a dump, one at a time |
 //! | `column` | the columns of a table, and how a file names them |
 //! | `plan` | the user's options, and the result of the first pass over a file of rows |
@@ -12,6 +13,7 @@
 //! | `header` | which field fills which column |
 //! | `spelling` | numbers and dates as people write them |
 //! | `dates` | rewrites dates by the user's forms |
+//! | `booleans` | the user's words for true and false |
 //! | `dialects` | backslash escapes, and `NaN` in JSON |
 //! | `field` | turns a CSV field into a value, and back |
 //! | `types` | finds the type and the decimal mark of a CSV column |
@@ -27,6 +29,7 @@
 //! *Invariant*: whatever is guessed, skipped or converted is reported. Doubt is a warning or an
 //! error that names the option that settles it. Memory has a bound for any number of rows.
 
+pub mod booleans;
 pub mod column;
 pub mod csv;
 mod dates;
@@ -43,6 +46,7 @@ mod records;
 pub mod remarks;
 mod skipped;
 pub(crate) mod spelling;
+pub mod stamp;
 pub mod statements;
 mod table;
 mod totals;

@@ -7,6 +7,7 @@ use anyhow::{Result, bail, ensure};
 use quire_client::Value;
 use quire_text::Encoding;
 
+use super::booleans::Booleans;
 use super::column::{Column, Kind};
 use super::dates::SPREADSHEET;
 use super::remarks::{Remark, Remarks, excerpt};
@@ -30,9 +31,9 @@ pub struct Options {
     /// Type of a column in a new table, such as zip=TEXT; may be repeated
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = parse_type)]
     pub types: Vec<(String, String)>,
-    /// The words for 1 and 0 in columns for numbers, such as yes/no; may be repeated
-    #[arg(long, value_name = "TRUE/FALSE", value_parser = parse_booleans)]
-    pub booleans: Vec<(String, String)>,
+    /// The words for 1 and 0, such as yes/no, in one column or in all BOOLEAN ones; may be repeated
+    #[arg(long, value_name = "[COLUMN=]TRUE/FALSE", value_parser = Booleans::parse)]
+    pub booleans: Vec<Booleans>,
     /// Store dates of this form, such as %d/%m/%Y, as YYYY-MM-DD; may be repeated
     #[arg(long, value_name = "[COLUMN=]FORM", value_parser = parse_date_format)]
     pub date_format: Vec<(Option<String>, String)>,
@@ -168,26 +169,11 @@ impl Options {
         self.null.iter().any(|null| null == text) || self.null_in.iter().any(is_meant)
     }
 
-    /// Returns the value of one of the user's words for true and false.
-    #[inline]
-    pub(super) fn boolean(&self, text: &str) -> Option<bool> {
-        self.booleans.iter().find_map(|(yes, no)| {
-            let is_true = yes.eq_ignore_ascii_case(text);
-            (is_true || no.eq_ignore_ascii_case(text)).then_some(is_true)
-        })
-    }
-
-    /// Like [`Self::boolean`], for a value of `column`. A word such as `2` may also be an id or an
-    /// amount, so it counts only in a column for booleans.
-    #[inline]
-    pub(super) fn boolean_in(&self, column: &Column, text: &str) -> Option<bool> {
-        self.boolean(text).filter(|_| column.is_boolean || text.parse::<i64>().is_err())
-    }
-
     /// Returns the type that the user has given to a column.
     pub(super) fn type_of(&self, column: &str) -> Option<&str> {
         let found = self.types.iter().rfind(|(name, _)| name.eq_ignore_ascii_case(column));
-        found.map(|(_, declared)| declared.as_str())
+        let has_booleans = || self.booleans.iter().any(|it| it.names(column));
+        found.map(|(_, declared)| declared.as_str()).or_else(|| has_booleans().then_some("BOOLEAN"))
     }
 
     /// Returns a column of the table as `--type` wants it to be read.
@@ -206,7 +192,8 @@ impl Options {
         }
         ensure!(
             wanted.affinity() == column.affinity(),
-            "--type cannot change the column {}, which is {}: import into a new table",
+            "--type cannot change the column {}, which is {}, nor can --booleans: import into a new \
+             table",
             column.name,
             column.declared
         );
@@ -218,12 +205,18 @@ impl Options {
         let dates = self.date_format.iter().filter_map(|(name, _)| name.as_ref());
         let named = (dates.map(|name| ("--date-format", name)))
             .chain(self.types.iter().map(|(name, _)| ("--type", name)))
-            .chain(self.null_in.iter().map(|(name, _)| ("--null-in", name)));
+            .chain(self.null_in.iter().map(|(name, _)| ("--null-in", name)))
+            .chain(self.booleans.iter().filter_map(|it| Some(("--booleans", it.column.as_ref()?))));
         for (option, name) in named {
             if !columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
                 bail!("{option} names {name}, which is no column");
             }
         }
+        ensure!(
+            self.booleans.iter().all(|it| columns.iter().any(|column| it.is_for(column))),
+            "--booleans would change nothing, because no column is BOOLEAN: name the column, as in \
+             --booleans active=yes/no"
+        );
         Ok(())
     }
 
@@ -266,15 +259,6 @@ fn parse_type(text: &str) -> Result<(String, String), &'static str> {
         return Err("the types are TEXT, INTEGER, REAL, NUMERIC, BOOLEAN, BLOB, DATE and DATETIME");
     }
     Ok((column.to_owned(), declared))
-}
-
-fn parse_booleans(text: &str) -> Result<(String, String), &'static str> {
-    match text.split_once('/') {
-        Some((yes, no)) if !yes.is_empty() && !yes.eq_ignore_ascii_case(no) => {
-            Ok((yes.to_owned(), no.to_owned()))
-        }
-        _ => Err("write the word for true, a slash and the word for false, as in yes/no"),
-    }
 }
 
 fn parse_zone(text: &str) -> Result<(String, i32), &'static str> {

@@ -112,8 +112,8 @@ impl Remark {
     /// Returns what happened, and the way to another result. In the latter, `{column}` and `{text}`
     /// stand for the column's name and the first such value, and `{count}` for their number.
     fn words(self) -> (&'static str, &'static str) {
-        const NUMBERS: &str = "--decimal reads numbers such as 1,234.5, --booleans reads words \
-                               such as yes/no, and --null names a text for a missing value";
+        const NUMBERS: &str = "--decimal reads numbers such as 1,234.5, --booleans \
+                               {column}=yes/no reads such words, and --null names a text for a missing value";
         const AS_TEXT: &str = "a TEXT column keeps them, and --type {column}=TEXT gives a new \
                                table one";
         const MARK: &str = "name the mark with --decimal comma or --decimal point";
@@ -188,8 +188,9 @@ impl Remark {
 
             Remark::NotNumber => ("values stayed text in a number column", NUMBERS),
             Remark::NotBoolean => (
-                "values stayed text in a BOOLEAN column",
-                "--booleans names the words for 1 and 0, as in --booleans yes/no",
+                "values in a column for booleans are neither true nor false",
+                "--booleans names the words for 1 and 0, as in --booleans {column}=yes/no, and \
+                 --null-in a value for none",
             ),
             Remark::NotBlob => (
                 "values in a BLOB column are not hexadecimal bytes",

@@ -16,6 +16,12 @@ fn is_totals(text: &str) -> bool {
     quire_base::sql::lexer::is_any(label.trim_ascii(), &LABELS)
 }
 
+/// True for the last line of a shell's output, such as `(2 rows)`, and for the end of a COPY.
+fn is_footer(text: &str) -> bool {
+    let count = text.trim_ascii().strip_prefix('(').and_then(|rest| rest.split_once(" row"));
+    text == "\\." || count.is_some_and(|(number, _)| number.parse::<u64>().is_ok())
+}
+
 /// Follows the rows of a file.
 #[derive(Default)]
 pub(super) struct Totals {
@@ -37,7 +43,7 @@ impl Totals {
     pub(super) fn add(&mut self, record: &Record) {
         self.rows += 1;
         let has_sums = self.rows <= ROWS_MAX && self.add_numbers(record);
-        let has_label = record.texts().take(2).any(is_totals);
+        let has_label = record.texts().take(2).any(is_totals) || is_footer(record.field(0).0);
         self.line = (has_sums || has_label).then_some(record.line);
     }
 

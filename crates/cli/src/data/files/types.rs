@@ -20,8 +20,7 @@ pub(super) struct Seen {
     /// Number of values other than NULL.
     pub values: u64,
     blobs: u64,
-    /// Number of the user's words for booleans, and of `true` and `false`.
-    booleans: u64,
+    /// Number of `true` and `false`.
     truth_words: u64,
     /// Number of values that have kept quotes around them.
     in_quotes: u64,
@@ -104,7 +103,6 @@ impl Seen {
         if let Some(digits) = digits.filter(Plain::loses_no_digits)
             && (digits.fraction.is_empty() || digits.has_point && has_fixed_point)
             && !text.starts_with('+')
-            && options.booleans.is_empty()
         {
             self.like_numbers += 1;
             self.plain.has_float |= digits.has_point;
@@ -113,7 +111,6 @@ impl Seen {
         }
 
         let plain = spelling::number(text, options.decimal);
-        self.booleans += u64::from(options.boolean(text).is_some());
         self.truth_words += u64::from(field::truth_word(text).is_some());
         self.blobs += u64::from(matches!(literal, Some(Value::Blob(_))));
         self.like_numbers += u64::from(plain.is_some() || spelling::is_like_number(text));
@@ -165,7 +162,6 @@ impl Seen {
         match fit {
             _ if self.values == 0 => "TEXT",
             _ if self.blobs == self.values => "BLOB",
-            _ if self.booleans == self.values => "BOOLEAN",
             Fit { others: 1.., .. } => "TEXT",
             Fit { has_float: false, .. } => "INTEGER",
             Fit { has_large: false, .. } => "REAL",

@@ -5,7 +5,6 @@ use std::io::{self, BufRead, Read};
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
-use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use tokio::sync::mpsc;
@@ -21,6 +20,7 @@ use crate::data::files::column::Column;
 use crate::data::files::input::{Format, Input, name_of};
 use crate::data::files::plan::{Emit, Options, Plan};
 use crate::data::files::remarks::Finding;
+use crate::data::files::stamp::Stamp;
 use crate::data::files::{csv, json};
 
 /// Size of one INSERT. The node keeps a statement with this many parameters prepared.
@@ -47,17 +47,6 @@ pub(super) struct RowFile {
     stamp: Stamp,
     /// A warning about the file's encoding.
     doubt: Option<Finding>,
-}
-
-/// The size of a file, and the time of its last change.
-#[derive(PartialEq)]
-struct Stamp(u64, SystemTime);
-
-impl Stamp {
-    fn of(file: &File) -> io::Result<Stamp> {
-        let metadata = file.metadata()?;
-        Ok(Stamp(metadata.len(), metadata.modified()?))
-    }
 }
 
 /// The result of a second pass that stores nothing.
@@ -87,7 +76,7 @@ impl RowFile {
 
         let survey = || {
             let file = input.into_file()?;
-            let stamp = Stamp::of(&file)?;
+            let stamp = Stamp::of(&file)?.context("it is no file")?;
             let open = || {
                 let text = text(&file, options.encoding, "checking")?;
                 Ok(Box::new(text) as Box<dyn BufRead>)
@@ -110,10 +99,7 @@ impl RowFile {
     fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<Vec<Finding>> {
         let mut text = text(&self.file, self.options.encoding, doing)?;
         let mut remarks = (self.plan.rows)(&mut text, emit)?;
-        ensure!(
-            Stamp::of(&self.file)? == self.stamp,
-            "the file has changed during the import: wait until it is complete, or import a copy"
-        );
+        self.stamp.check()?;
         remarks.settle_dates();
         Ok(self.doubt.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
     }
@@ -321,6 +307,19 @@ mod tests {
         std::fs::write(&path, "id,name\n1,ann\n")?;
         let (sender, _receiver) = mpsc::channel(8);
         let error = file.send(0, None, &sender).err().context("the rows were sent")?;
+        assert!(error.to_string().contains("has changed"), "{error}");
+        Ok(())
+    }
+
+    #[test]
+    fn a_file_that_changes_during_its_only_pass_is_refused() -> Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("dump.sql");
+        std::fs::write(&path, "CREATE TABLE t(a);\nINSERT INTO t VALUES(1);\n")?;
+        let mut stream = Input::open(&path)?.into_stream();
+
+        std::fs::write(&path, "CREATE TABLE t(a);\n")?;
+        let error = stream.read_to_end(&mut Vec::new()).err().context("it was read")?;
         assert!(error.to_string().contains("has changed"), "{error}");
         Ok(())
     }
