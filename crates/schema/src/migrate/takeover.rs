@@ -45,8 +45,8 @@ pub(crate) struct Takeover {
     sources: Vec<String>,
     /// Positions of the applied files.
     applied: BTreeSet<usize>,
-    /// Position of the last applied file in each table of a tool.
-    ends: BTreeMap<&'static str, BTreeSet<usize>>,
+    /// The same for each table by itself.
+    applied_by_table: Vec<BTreeSet<usize>>,
     /// Positions of the applied files for which a history has another name or checksum.
     different: BTreeSet<usize>,
     /// A version that has failed, with the position of its file.
@@ -91,8 +91,7 @@ impl Takeover {
             self.sources.push(format!("{} (table {table})", history.tool));
         }
 
-        self.ends.entry(history.tool).or_default().extend(places.iter().flatten().max());
-
+        let mut applied = BTreeSet::new();
         // An unknown version before a known one is no trouble: projects remove their oldest files.
         let mut unknown = None;
         for (row, place) in history.rows.iter().zip(places) {
@@ -103,14 +102,14 @@ impl Takeover {
                 }
                 // Flyway's own baseline, for one, need not be the version of a file.
                 (Outcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
-                    Some(places) => self.applied.extend(places),
+                    Some(places) => applied.extend(places),
                     None => unknown = Some(row.version.clone()),
                 },
                 (Outcome::Applied, None) => unknown = Some(row.version.clone()),
                 (outcome, Some(place)) => {
-                    self.applied.insert(place);
+                    applied.insert(place);
                     if outcome == Outcome::AppliedUpTo {
-                        self.applied.extend(files.versions.up_to(place));
+                        applied.extend(files.versions.up_to(place));
                     }
                     unknown = None;
 
@@ -123,6 +122,10 @@ impl Takeover {
             }
         }
         self.unknown = self.unknown.take().or(unknown);
+        self.applied.extend(&applied);
+        if !applied.is_empty() {
+            self.applied_by_table.push(applied);
+        }
     }
 
     /// True when another tool has applied or begun any migration.
@@ -130,10 +133,15 @@ impl Takeover {
         !self.sources.is_empty()
     }
 
-    /// True when two tables of one tool end at different files. One of them then belongs to another
-    /// folder, such as that of the seeds.
+    /// True when two tables have different files. The project may have changed its tool. But one
+    /// table may also belong to another folder, such as that of the seeds.
     pub(super) fn is_ambiguous(&self) -> bool {
-        self.ends.values().any(|ends| ends.len() > 1)
+        self.applied_by_table.windows(2).any(|two| two[0] != two[1])
+    }
+
+    /// True when one of the tables ends with the file at this position.
+    pub(super) fn has_table_up_to(&self, place: usize) -> bool {
+        self.applied_by_table.iter().any(|applied| applied.last() == Some(&place))
     }
 
     /// Returns the position of the last file that another tool has applied.
@@ -196,7 +204,7 @@ impl Takeover {
 
         let finding = match (&self.failed, &self.unknown, hole, last, different) {
             _ if self.is_ambiguous() => "which implies no baseline, because these tables \
-                 end at different files: find out which table belongs to your files, and give its \
+                 have different files: find out which table belongs to your files, and give its \
                  last version as the baseline"
                 .to_owned(),
             (.., Some(place)) => format!(

@@ -134,8 +134,10 @@ pub(super) fn down_heading(text: &str) -> Option<usize> {
             others.next().filter(|first| first.start < undoing && others.next().is_none())?
         }
     };
-    let is_up_again = |later: &Heading<'_>| later.start > heading.start && later.is("up ups");
-    (!headings.iter().any(is_up_again)).then_some(heading.start)
+    // With a second heading, the first one may be the last word of a wrapped comment.
+    let is_rival =
+        |later: &Heading<'_>| later.start > heading.start && later.is("up ups down downs");
+    (!headings.iter().any(is_rival)).then_some(heading.start)
 }
 
 /// Returns the first comment that likely begins a down section, or else the first that may.

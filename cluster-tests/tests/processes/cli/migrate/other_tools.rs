@@ -136,17 +136,20 @@ async fn a_history_without_a_baseline_says_why() -> Result<()> {
 
 /// A folder of seeds has its own table, and more files than the schema has applied.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_tables_of_one_tool_imply_no_baseline() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_seeds");
-    let dir = &folder(cluster, name, &files(PLAIN))?;
-    let seeds = DBMATE.replace("schema_migrations", "seed_migrations");
-    let histories = format!("{DBMATE} (1), (2); {seeds} (1), (2), (3)");
-    run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {histories}")])?;
+async fn two_tables_that_differ_imply_no_baseline() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let dbmate = DBMATE.replace("schema_migrations", "seed_migrations") + " (1), (2), (3)";
+    let goose = format!("{GOOSE}, (1, 1), (2, 1), (3, 1)");
+    for (name, seeds) in [("m_seeds", dbmate), ("m_seeds_goose", goose)] {
+        let dir = &folder(cluster, name, &files(PLAIN))?;
+        let histories = format!("{DBMATE} (1), (2); {seeds}");
+        run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {histories}")])?;
 
-    refused(&cluster.quire(&["migrate", name, dir])?, "end at different files")?;
-    refused(&cluster.quire(&["migrate", name, dir, "--baseline", "3"])?, "end at different files")?;
-    run(cluster, &["migrate", name, dir, "--baseline", "2", "--ignore-history"])?;
-    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+        refused(&cluster.quire(&["migrate", name, dir])?, "have different files")?;
+        refused(&cluster.quire(&["migrate", name, dir, "--baseline", "1"])?, "different files")?;
+        warned(&cluster.quire(&["migrate", name, dir, "--baseline", "2"])?, "baseline decides")?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
     Ok(())
 }
 
