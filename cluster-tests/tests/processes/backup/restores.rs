@@ -166,7 +166,9 @@ async fn settle(cluster: &Cluster) -> Result<()> {
     };
     let is_settled = |archive: &Value| {
         let root = Path::new(archive["destination"].as_str().unwrap_or_default()).join("_archive");
-        let mut names = file_names(&root).unwrap_or_default().into_iter();
+        // A file has its content before it gets its name.
+        let names = file_names(&root).unwrap_or_default().into_iter();
+        let mut names = names.filter(|name| name.ends_with("-facts.json"));
         archive["lag_seconds"] == 0.0
             && names.any(|name| is_listed(archive, &root.join(name)) == Some(true))
     };
