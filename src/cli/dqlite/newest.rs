@@ -67,8 +67,8 @@ impl Log {
         }
         match self.members.len() {
             0 => return false,
-            // A lone member leads, so no member of its cluster can be ahead of it.
-            1 => return self.rank != newest.rank || self.members != newest.members,
+            // A lone member leads, so only a later copy of its own directory can be ahead of it.
+            1 => return self.members != newest.members,
             _ => {}
         }
 
