@@ -3,6 +3,8 @@
 Invariant: once a part of the call is stored, none of its errors says that nothing was changed.
 """
 
+from typing import Self
+
 from .errors import NoLeader, OutcomeUnknown, TransactionRolledBack
 from .sql import Kind, Statement
 
@@ -23,7 +25,7 @@ class Parts:
         if statement.kind is Kind.COMMIT or not in_transaction:
             self._has_stored |= self._has_open_write
 
-    def __enter__(self) -> "Parts":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
