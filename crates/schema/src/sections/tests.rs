@@ -85,7 +85,7 @@ fn an_unknown_heading_is_in_doubt() {
         ("-- +goose Up\n$;\n-- Down\n!;", true),
         ("\nALTER TABLE t ADD c;\n-- Revert with care\nALTER TABLE \"t\" DROP COLUMN c;", true),
         ("-- Up\n$;\n-- Down\n!;\n-- Up\n$;", true),
-        ("-- Up\n$;\n-- Round\n-- down\n$;\n-- Down\n!;", true),
+        ("-- Up\n$; -- Round\n-- down\n$;\n-- Down\n!;", true),
         ("-- Apply\n$;\n-- Unapply\n!;", true),
         ("-- Up\n\n$; -- Down\n!;", true),
         ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
