@@ -233,7 +233,8 @@ mod tests {
         queue.peers.lock().as_mut().unwrap().insert("voter".to_owned(), worked);
         let busy = queue.ask("busy");
         assert_eq!(calls.recv().unwrap(), "busy");
-        let (unknown, voter) = (queue.ask("unknown"), queue.ask("voter"));
+        let unknown = queue.ask("unknown");
+        let voter = queue.ask("voter");
         [true, true, false].into_iter().for_each(|succeeds| answer.send(succeeds).unwrap());
         assert_eq!([busy, voter, unknown].map(|it| block_on(it).is_ok()), [true, true, false]);
     }
