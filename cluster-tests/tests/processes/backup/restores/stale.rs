@@ -239,7 +239,13 @@ async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()
     says(&cluster, &all, 1, &["lacks the last commits", "late: it is newer than all"])?;
     let one = format!("restore shop {mirror} --as-of latest --replace");
     says(&cluster, &one, 1, &["lacks the last commits", "--as-of 2"])?;
-    assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
+    says(&cluster, &format!("{one} --into shop"), 1, &["lacks the last commits"])?;
+    run(&cluster, "database rename shop store")?;
+    says(&cluster, &format!("{one} --into store"), 1, &["lacks the last commits"])?;
+    assert_eq!(rows(&cluster, "store").await?, [1, 2]);
+
+    run(&cluster, &format!("{one} --into late"))?;
+    assert_eq!(rows(&cluster, "late").await?, [1]);
     Ok(())
 }
 
@@ -326,6 +332,8 @@ async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Resul
     }
 
     let new = start_another().await?;
+    says(&new, &format!("archive verify --all {mirror}"), 1, &["a restore would lack shop"])?;
+    run(&new, &format!("archive verify --all {place}"))?;
     let all = format!("restore --all {mirror} --as-of latest --write-to {place}");
     let causes = ["shop: it was dropped or replaced at the very end", "archive of shop stays off"];
     let said = says(&new, &all, 1, &causes)?;

@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
-use quire_backup::history::{self, Line, SpanEnd, Survey, show_time};
+use quire_backup::history::{self, AsOf, Line, Missing, Scope, SpanEnd, Survey, show_time};
 use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName};
 
@@ -158,6 +158,26 @@ impl Check<'_> {
         };
         if survey.lines.iter().all(|line| has_left(line.cluster())) {
             self.fault("all archives here were turned off, so this place lacks what came later");
+        }
+    }
+
+    /// Checks that the place does not end between the two halves of a replacement, as a copy of it
+    /// can. Only the plan of a restore tells that from a drop.
+    async fn last_replacement(&mut self, survey: &Survey, cluster: &str) {
+        let scope = Scope {
+            as_of: AsOf::Latest,
+            from_cluster: Some(cluster),
+            own: None,
+            lines: &[],
+            allows_stale: false,
+        };
+        // Without a plan, a restore asks the operator. That is no fault of the files.
+        let Ok(plan) = history::plan(survey, &scope, self.keys).await else { return };
+        for Missing { id, database, why, .. } in &plan.missing {
+            let is_own = |line: &&Line| line.cluster() == cluster && line.id() == *id;
+            if survey.lines.iter().rfind(is_own).is_some_and(Line::is_dropped) {
+                self.fault(format_args!("a restore would lack {database}: {why}"));
+            }
         }
     }
 
@@ -334,6 +354,9 @@ async fn check_place(
     let has_concern = live.iter().any(|it| it.database == SYSTEM && it.concern.is_some());
     check.usability(&survey, confirmed.filter(|_| !has_concern));
     check.backups(&place).await?;
+    for cluster in survey.facts.keys().filter(|it| Some(it.as_str()) != confirmed) {
+        check.last_replacement(&survey, cluster).await;
+    }
 
     let mut lines = survey.lines;
     for line in &mut lines {

@@ -106,6 +106,10 @@ impl Live {
         self.databases.values().any(|it| it.name == name.as_str())
     }
 
+    pub(super) fn has_id(&self, id: DatabaseId) -> bool {
+        self.databases.contains_key(&id)
+    }
+
     /// Says so if the database `name` has had, or may have had, commits beyond the end of `line`.
     pub(super) async fn why_ahead_of(
         &self,
