@@ -23,6 +23,7 @@ use quire_client::{Client, ImportTarget};
 
 use super::backups::{LAYOUT, Selection, names_file};
 use crate::backup::history::past::PastArgs;
+use crate::backup::identity::Identity;
 use crate::data::database::{ClusterArgs, granted_on, look_up};
 use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::{Erasures, RepeatArgs};
@@ -145,8 +146,7 @@ async fn own_cluster(args: &RestoreArgs) -> Result<Option<String>> {
     if args.from_cluster.is_none() {
         return Ok(None);
     }
-    let answer = args.cluster.api().get("/cluster").await.unwrap_or_default();
-    Ok(answer["cluster"].as_str().map(str::to_owned))
+    Ok(Identity::read(&args.cluster.api()).await.ok().map(|own| own.cluster))
 }
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
@@ -258,12 +258,12 @@ async fn preview(
 async fn check_origin(args: &RestoreArgs, file: &Place, header: &Header) -> Result<()> {
     let origin = header.cluster_name.as_deref().or(header.cluster.as_deref());
     let Some(origin) = origin.filter(|_| args.from_cluster.is_none()) else { return Ok(()) };
-    let own = args.cluster.api().get("/cluster/name").await.unwrap_or_default();
-    if own["cluster"].as_str() == header.cluster.as_deref() {
+    let own = Identity::read(&args.cluster.api()).await.unwrap_or_default();
+    if header.cluster.as_ref() == Some(&own.cluster) {
         return Ok(());
     }
 
-    if let Some(own) = own["name"].as_str().filter(|own| *own != origin && args.replace) {
+    if let Some(own) = own.name.filter(|own| own != origin && args.replace) {
         bail!(
             "{file} is a backup of the cluster {origin}, and this one is {own}: to use it, give \
              --from-cluster {origin}{UNCHANGED}"

@@ -93,7 +93,7 @@ async fn a_place_that_was_not_named_is_not_written() -> Result<()> {
     let staging = start_another().await?;
     let all = format!("restore --all {copy} --as-of latest --replace");
     let advice = [
-        &format!("`quire archive on shop {place} --keep 30days`")[..],
+        &format!("`quire archive on shop {place} --keep 30d`")[..],
         &format!("`quire backup schedule add shop {backups} --every 1h --keep 2`"),
     ];
     says(&staging, &all, 0, &advice)?;
@@ -170,7 +170,14 @@ async fn the_keys_come_back_before_the_first_database() -> Result<()> {
     old.kill(1)?;
 
     let new = start_another().await?;
+    let own_place = new.scratch("own");
+    run(&new, &format!("archive on --all {own_place}"))?;
     let said = run(&new, &format!("restore --all {place} --as-of latest --identity {identity}"))?;
     ensure!(said.starts_with("set encryption for"), "{said}");
+
+    settle(&new).await?;
+    let mut names = Vec::from_iter(files(&own_place)?.iter().map(|it| it.display().to_string()));
+    names.retain(|name| name.contains("_shop."));
+    ensure!(!names.is_empty() && names.iter().all(|name| name.ends_with(".age")), "{names:?}");
     Ok(())
 }

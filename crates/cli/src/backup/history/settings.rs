@@ -23,6 +23,7 @@ use quire_client::Client;
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
 use crate::backup::identity::Identity;
+use crate::backup::statuses::show_keep;
 use crate::data::database::explain;
 use crate::process::{note, say, shell_word};
 pub(crate) use archived::Archived;
@@ -237,7 +238,7 @@ impl<'a> Changes<'a> {
             }
 
             let (destination, keep_seconds) = (&archive.destination, archive.keep_seconds);
-            let keep = format_duration(Duration::from_secs(keep_seconds));
+            let keep = show_keep(keep_seconds);
             let what = format!("the archive of {name} to {destination}");
             if is_among(destination, places).await {
                 self.has_taken_over = true;
@@ -263,7 +264,7 @@ impl<'a> Changes<'a> {
 
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
     async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) {
-        let keep = format_duration(Duration::from_secs(rule.keep_seconds)).to_string();
+        let keep = show_keep(rule.keep_seconds);
         let what = format!("the archive of all databases to {}", rule.destination);
         let except: String = rule.except.iter().map(|name| format!(" --except {name}")).collect();
         let place = shell_word(&rule.destination);
@@ -362,7 +363,7 @@ impl<'a> Changes<'a> {
 
 /// Returns the command that gives the database `name` such an archive.
 fn command_for(name: &str, archive: &Archive) -> String {
-    let keep = format_duration(Duration::from_secs(archive.keep_seconds)).to_string();
+    let keep = show_keep(archive.keep_seconds);
     format!("archive on {name} {} --keep {}", shell_word(&archive.destination), shell_word(&keep))
 }
 

@@ -1,5 +1,5 @@
-//! `quire restore --all --as-of`: brings back the databases of one cluster from its continuous
-//! archives, and then its users and settings.
+//! `quire restore --all --as-of`: brings back one cluster from its continuous archives. The
+//! encryption keys come first, then the databases, and last the other settings and the users.
 //!
 //! *Invariant*: nothing changes while the cluster or a fork is unclear. After that, no fault keeps
 //! a sound database away, and the command fails if anything that existed is not back.
