@@ -16,6 +16,9 @@ const SQL_BYTES_MAX: usize = 16 << 10;
 /// A rename of a column changes page 1, and may change a page of the schema.
 const RENAME_PAGES_MAX: usize = 2;
 
+const SAME_SCHEMA: &str =
+    "/* the same schema as before: an ANALYZE, a VACUUM, or a DROP with the same CREATE */";
+
 /// A row of `sqlite_schema`.
 struct Object {
     rowid: i64,
@@ -145,6 +148,11 @@ impl Schema {
         objects
     }
 
+    fn equals_but_for_places(&self, other: &Schema) -> bool {
+        let is_equal = |(a, b): (&Object, &Object)| a.sql == b.sql && a.has_rows == b.has_rows;
+        self.0.len() == other.0.len() && self.0.values().zip(other.0.values()).all(is_equal)
+    }
+
     /// Returns statements that lead to the schema `after`. The commit wrote the pages `changed`.
     pub(super) fn statements_to(&self, after: &Schema, changed: &BTreeSet<PageNo>) -> Vec<String> {
         let by_rowid: BTreeMap<i64, &Object> = after.0.values().map(|it| (it.rowid, it)).collect();
@@ -170,11 +178,13 @@ impl Schema {
 
         // SQLite rewrites the indexes, views and triggers of what is renamed.
         let has_renamed = alterations.iter().any(|it| it.contains(" RENAME "));
+        // Only VACUUM moves an object to another row. Otherwise it was dropped and created again.
+        let may_be_vacuum = self.equals_but_for_places(after);
         let is_explained = |object: &Object, other: Option<&Object>| {
-            let is_rewritten = other.is_some_and(|it| it.rowid == object.rowid);
+            let stayed = other.filter(|it| it.rowid == object.rowid || may_be_vacuum);
             altered_rowids.contains(&object.rowid)
-                || other.is_some_and(|it| it.sql == object.sql)
-                || (has_renamed && is_rewritten && !object.is_table())
+                || stayed.is_some_and(|it| it.sql == object.sql)
+                || (has_renamed && stayed.is_some() && !object.is_table())
         };
         let mut dropped = self.in_order();
         dropped.retain(|old| !is_explained(old, after.find(old)));
@@ -195,7 +205,7 @@ impl Schema {
 /// Returns the statements of one commit as one text of limited size.
 pub(super) fn join(statements: &[String]) -> String {
     if statements.is_empty() {
-        return "/* the same schema as before: an ANALYZE, a VACUUM, or a DROP with the same CREATE */".into();
+        return SAME_SCHEMA.to_owned();
     }
     let mut sql = statements.join(";\n");
     if let Some((cut, _)) = sql.char_indices().find(|(at, _)| *at >= SQL_BYTES_MAX) {
@@ -241,6 +251,12 @@ mod tests {
                  ALTER TABLE n RENAME TO t",
                 "DROP TABLE t;\nCREATE TABLE \"t\"(id)",
             ),
+            (
+                "CREATE TABLE n(x); DROP TABLE \"a b\"; ALTER TABLE n RENAME TO \"a b\";
+                 DROP INDEX i",
+                "DROP TABLE \"a b\";\nDROP INDEX i;\nCREATE TABLE \"a b\"(x)",
+            ),
+            ("VACUUM", SAME_SCHEMA),
         ] {
             let file = tempfile::NamedTempFile::new()?;
             let connection = Connection::open(file.path())?;
