@@ -133,6 +133,22 @@ async fn an_error_in_the_middle_of_rows_breaks_the_stream() -> Result<()> {
     Ok(())
 }
 
+/// libSQL's Rust client reads the message of a cursor only from `step_error`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cursor_that_fails_late_has_the_error_in_its_step() -> Result<()> {
+    let (_cluster, mut http) = database("late_cursor", "CREATE TABLE t(n)").await?;
+    let late = format!("{MANY} SELECT iif(i < 50000, i, json('[')) FROM n");
+    let steps = json!({ "batch": { "steps": [{ "stmt": { "sql": late } }] } });
+    let lines = http.send("POST /db/late_cursor/v3/cursor", steps).await?.text();
+
+    for (line, kind) in lines.lines().rev().zip(["error", "step_error"]) {
+        let entry: Value = serde_json::from_str(line)?;
+        assert_eq!(entry["type"], kind);
+        assert_eq!(entry["error"]["message"], "malformed JSON");
+    }
+    Ok(())
+}
+
 /// Past bug: the COMMIT failed, and the client went on to repair its transaction. The repair was
 /// committed alone.
 #[tokio::test(flavor = "multi_thread")]

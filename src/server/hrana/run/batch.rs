@@ -58,7 +58,13 @@ impl Run {
                 true => Some(self.execute(&step.stmt, shown, out).await),
                 false => None,
             };
-            self.broken.clone().map_or(Ok(()), Err)?;
+            if let Some(problem) = self.broken.clone() {
+                // libSQL's Rust client cannot read the entry `error` that will end the cursor.
+                if as_entries {
+                    put_step_error(at, &problem, out);
+                }
+                return Err(problem);
+            }
             succeeded.push(done.as_ref().map(Result::is_ok));
             let mut error = done.and_then(Result::err);
             if let Some(Problem { message, .. }) = &mut error {
@@ -72,14 +78,14 @@ impl Run {
                 }
                 errors.push(error);
             } else if let Some(problem) = error {
-                out.put_json(
-                    &format!(r#"{{"type":"step_error","step":{at},"error":"#),
-                    &problem,
-                    "}\n",
-                );
+                put_step_error(at, &problem, out);
             }
             self.flush_if_full(out).await.map_err(|problem| self.fail(problem))?;
         }
         Ok(errors)
     }
+}
+
+fn put_step_error(step: usize, problem: &Problem, out: &mut Output) {
+    out.put_json(&format!(r#"{{"type":"step_error","step":{step},"error":"#), problem, "}\n");
 }
