@@ -24,6 +24,9 @@ const DOWN_DIRECTORIES: &str =
 const PAIRED_DOWN: &str = "back backward backwards dn down downgrade reverse revert rollback undo";
 const PAIRED_UP: &str = "apply do forward forwards up upgrade";
 
+/// Pop runs a file such as `1_a.postgres.up.sql` only on that database.
+const OTHER_DIALECTS: &str = "cockroach mariadb mssql mysql oracle postgres postgresql sqlserver";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// SQL that runs once.
@@ -84,6 +87,11 @@ impl Kinds {
 
 pub(super) fn is_repeatable(path: &str) -> bool {
     number::file_name(path).starts_with("R__")
+}
+
+/// Returns the database other than SQLite that a file is for, if its name says so.
+pub(super) fn other_dialect(path: &str) -> Option<&str> {
+    number::file_name(path).split('.').skip(1).find(|part| is_listed(part, OTHER_DIALECTS))
 }
 
 fn words(path: &str) -> impl Iterator<Item = &str> {

@@ -103,6 +103,7 @@ impl Folder {
         order::check_journal(&mut folder, selection)?;
         order::sort(&mut folder, selection);
         folder.warn_of_placeholders();
+        folder.warn_of_other_dialect();
         Ok(folder)
     }
 
@@ -134,6 +135,19 @@ impl Folder {
         }
         warnings.extend(unused.iter().map(|name| format!("no file has the placeholder {name:?}")));
         self.warnings.extend(warnings);
+    }
+
+    fn warn_of_other_dialect(&mut self) {
+        let warning = self.all().filter(|file| !file.is_as_written).find_map(|file| {
+            let dialect = entries::other_dialect(&file.name)?;
+            Some(format!(
+                "{} seems to be only for {dialect}: to leave out such files, pass \
+                 --skip '*.{dialect}.{}'",
+                file.name.escape_debug(),
+                file.name.split_once(&format!(".{dialect}."))?.1.escape_debug()
+            ))
+        });
+        self.warnings.extend(warning);
     }
 
     /// Returns the numbered files, and then the repeatable ones.

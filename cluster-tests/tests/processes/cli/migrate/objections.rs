@@ -32,6 +32,20 @@ async fn the_twin_of_an_up_file_never_runs_in_its_place() -> Result<()> {
     refused(&cluster.quire(&["migrate", "m_twins", dir])?, "leave that one out with --skip")
 }
 
+/// Pop keeps the files of several databases in one folder.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_for_another_database_is_named() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_dialects");
+    let files =
+        [("1_a.up.sql", FIRST), ("2_b.sqlite3.up.sql", SECOND), ("3_c.postgres.up.sql", THIRD)];
+    let dir = &folder(cluster, name, &files)?;
+    warned(&cluster.quire(&["migrate", name, dir, "--dry-run"])?, "--skip '*.postgres.up.sql'")?;
+
+    warned(&cluster.quire(&["migrate", name, dir, "--skip", "*.postgres.up.sql"])?, "not run")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    Ok(())
+}
+
 /// A later name ended in "up", so an applied file looked like a down file, and stopped all runs.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_applied_file_is_not_judged_again() -> Result<()> {
