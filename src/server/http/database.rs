@@ -24,8 +24,8 @@ use quire_client::wire::code;
 use super::once::{self, Key};
 use super::problem::Problem;
 use super::request::HttpRequest;
-use super::sink::RowForm;
 use super::statement::JsonSession;
+use super::value_sink::ValueSink;
 
 pub(super) struct SessionDatabase {
     pub state: tokio::sync::Mutex<State>,
@@ -119,14 +119,13 @@ impl Database for SessionDatabase {
         let state = &mut *guard;
         let level = if level == ReadLevel::Local { level } else { state.level };
         state.json.session.set_level(level.into());
-        let mut sink = state.json.sink(RowForm::Values);
-        sink.bytes_max = query.bytes_max;
+        let sink = ValueSink::new(query.bytes_max, state.json.session.record.account());
         let answer = state.json.start_into(&query.sql, values(query.params), sink).await;
         let (has_more, mut sink) = match answer {
             Ok(answer) => (matches!(answer, Answer::More(_)), answer.into_sink()),
             Err(error) => return Err(state.fail(error, false)),
         };
-        let rows = std::mem::take(&mut sink.values);
+        let rows = std::mem::take(&mut sink.rows);
         if has_more {
             // The full sink refuses the next row. That ends the statement, and frees its snapshot.
             let _ = Box::pin(state.json.read_on(sink)).await;
@@ -152,7 +151,7 @@ impl Database for SessionDatabase {
         state.json.session.set_level(ReadLevel::Linearizable.into());
         state.json.once = once;
         let rows = match state.json.batch(statements, &texts).await {
-            Ok(answer) => answer.into_sink().values,
+            Ok(answer) => answer.into_sink().rows,
             Err(error) => return Err(state.fail(error, once.is_some())),
         };
         let done = |mut row: Row| Done { rows: row.take(1).unwrap_or(0), value: row.take(2).ok() };

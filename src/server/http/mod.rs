@@ -13,7 +13,7 @@
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
-//! | `database` | a session as a database of `quire-events` |
+//! | `database`, `value_sink` | a session as a database of `quire-events` |
 //! | `once` | the header `Idempotency-Key` |
 //! | `unused` | refuses settings that would end with their request |
 //! | `counters` | refuses writes that rely on an earlier request's `last_insert_rowid()` |
@@ -41,6 +41,7 @@ mod routes;
 pub(super) mod sink;
 pub(super) mod statement;
 pub(super) mod unused;
+mod value_sink;
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use quire_events::db::{Row, Value};
-use rusqlite::ffi;
-
 use crate::server::client::memory::{RESULT_BYTES_FREE, charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef, json};
 use quire_base::memory::{Account, Held};
 
 use super::output::PIECE_BYTES;
+
+/// Room that a result begins with, so that a row or two need no second allocation.
+const SMALL_RESULT_BYTES: usize = 256;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RowForm {
@@ -26,9 +26,6 @@ pub(crate) enum RowForm {
     Hrana,
     /// Hrana's entries of a cursor, one on each line.
     Cursor,
-    /// No JSON, but rows for `quire-events`. Another type of sink would make the compiler build
-    /// the whole session once more.
-    Values,
 }
 
 pub(crate) struct JsonSink {
@@ -39,11 +36,6 @@ pub(crate) struct JsonSink {
     keys: Vec<Vec<u8>>,
     /// Rows that the caller has not taken yet.
     pub rows: Vec<u8>,
-    /// The rows of [`RowForm::Values`], and their size.
-    pub values: Vec<Row>,
-    values_bytes: usize,
-    /// The sink is full at this size of `values`, and refuses a further row.
-    pub bytes_max: usize,
     /// See [`RowSink::needs_stored_rows`].
     pub needs_stored_rows: bool,
     has_rows: bool,
@@ -58,9 +50,6 @@ impl JsonSink {
             columns: Vec::new(),
             keys: Vec::new(),
             rows: Vec::new(),
-            values: Vec::new(),
-            values_bytes: 0,
-            bytes_max: usize::MAX,
             needs_stored_rows: true,
             has_rows: false,
             delivery: Delivery::Hold,
@@ -75,33 +64,6 @@ impl JsonSink {
 
     fn make_room(&mut self, more: usize) -> Result<(), SqlError> {
         charge_result(&mut self.held, self.columns.len() + self.rows.len() + more)
-    }
-
-    fn keep_values(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        if self.values_bytes >= self.bytes_max {
-            return Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows"));
-        }
-        // The sum must equal that of `Row::bytes`, which tells the reader that a page is cut.
-        for value in values {
-            self.values_bytes += match value.stored() {
-                ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
-                _ => size_of::<i64>(),
-            };
-        }
-        if self.values_bytes >= PIECE_BYTES {
-            check_full(self.delivery, self.values_bytes)?;
-        }
-        let count = (self.values.len() + 1) * values.len();
-        self.make_room(self.values_bytes + count * size_of::<Value>())?;
-        let owned = |value: &ValueRef<'_>| match value.stored() {
-            ValueRef::Integer(number) => Value::Integer(number),
-            ValueRef::Float(number) => Value::Real(number),
-            ValueRef::Text(text) => str::from_utf8(text).map_or_else(|_| text.into(), Value::from),
-            ValueRef::Blob(blob) => Value::from(blob),
-            _ => Value::Null,
-        };
-        self.values.push(Row(values.iter().map(owned).collect()));
-        Ok(())
     }
 }
 
@@ -160,10 +122,10 @@ fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
 
 impl RowSink for JsonSink {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        if self.form == RowForm::Values {
-            return Ok(());
-        }
         self.make_room(columns.names().map(str::len).sum())?;
+        self.columns.reserve(SMALL_RESULT_BYTES);
+        self.rows.reserve(SMALL_RESULT_BYTES);
+
         let JsonSink { form, columns: out, keys, .. } = self;
         let mut taken = BTreeMap::new();
         if *form == RowForm::Objects {
@@ -192,7 +154,6 @@ impl RowSink for JsonSink {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         let (start, end): (&[u8], &[u8]) = match self.form {
             RowForm::None => return Ok(()),
-            RowForm::Values => return self.keep_values(values),
             RowForm::Arrays | RowForm::Hrana if self.has_rows => (b",[", b"]"),
             RowForm::Arrays | RowForm::Hrana => (b"[", b"]"),
             RowForm::Objects => (b"{", b"}\n"),
@@ -218,8 +179,7 @@ impl RowSink for JsonSink {
         self.columns.clear();
         self.keys.clear();
         self.rows.clear();
-        self.values.clear();
-        (self.values_bytes, self.has_rows, self.delivery) = (0, false, delivery);
+        (self.has_rows, self.delivery) = (false, delivery);
         true
     }
 
@@ -228,7 +188,6 @@ impl RowSink for JsonSink {
     }
 
     fn is_full(&self) -> bool {
-        self.delivery != Delivery::Hold
-            && (self.rows.len() >= PIECE_BYTES || self.values_bytes >= self.bytes_max)
+        self.delivery != Delivery::Hold && self.rows.len() >= PIECE_BYTES
     }
 }

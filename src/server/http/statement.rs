@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::{Client, ClientError, ClientSession, Once, Replica, SessionOptions};
-use crate::sqlite::{BatchStatement, Cancel, Ran, SqlError, Value};
+use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
@@ -22,9 +22,10 @@ use super::output::Output;
 use super::problem::Problem;
 use super::request::HttpRequest;
 use super::sink::{JsonSink, RowForm};
+use super::value_sink::ValueSink;
 
 /// The next rows of a statement.
-type Slice = Result<Answer<JsonSink>, ClientError>;
+type Slice<S = JsonSink> = Result<Answer<S>, ClientError>;
 
 pub(crate) struct JsonSession {
     pub session: ClientSession,
@@ -177,12 +178,12 @@ impl JsonSession {
         stored.await
     }
 
-    pub(super) async fn start_into(
+    pub(super) async fn start_into<S: RowSink + Send + 'static>(
         &mut self,
         sql: &str,
         params: Vec<Value>,
-        sink: JsonSink,
-    ) -> Slice {
+        sink: S,
+    ) -> Slice<S> {
         // Statements in a transaction may never wait. Other tasks must get their turn.
         tokio::task::coop::consume_budget().await;
         let (record, once) = (self.session.record.clone(), self.once.take());
@@ -198,9 +199,9 @@ impl JsonSession {
         &mut self,
         statements: Vec<BatchStatement>,
         texts: &[Cow<'static, str>],
-    ) -> Slice {
+    ) -> Slice<ValueSink> {
         let record = self.session.record.clone();
-        let (sink, once) = (self.sink(RowForm::Values), self.once.take());
+        let (sink, once) = (ValueSink::new(usize::MAX, record.account()), self.once.take());
         let cancel = &*self.cancel.insert(Cancel::default());
         let sql_at = |at: usize| texts.get(at).map(|sql| &**sql);
         let answer = record
@@ -260,7 +261,7 @@ impl JsonSession {
         }
     }
 
-    pub(super) async fn read_on(&mut self, sink: JsonSink) -> Slice {
+    pub(super) async fn read_on<S: RowSink + Send + 'static>(&mut self, sink: S) -> Slice<S> {
         let cancel = &*self.cancel.get_or_insert_default();
         let record = self.session.record.clone();
         let next = record.supervise(cancel, pin!(self.session.next_rows(cancel, sink))).await;
@@ -282,7 +283,7 @@ impl JsonSession {
         Box::pin(flush).await
     }
 
-    fn after_slice(&mut self, answer: Slice) -> Slice {
+    fn after_slice<S>(&mut self, answer: Slice<S>) -> Slice<S> {
         if !matches!(answer, Ok(Answer::More(_))) {
             self.cancel = None;
             if self.session.record.is_asked_to_end() {
