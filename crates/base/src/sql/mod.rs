@@ -408,6 +408,10 @@ pub fn parameter_list(statement: &str) -> Vec<(&str, usize)> {
         let start = at;
         at += len;
         let sign = statement.get(start..at).unwrap_or_default();
+        if !sign.starts_with(['?', ':', '@', '$']) {
+            continue;
+        }
+
         let word = match token(statement.get(at..).unwrap_or_default()) {
             Some((Token::Word(word), _)) => word,
             _ => "",
