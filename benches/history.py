@@ -61,6 +61,8 @@ def measure_lag(load: str, cluster: stores.Quire, archive: Path) -> None:
 
 
 def count_idle_calls(cluster: stores.Quire, archive: Path) -> None:
+    # The leader records how far the archive has got up to five seconds after the last commit.
+    time.sleep(10)
     nodes = [f"--attach={node.pid}" for node in cluster.nodes]
     traced = subprocess.run(["timeout", "15", "strace", "-f", "-s500", "-e%file", *nodes], capture_output=True, check=False)
     if b"attached" not in traced.stderr:
