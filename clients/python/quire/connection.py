@@ -12,14 +12,14 @@ import sqlite3
 import ssl
 import threading
 import weakref
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from sqlite3 import NotSupportedError, ProgrammingError
 from typing import TypeVar
 
 from . import retry, sql, wire
 from .credentials import Credentials, Path, parse_url
 from .link import Cluster
-from .parts import Parts
+from .parts import in_parts
 from .session import Session
 from .sql import Kind, Statement
 from .transaction import LastRowid
@@ -170,10 +170,10 @@ class Connection:
     def _run_work(self, work: Callable[["Connection"], T], run: retry.Run) -> T:
         begin = "BEGIN IMMEDIATE" if run.takes_slot else "BEGIN CONCURRENT"
         self._use(lambda session: session.begin(begin))
-        # `work` itself may commit, for example with `executescript`.
         run.is_committed = self._watch_commit()
         try:
-            result = work(self)
+            with self._noting_stores(run):
+                result = work(self)
             self._use(Session.commit)
             return result
         finally:
@@ -197,6 +197,16 @@ class Connection:
         """Returns a function that tells if the transaction which is open now has been committed."""
         transaction = self._use(Session.get_transaction)
         return lambda: transaction.is_committed
+
+    @contextlib.contextmanager
+    def _noting_stores(self, run: retry.Run) -> Iterator[None]:
+        """Tells `run` if its function commits by itself, for example with `executescript`."""
+        session = self._get_session()
+        stores = session.stores
+        try:
+            yield
+        finally:
+            run.has_stored = session.stores != stores
 
     def close(self) -> None:
         with self._lock:
@@ -309,10 +319,9 @@ class Cursor:
         if statement.kind is not Kind.WRITE:
             raise ProgrammingError("executemany() can only execute DML statements.")
         changes = 0
-        with self.connection._lock, Parts() as parts:
+        with self.connection._lock, in_parts(self.connection._get_session()):
             for row in parameters:
                 answer, _ = self.connection._run(statement, sql.bind(statement, row))
-                parts.note(statement, self.connection.in_transaction)
                 changes += answer.changes or 0
         if statement.is_dml:
             self.rowcount = changes
@@ -320,14 +329,13 @@ class Cursor:
 
     def executescript(self, script: str, /) -> "Cursor":
         self._check_open()
-        with self.connection._lock, Parts() as parts:
+        with self.connection._lock, in_parts(self.connection._get_session()):
             is_legacy = self.connection.autocommit == LEGACY_TRANSACTION_CONTROL
             if is_legacy and self.connection.in_transaction:
                 self.connection.commit()
             for text in sql.split(script):
                 statement = sql.parse(text)
                 self.connection._run(statement, [None] * len(statement.parameters), may_begin=False)
-                parts.note(statement, self.connection.in_transaction)
         return self
 
     def fetchone(self):

@@ -41,6 +41,8 @@ class Run:
     is_decorated: bool
     # The run sets this. An error after the commit, such as a hook's, must not repeat the work.
     is_committed: Callable[[], bool] = lambda: False
+    # The run sets this if its function has committed a part of its work.
+    has_stored: bool = False
     # The run sets this if a statement met a conflict. The application may hide that error.
     conflict: BaseException | None = None
     # Set by `call`. Before that, the run has changed nothing in the program.
@@ -107,6 +109,9 @@ def repeat(
         try:
             return transaction(run)
         except Exception as error:
+            if run.has_stored:
+                error.add_note("The function has committed a part of its work: do not repeat it.")
+                raise
             if runs == RUNS_MAX or not run.may_repeat_after(error):
                 raise
             if run.has_called and not is_repeatable:

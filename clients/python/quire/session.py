@@ -17,7 +17,7 @@ import random
 import sqlite3
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from . import doubt, errors, retry, sql, wire
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
@@ -61,6 +61,8 @@ class Session:
             for text in settings
         }
         self._has_temporary = False
+        # Counts the commits and single writes that have stored something, or may have.
+        self.stores = 0
         # `last_insert_rowid()` and `changes()` as a connection that never broke would have them.
         self._rowid = 0
         self._changes = 0
@@ -137,7 +139,8 @@ class Session:
         elif transaction is None and kind is Kind.SAVEPOINT:
             return self._begin_by_savepoint(statement, request)
         elif transaction is None and kind is Kind.WRITE:
-            answer = self._write_once(statement, request)
+            with self._counting_store():
+                answer = self._write_once(statement, request)
             self._commit_error = None
         elif transaction is None:
             answer = self._repeat(lambda: self._try_without_id(statement, request))
@@ -148,6 +151,16 @@ class Session:
         else:
             return self._run_in_transaction(transaction, statement, request)
         return answer, LastRowid(self._rowid)
+
+    @contextlib.contextmanager
+    def _counting_store(self) -> Iterator[None]:
+        try:
+            yield
+        except (OutcomeUnknown, sqlite3.IntegrityError):
+            # With OR FAIL, a statement keeps the rows before its error.
+            self.stores += 1
+            raise
+        self.stores += 1
 
     def check_may_write(self) -> None:
         """Refuses a write that the program may take for a part of its failed transaction.
@@ -192,6 +205,7 @@ class Session:
         try:
             self._commit_once(self._transaction)
         except OutcomeUnknown as error:
+            self.stores += 1
             self._commit_error = OutcomeUnknown, str(error)
             self._end_transaction()
             raise
@@ -201,6 +215,8 @@ class Session:
             self._end_transaction()
             raise
         self._transaction.is_committed = True
+        if self._transaction.may_have_written:
+            self.stores += 1
         self._end_transaction()
         self._commit_error = None
 

@@ -80,14 +80,16 @@ def _run_once(source: _Source, work: Callable[[Session | Connection], T], run: r
     handle = _open_handle(source)
     with handle, handle.begin():
         connection = handle if isinstance(handle, Connection) else handle.connection()
-        run.is_committed = _begin(connection, run)
+        driver = _begin(connection, run)
+        run.is_committed = driver._watch_commit()
 
         if not event.contains(connection.engine, "handle_error", _note_error):
             event.listen(connection.engine, "handle_error", _note_error)
 
         _open.by_source[source] = handle
         try:
-            result = run.call(lambda: work(handle))
+            with driver._noting_stores(run):
+                result = run.call(lambda: work(handle))
         finally:
             del _open.by_source[source]
 
@@ -115,8 +117,8 @@ def _open_handle(source: _Source) -> Session | Connection:
     return session
 
 
-def _begin(connection: Connection, run: retry.Run) -> Callable[[], bool]:
-    """Begins the transaction. Returns a function that tells if it has been committed."""
+def _begin(connection: Connection, run: retry.Run) -> DriverConnection:
+    """Begins the transaction. Returns the connection of the driver."""
     driver = connection.connection.dbapi_connection
     if not isinstance(driver, DriverConnection) or driver.autocommit is True:
         raise exc.InvalidRequestError(
@@ -132,4 +134,4 @@ def _begin(connection: Connection, run: retry.Run) -> Callable[[], bool]:
         # Like `sqlite3`, the driver would begin only at the first write, and leave the reads out.
         level = "IMMEDIATE" if run.takes_slot else driver.isolation_level or ""
         connection.exec_driver_sql(f"BEGIN {level}")
-    return driver._watch_commit()
+    return driver

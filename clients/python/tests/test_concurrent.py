@@ -29,6 +29,16 @@ class Concurrent(NodeTest):
         self.assertEqual(self.connect().concurrently(work), 2)
         self.assertEqual(self.query("SELECT n FROM t"), [(0,), (1,), (12,)])
 
+    def test_work_that_has_committed_after_a_rollback_is_not_repeated(self):
+        def work(shop):
+            shop.rollback()
+            with shop:
+                shop.execute("INSERT INTO t SELECT count(*) FROM t")
+            raise quire.TransactionRolledBack
+
+        self.assertRaises(quire.TransactionRolledBack, self.connect().concurrently, work)
+        self.assertEqual(self.query("SELECT n FROM t"), [(0,)])
+
     def test_work_that_has_committed_is_not_repeated(self):
         def work(shop):
             shop.execute("INSERT INTO t SELECT count(*) FROM t")

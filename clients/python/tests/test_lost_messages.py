@@ -62,6 +62,15 @@ class LostMessages(NodeTest):
         with self.assertRaises(quire.NoLeader):
             shop.executemany("INSERT INTO t VALUES (?)", [(5,)])
 
+    def test_a_script_that_has_committed_the_open_transaction_invites_no_repeat(self):
+        self.shop.execute("INSERT INTO t VALUES (0)")
+        self.proxy.lose_request(b"VALUES (2)", then=self.insert_other_row)
+        with self.assertRaisesRegex(quire.OutcomeUnknown, "the transaction before it"):
+            self.shop.executescript(
+                "BEGIN IMMEDIATE; SELECT count(*) FROM t; INSERT INTO t VALUES (2); COMMIT"
+            )
+        self.assert_numbers(0, 99)
+
     def test_a_write_is_executed_once(self):
         self.shop.isolation_level = None
         for rowid, lose in enumerate([self.proxy.lose_answer, self.proxy.lose_request], 1):

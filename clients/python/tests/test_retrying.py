@@ -136,6 +136,17 @@ class Patterns:
         self.assertEqual(self.query("SELECT n FROM account WHERE id = 1"), [(n,)])
         self.assertEqual(self.runs, runs)
 
+    def test_a_function_that_has_committed_by_itself_is_not_repeated(self):
+        @self.retrying
+        def withdraw(handle):
+            self.runs += 1
+            self.add_and_read(handle, 1, -30)
+            self.execute(handle, "COMMIT")
+            raise quire.TransactionRolledBack
+
+        self.assertRaises(quire.TransactionRolledBack, withdraw)
+        self.assert_account(-30, runs=1)
+
     def test_an_inner_function_is_repeated_with_the_outer_one(self):
         inner = self.retrying(self.conflict_twice)
 

@@ -14,6 +14,7 @@ from django.db import models, transaction  # type: ignore[import-untyped]
 from django.utils.connection import ConnectionProxy  # type: ignore[import-untyped]
 
 from .. import repeatable, retry
+from ..connection import Connection
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -103,6 +104,9 @@ def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
         # The stack undoes these before it commits. So a hook can begin a transaction of its own.
         stack.enter_context(connection.execute_wrapper(note_conflict))
         stack.enter_context(_as_outermost(connection))
+        # A test may use Django's own backend for SQLite.
+        if isinstance(connection.connection, Connection):
+            stack.enter_context(connection.connection._noting_stores(run))
 
         result = run.call(work)
         # The function has caught the conflict. `atomic` would roll back, and report no error.
