@@ -6,7 +6,7 @@ Invariant: once a part of the call is stored, none of its errors says that nothi
 import contextlib
 from collections.abc import Iterator
 
-from .errors import NoLeader, OutcomeUnknown, TransactionRolledBack
+from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 from .session import Session
 
 
@@ -16,10 +16,10 @@ def in_parts(session: Session) -> Iterator[None]:
     stores = session.stores
     try:
         yield
-    except (NoLeader, TransactionRolledBack) as error:
+    except (NoLeader, SessionLost, TransactionRolledBack) as error:
         if session.stores == stores:
             raise
         raise OutcomeUnknown(
             "the first statements of this call, or the transaction before it, are stored, and the "
-            "call has failed before its end: a repeat would run them again"
+            f"call has failed before its end: a repeat would run them again ({error})"
         ) from error

@@ -71,6 +71,13 @@ class LostMessages(NodeTest):
             )
         self.assert_numbers(0, 99)
 
+        self.shop.rollback()
+        self.shop.execute("CREATE TEMP TABLE scratch(n)")
+        self.shop.execute("INSERT INTO t VALUES (1)")
+        self.proxy.lose_request(b"FROM scratch")
+        with self.assertRaisesRegex(quire.OutcomeUnknown, "temporary tables"):
+            self.shop.executescript("SELECT n FROM scratch")
+
     def test_a_write_is_executed_once(self):
         self.shop.isolation_level = None
         for rowid, lose in enumerate([self.proxy.lose_answer, self.proxy.lose_request], 1):
