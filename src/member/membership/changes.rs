@@ -42,7 +42,14 @@ impl Membership {
         if id == 0 {
             return Err(ChangeFailure::IdNotValid);
         }
-        self.shared.core.add(id, address, ChangeTurn::Now).await
+
+        // The node may ask before the change returns.
+        let is_new = self.shared.listed(id).is_none() && self.untold.lock().insert(id);
+        let added = self.shared.core.add(id, address, ChangeTurn::Now).await;
+        if is_new && added.is_err() {
+            self.untold.lock().remove(&id);
+        }
+        added
     }
 
     pub(crate) async fn assign_role(&self, id: NodeId, role: Role) -> Result<(), ChangeFailure> {
@@ -51,9 +58,20 @@ impl Membership {
             return self.have_successor_change(ASSIGN, role).await;
         }
         if role == Role::Voter {
+            self.wait_until_told(id).await;
             self.check_alive(id).await?;
         }
         self.shared.core.assign(id, role, ChangeTurn::Now).await
+    }
+
+    /// A new node cannot campaign before a leader has told it that it is a member. A host gives it a
+    /// vote at once. If the leader died before that answer, no voter would take its place.
+    async fn wait_until_told(&self, id: NodeId) {
+        let deadline = Instant::now() + ALIVE_MAX;
+        while self.untold.lock().contains(&id) && Instant::now() < deadline {
+            tokio::time::sleep(ASK_PAUSE).await;
+        }
+        self.untold.lock().remove(&id);
     }
 
     /// Fails if a member that is to get a vote has died. In an idle cluster it lacks no entry, so
@@ -81,6 +99,7 @@ impl Membership {
             self.check_disks_without(id)?;
         }
         if id != self.shared.id {
+            self.untold.lock().remove(&id);
             return self.shared.core.remove(id, ChangeTurn::Now).await;
         }
         self.have_successor_change(REMOVE, Role::Spare).await?;

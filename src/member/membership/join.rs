@@ -108,7 +108,11 @@ impl Membership {
             // Checks the applied membership, because the newest one may not be committed yet.
             Ok(()) => {
                 let entries = self.shared.core.applied_index().map_or(0, |index| index + 1);
-                self.has_applied(id).await.then_some(JoinAnswer::Member { entries })
+                if !self.has_applied(id).await {
+                    return None;
+                }
+                self.untold.lock().remove(&id);
+                Some(JoinAnswer::Member { entries })
             }
             Err(ChangeFailure::AddressInUse) => Some(JoinAnswer::Refused(format!(
                 "another member has the address {address}: give node {id} another address, or \

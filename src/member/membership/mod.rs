@@ -8,14 +8,16 @@ mod join;
 mod role_manager;
 pub(crate) mod roles;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::description::{Description, encode_own_description};
 use super::{Failure, Leader, Reads, Shared};
+use quire_base::NodeId;
 use role_manager::Candidates;
 
 pub(crate) use join::{JoinAnswer, Past};
@@ -33,6 +35,8 @@ pub(crate) struct Membership {
     removed: AtomicBool,
     /// Locked for writing while this leader has its successor remove it or change its role.
     leaving: tokio::sync::RwLock<()>,
+    /// The members that a client has added here, until they have asked and got their answer.
+    untold: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Membership {
@@ -47,6 +51,7 @@ impl Membership {
             admission: RwLock::default(),
             removed: AtomicBool::new(false),
             leaving: tokio::sync::RwLock::default(),
+            untold: Mutex::default(),
         })
     }
 
