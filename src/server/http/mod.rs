@@ -12,6 +12,7 @@
 //! | `repeat`, `attempt` | which requests a follower may send again, and how they run only once |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
+//! | `unchunked` | gives such an answer a length, for HTTP/1.0 |
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
 //! | `database`, `value_sink` | a session as a database of `quire-events` |
 //! | `once` | the header `Idempotency-Key` |
@@ -40,6 +41,7 @@ mod router;
 mod routes;
 pub(super) mod sink;
 pub(super) mod statement;
+mod unchunked;
 pub(super) mod unused;
 mod value_sink;
 
@@ -50,7 +52,6 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
-use hyper::body::Body as _;
 use hyper::http::{Method, StatusCode, Version};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -128,9 +129,10 @@ impl Http {
         let context = &self.services.context;
         let state = connection.permit.state();
         let has_asked = AtomicBool::new(false);
+        let is_plain_tcp = stream.is_plain_tcp();
         let service = service_fn(|request| {
             has_asked.store(true, Ordering::Relaxed);
-            self.clone().answer(connection.clone(), request)
+            self.clone().answer(connection.clone(), is_plain_tcp, request)
         });
         let builder = builder(connection.origin);
         let serving = builder.serve_connection_with_upgrades(TokioIo::new(stream), service);
@@ -163,6 +165,7 @@ impl Http {
     async fn answer(
         self: Arc<Http>,
         connection: Arc<HttpConnection>,
+        is_plain_tcp: bool,
         mut request: hyper::Request<hyper::body::Incoming>,
     ) -> Result<Response, Infallible> {
         let context = &self.services.context;
@@ -179,16 +182,16 @@ impl Http {
         let socket = (version == Version::HTTP_10).then(|| connection.permit.state().clone());
         head.extensions.insert(Arrival { connection, body: body.clone() });
 
-        let response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
+        let mut response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
         body.discard(&context.access, version).await;
 
-        // HTTP/1.0, which nginx speaks by default, has no chunks. An answer without a length ends
-        // with its connection, so a part would pass for the whole.
-        if let Some(socket) = socket.filter(|_| response.size_hint().exact().is_none()) {
-            socket.reset_unless_shut_down();
+        let has_run_sql = response.extensions().get::<RanSql>().is_some();
+        if let Some(socket) = socket {
+            let held = context.member.memory().open_account().hold_nothing();
+            let plain = is_plain_tcp.then_some(&*socket);
+            response = Box::pin(unchunked::show_end(response, held, plain)).await;
         }
 
-        let has_run_sql = response.extensions().get::<RanSql>().is_some();
         let durations = if has_run_sql { &self.sql_durations } else { &self.other_durations };
         durations.observe(clock.monotonic().saturating_sub(began).as_secs_f64());
         Ok(response)

@@ -23,7 +23,7 @@ use super::problem::{Answer, Problem, typed};
 pub(crate) const PIECE_BYTES: usize = 64 << 10;
 
 /// Pause before a broken answer ends its connection, so that the last piece can leave first.
-const BREAK_AFTER: Duration = Duration::from_millis(50);
+pub(super) const BREAK_AFTER: Duration = Duration::from_millis(50);
 
 pub(crate) struct Output {
     /// Bytes that are not sent yet.

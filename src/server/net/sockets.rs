@@ -303,6 +303,11 @@ impl WatchedStream {
         WatchedStream { stream, state: SocketState::new(Instant::now()), unread: Bytes::new() }
     }
 
+    /// False under TLS, and for a Unix socket.
+    pub(crate) fn is_plain_tcp(&self) -> bool {
+        (self.stream() as &dyn Any).is::<TcpStream>()
+    }
+
     /// Gives back bytes that were just read.
     pub(crate) fn unread(&mut self, bytes: &[u8]) {
         self.unread = Bytes::copy_from_slice(bytes);

@@ -400,13 +400,45 @@ async fn a_cut_answer_of_http_1_0_ends_with_a_reset() -> Result<()> {
         stream.read_to_end(&mut Vec::new()).map_err(|error| error.kind())
     };
 
-    let rows = "FROM generate_series(1, 300000)";
-    assert!(end(begin(&format!("SELECT value {rows}"))?).is_ok_and(|bytes| bytes > 2_000_000));
-    let failing = format!("SELECT json(iif(value < 50000, value, '{{')) {rows}");
-    assert_eq!(end(begin(&failing)?), Err(ErrorKind::ConnectionReset));
-    let killed = begin(&format!("SELECT zeroblob(10000) {rows}"))?;
+    assert!(end(begin(TOO_LONG_TO_HOLD)?).is_ok_and(|bytes| bytes > 64 << 20));
+    let killed = begin("SELECT zeroblob(100000) FROM generate_series(1, 300000)")?;
     cluster.kill(1)?;
     assert_eq!(end(killed), Err(ErrorKind::ConnectionReset));
+    Ok(())
+}
+
+const TOO_LONG_TO_HOLD: &str = "SELECT zeroblob(100000) FROM generate_series(1, 520)";
+
+/// Under TLS, nginx takes a reset for a normal end.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_answer_of_http_1_0_has_a_length_under_tls() -> Result<()> {
+    let secure = super::Secure::start(Options::new(1)).await?;
+    // Returns the body, and the number of bytes that it lacks of its length.
+    let ask = async |sql: &str| {
+        let mut stream = secure.tls()?.dial(secure.cluster.address(1)).await?;
+        let (token, length) = (secure.admin.trim(), sql.len());
+        let head = format!("Authorization: Bearer {token}\r\nContent-Length: {length}");
+        let request = format!("POST /db/main/query HTTP/1.0\r\n{head}\r\n\r\n{sql}");
+        stream.write_all(request.as_bytes()).await?;
+        stream.flush().await?;
+
+        // nginx ignores how the connection ends.
+        let mut answer = Vec::new();
+        let _ = stream.read_to_end(&mut answer).await;
+        let answer = String::from_utf8(answer)?;
+        let (head, body) = answer.split_once("\r\n\r\n").context("a head")?;
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+        anyhow::Ok((body.to_owned(), length.context("a length")?.parse::<usize>()? - body.len()))
+    };
+
+    let rows = "FROM generate_series(1, 100000)";
+    let (whole, lacking) = ask(&format!("SELECT value {rows}")).await?;
+    ensure!(whole.contains("[100000]") && lacking == 0, "{lacking}");
+    let (failed, lacking) =
+        ask(&format!("SELECT json(iif(value < 50000, 1, '{{')) {rows}")).await?;
+    ensure!(failed.contains("malformed JSON") && lacking == 1, "{lacking}");
+    let (refusal, _) = ask(TOO_LONG_TO_HOLD).await?;
+    ensure!(refusal.contains("proxy_http_version 1.1"), "{refusal:.200}");
     Ok(())
 }
 

@@ -17,13 +17,11 @@ use crate::member::{Failure, Session};
 use crate::server::admin::{Operation, tables};
 use crate::server::http::once::Position;
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{Answer, CODE_HEADER, Problem, json, typed};
+use crate::server::http::problem::{Answer, CODE_HEADER, EVENTS, Problem, json, typed};
 use crate::server::http::request::HttpRequest;
 use crate::server::net::accepted::Counted;
 use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
 use quire_base::{DatabaseName, Freshness, Permission, limits};
-
-pub(super) const EVENTS: &str = "text/event-stream";
 
 /// Interval of the comments that keep a quiet stream open.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);

@@ -23,13 +23,13 @@ use crate::server::client::{Replica, SessionOptions};
 use crate::server::http::database::SessionDatabase;
 use crate::server::http::once::Key;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
-use crate::server::http::problem::{Answer, JSON, Problem, typed};
+use crate::server::http::problem::{Answer, EVENTS, JSON, Problem, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
 use crate::server::http::router::Variables;
 use quire_base::memory::Held;
 use quire_base::{DatabaseId, DatabaseName, Permission, ReadLevel};
 
-use super::changes::{COMMENT_EVERY, EVENTS, READ_PAUSE, for_event_source, wants_events};
+use super::changes::{COMMENT_EVERY, READ_PAUSE, for_event_source, wants_events};
 
 /// Interval of a stream's checks that this member has a leader. All streams share these checks.
 const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);

@@ -1,0 +1,89 @@
+//! Long answers for HTTP/1.0, which nginx speaks by default. It has no chunks. An answer without a
+//! length ends with its connection, so a part would pass for the whole.
+//!
+//! *Invariant*: an answer has a length, or its connection can end with a reset.
+
+use std::io;
+
+use axum::body::Body;
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use hyper::body::Body as _;
+use hyper::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use hyper::http::response::Parts;
+
+use crate::server::net::sockets::SocketState;
+use quire_base::memory::Held;
+
+use super::output::BREAK_AFTER;
+use super::problem::{EVENTS, Problem};
+
+/// Longest answer that is held in order to learn its length.
+const HELD_BYTES_MAX: usize = 64 << 20;
+
+const TOO_LONG: &str = "its answer is too long for HTTP/1.0. Use HTTP/1.1: in nginx, set \
+    `proxy_http_version 1.1`";
+
+/// Makes sure that the client can tell a whole `response` from a part. `held` is charged for its
+/// body. `plain` is the connection, if it is TCP without TLS: nginx ignores a reset under TLS.
+pub(super) async fn show_end(
+    response: Response,
+    mut held: Held,
+    plain: Option<&SocketState>,
+) -> Response {
+    let headers = response.headers();
+    let has_length = response.size_hint().exact().is_some() || headers.contains_key(CONTENT_LENGTH);
+    // A stream of events never ends, and each event shows its own end.
+    if has_length || headers.get(CONTENT_TYPE).is_some_and(|it| it == EVENTS) {
+        return response;
+    }
+
+    let (head, body) = response.into_parts();
+    let mut rest = body.into_data_stream();
+    let mut bytes = Vec::new();
+    while let Some(piece) = rest.next().await {
+        let Ok(piece) = piece else { return broken_off(head, bytes, held) };
+        bytes.extend_from_slice(&piece);
+        if bytes.len() <= HELD_BYTES_MAX && held.resize(bytes.capacity() as u64).is_ok() {
+            continue;
+        }
+
+        let Some(socket) = plain else { return Problem::unknown(TOO_LONG).into_response() };
+        socket.reset_unless_shut_down();
+        let all = stream::iter([Ok(charged(bytes, held))]).chain(rest);
+        return Response::from_parts(head, Body::from_stream(all));
+    }
+    Response::from_parts(head, Body::from(charged(bytes, held)))
+}
+
+/// Answers with the `bytes` that came before a failure.
+fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Held) -> Response {
+    // Turso's SDK takes any number of whole pages for all, whatever the length says.
+    if head.headers.get(CONTENT_TYPE).is_none_or(|it| !it.as_bytes().ends_with(b"json")) {
+        return Problem::unknown("its answer has broken off").into_response();
+    }
+
+    // JSON ends with its error. It promises one more byte, so that the transfer fails too.
+    head.headers.insert(CONTENT_LENGTH, (bytes.len() + 1).into());
+    let failure = stream::once(async {
+        tokio::time::sleep(BREAK_AFTER).await;
+        Err(io::Error::other("the answer is incomplete"))
+    });
+    let all = stream::iter([Ok(charged(bytes, held))]).chain(failure);
+    Response::from_parts(head, Body::from_stream(all))
+}
+
+/// Keeps the charge until the bytes are sent.
+fn charged(bytes: Vec<u8>, held: Held) -> Bytes {
+    struct Charged {
+        bytes: Vec<u8>,
+        _held: Held,
+    }
+    impl AsRef<[u8]> for Charged {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+    Bytes::from_owner(Charged { bytes, _held: held })
+}
