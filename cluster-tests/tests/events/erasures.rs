@@ -117,6 +117,24 @@ async fn no_later_copy_and_no_change_has_an_erased_key() -> Result<()> {
     Ok(())
 }
 
+/// After a drop by mistake, the application creates the database again, with an empty list.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_a_namesake_is_not_trusted() -> Result<()> {
+    let operator = Operator::start().await?;
+    let db = operator.database("shop")?;
+    schema::create_schema(&*db).await?;
+    let keys = Keys::open(db.clone()).await?;
+    keys.seal("ann", b"tea").await?;
+    operator.run("backup shop backups", 0)?;
+    keys.erase("ann").await?;
+    let said = operator.run("restore --replace shop backups", 0)?;
+    ensure!(!said.contains("warning"), "{said}");
+
+    operator.run("database drop shop", 0)?;
+    operator.run("database create shop", 0)?;
+    operator.says("restore --replace shop backups", 0, "did not know 1 of the present subjects")
+}
+
 /// The replacement of `main` closes the gate for a moment, and the next list could not be read.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gate_keeps_no_erasure_from_being_repeated() -> Result<()> {

@@ -4,6 +4,8 @@
 //! *Invariant*: a database is replaced only after its list is in a file, unless it is missing,
 //! damaged or behind a closed gate. That file is removed only when the database has all its erasures.
 
+mod known;
+
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,6 +23,7 @@ use quire_events::erasure;
 use crate::data::database::{ClusterArgs, explain};
 use crate::data::upload::{UNCHANGED, UNKNOWN};
 use crate::process::{note, say, shell_word, unless_interrupted};
+use known::KnownSubjects;
 
 /// Words of the node and of SQLite for a damaged database. A `DbError` has no code.
 const DAMAGED: [&str; 4] =
@@ -99,6 +102,8 @@ pub struct Erasures {
     /// File with `subjects`, unless there are none.
     file: Option<PathBuf>,
     unread: Option<Unread>,
+    /// The subjects of the replaced database, unless the operator has given a list.
+    known: Option<KnownSubjects>,
 }
 
 /// Reason why the list of the replaced database may be incomplete.
@@ -120,12 +125,14 @@ impl Erasures {
             let subjects = args.erasures.as_deref().map(read_file).transpose()?.unwrap_or_default();
             let client = connect(cluster)?;
             let name = name.to_owned();
-            let mut all = Erasures { client, name, subjects, file: None, unread: None };
+            let mut all =
+                Erasures { client, name, subjects, file: None, unread: None, known: None };
             if replace && !args.no_erasures {
                 all.unread = all.read_replaced().await?;
             }
             // The operator's list stands in for that of a lost database.
             all.unread = all.unread.take().filter(|_| args.erasures.is_none());
+            all.known = all.known.take().filter(|_| args.erasures.is_none());
             all.subjects.sort();
             all.subjects.dedup();
             if !all.subjects.is_empty() {
@@ -161,7 +168,17 @@ impl Erasures {
             return Ok(Some(Unread::Lost("it was missing".into())));
         }
         let db = Cluster::new(self.client.database(&self.name));
-        let Err(error) = read_erased(&db, &mut self.subjects).await else { return Ok(None) };
+        let read = async {
+            read_erased(&db, &mut self.subjects).await?;
+            KnownSubjects::read(&db).await
+        };
+        let error = match read.await {
+            Ok(known) => {
+                self.known = Some(known);
+                return Ok(None);
+            }
+            Err(error) => error,
+        };
         let name = &self.name;
         let why = error.to_string();
         ensure!(
@@ -237,6 +254,13 @@ impl Erasures {
                      keys may work again: give a saved list to `quire erasures repeat`"
             ));
         }
+        if let Ok(others @ 1..) = unless_interrupted(self.count_unknown_subjects()).await {
+            note(format_args!(
+                "warning: the replaced {name} did not know {others} of the present subjects, so \
+                 their erased keys may work again: give a saved list to `quire erasures repeat`"
+            ));
+        }
+
         let Some(file) = &self.file else { return Ok(()) };
         let db = Cluster::new(self.client.database(name));
         let advice = self.advice(file);
@@ -251,6 +275,11 @@ impl Erasures {
             Err(error) => bail!("erased keys may work again in {name} ({error:#}): {advice}"),
         }
         Ok(())
+    }
+
+    async fn count_unknown_subjects(&self) -> Result<usize> {
+        let Some(known) = &self.known else { return Ok(0) };
+        known.count_others(&Cluster::new(self.client.database(&self.name).timeout(PROBE_MAX))).await
     }
 
     async fn may_have_keys(&self) -> Result<bool> {

@@ -1,0 +1,56 @@
+//! Tells whether the erasures of a replaced database can speak for the one that replaces it.
+//!
+//! An erasure keeps its row of `ev_key`. So a database that has gone on from a restored state knows
+//! all subjects of that state. One that an application has created again after a drop does not.
+
+use std::collections::HashSet;
+use std::hash::{BuildHasher as _, RandomState};
+
+use anyhow::Result;
+
+use quire_events::db::{Cluster, Database as _, ReadLevel, Statement};
+use quire_events::erasure;
+
+/// The subjects of a database, erased or not. Only their hashes are kept.
+pub(super) struct KnownSubjects {
+    hasher: RandomState,
+    hashes: HashSet<u64>,
+}
+
+impl KnownSubjects {
+    pub(super) async fn read(db: &Cluster) -> Result<KnownSubjects> {
+        let (hasher, mut hashes) = (RandomState::new(), HashSet::new());
+        visit_subjects(db, |subject| _ = hashes.insert(hasher.hash_one(subject))).await?;
+        Ok(KnownSubjects { hasher, hashes })
+    }
+
+    /// Counts the subjects of `db` that are not among these.
+    pub(super) async fn count_others(&self, db: &Cluster) -> Result<usize> {
+        let mut others = 0;
+        visit_subjects(db, |subject| {
+            others += usize::from(!self.hashes.contains(&self.hasher.hash_one(subject)));
+        })
+        .await?;
+        Ok(others)
+    }
+}
+
+async fn visit_subjects(db: &Cluster, mut visit: impl FnMut(&str)) -> Result<()> {
+    const PAGE: &str = "SELECT subject FROM ev_key WHERE subject > ?1 ORDER BY subject LIMIT 10000";
+    if !erasure::has_table(db).await? {
+        return Ok(());
+    }
+
+    let mut last = String::new();
+    loop {
+        let page = Statement::new(PAGE).bind(last.as_str());
+        let rows = db.read(ReadLevel::Linearizable, page).await?;
+        if rows.is_empty() {
+            return Ok(());
+        }
+        for mut row in rows {
+            last = row.take(0)?;
+            visit(&last);
+        }
+    }
+}
