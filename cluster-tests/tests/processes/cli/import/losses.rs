@@ -48,6 +48,12 @@ async fn numbers_for_booleans_leave_ids_and_amounts_alone() -> Result<()> {
         desk.check(booleans, "import --strict --booleans 1/2", survey, Ok(("1,1 2,0", ""))).await?;
     }
 
+    let two = "CREATE TABLE t(children BOOLEAN, agrees BOOLEAN)";
+    let own_last = "import --strict --booleans 1/2 --booleans agrees=2/1";
+    desk.check(two, own_last, "children;agrees\n1;1\n2;2,0\n", Ok(("1,0 0,1", ""))).await?;
+    let both = "import --booleans 1/0 --booleans 2/1";
+    desk.check(two, both, csv, Err("both true and false")).await?;
+
     let unanswered = Doubt::new(booleans, "children,agrees\n1,0\n2,2\n", "not-boolean", "1,0 2,0");
     unanswered.by("import --booleans 1/2").or("--null-in agrees=0", "1,NULL 2,0").check(&desk).await
 }

@@ -23,6 +23,7 @@ impl Booleans {
             None => (None, text),
         };
         match words.split_once('/') {
+            Some((_, "")) => Err("an empty field is NULL, so it cannot be the word for false"),
             Some((yes, no)) if !yes.is_empty() && !yes.eq_ignore_ascii_case(no) => {
                 Ok(Booleans { column, yes: yes.to_owned(), no: no.to_owned() })
             }
@@ -38,6 +39,15 @@ impl Booleans {
         if self.column.is_some() { self.names(&column.name) } else { column.is_boolean }
     }
 
+    /// True when the two are for the same columns, and one word is true here and false there.
+    pub(super) fn contradicts(&self, other: &Booleans) -> bool {
+        let is_for_same = match &self.column {
+            Some(column) => other.names(column),
+            None => other.column.is_none(),
+        };
+        is_for_same && other.value_of(&self.yes) == Some(false)
+    }
+
     fn value_of(&self, text: &str) -> Option<bool> {
         // pandas writes 2.0 in a column that has a gap.
         let is = |word: &str| {
@@ -49,7 +59,7 @@ impl Booleans {
 }
 
 fn number(text: &str) -> Option<i64> {
-    text.strip_suffix(".0").unwrap_or(text).parse().ok()
+    text.strip_suffix(".0").or(text.strip_suffix(",0")).unwrap_or(text).parse().ok()
 }
 
 /// Reads one of the words, or an integer that could be mistaken for one. Returns `None` for all else.
@@ -59,7 +69,9 @@ pub(super) fn read(
     column: &Column,
     all: &[Booleans],
 ) -> Option<(Value, Option<Remark>)> {
-    let own = || all.iter().filter(|it| it.is_for(column));
+    // The words for one column hide those for all.
+    let is_named = all.iter().any(|it| it.names(&column.name));
+    let own = || all.iter().filter(|it| it.is_for(column) && it.column.is_some() == is_named);
     own().next()?;
     if let Some(boolean) = own().find_map(|it| it.value_of(text)) {
         return Some((Value::Integer(boolean.into()), None));

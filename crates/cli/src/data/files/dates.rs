@@ -26,13 +26,14 @@ pub(super) fn read(text: &str, column: &Column, options: &Options) -> Option<(St
     Some((date, remark))
 }
 
-/// Returns the user's forms for a column.
+/// Returns the user's forms for a column, first those that name it.
 #[inline]
 pub(super) fn forms<'a>(column: &Column, options: &'a Options) -> impl Iterator<Item = &'a str> {
     let is_meant = move |name: &String| name.eq_ignore_ascii_case(&column.name);
-    let forms =
-        options.date_format.iter().filter(move |(name, _)| name.as_ref().is_none_or(is_meant));
-    forms.map(|(_, form)| form.as_str())
+    let all = options.date_format.iter();
+    let own = all.clone().filter(move |(name, _)| name.as_ref().is_some_and(is_meant));
+    let general = all.filter(|(name, _)| name.is_none());
+    own.chain(general).map(|(_, form)| form.as_str())
 }
 
 /// True when `text` has the parts of a form, even if they make no date.

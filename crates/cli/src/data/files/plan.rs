@@ -217,6 +217,11 @@ impl Options {
             "--booleans would change nothing, because no column is BOOLEAN: name the column, as in \
              --booleans active=yes/no"
         );
+        ensure!(
+            self.booleans.iter().all(|a| !self.booleans.iter().any(|b| a.contradicts(b))),
+            "--booleans makes one word both true and false: name the columns, as in --booleans \
+             smoker=2/1"
+        );
         Ok(())
     }
 
