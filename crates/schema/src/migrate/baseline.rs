@@ -105,12 +105,10 @@ impl Takeover {
         let name = |place: usize| files.versions.path(place).escape_debug();
         let first_pending = start.pending.first().copied().unwrap_or(files.texts.len());
         let explained = || self.explain(files, first_pending, advice);
-        if start.is_first_run
-            && self.is_ambiguous()
-            && start.baseline.is_some_and(|baseline| self.has_table_up_to(baseline))
-        {
-            let sources = self.sources();
-            return Ok(Some(format!("the histories of {sources} differ, so the baseline decides")));
+        // A lower baseline would run a file that one of the tables has.
+        if start.is_first_run && self.is_ambiguous() && start.baseline == self.last_applied() {
+            let ends = self.show_ends(files);
+            return Ok(Some(format!("the histories differ ({ends}), so the baseline decides")));
         }
         let needs_decision = start.baseline.is_none() && self.has_history() || self.is_ambiguous();
         if start.is_first_run && needs_decision {

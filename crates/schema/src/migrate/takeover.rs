@@ -45,8 +45,8 @@ pub(crate) struct Takeover {
     sources: Vec<String>,
     /// Positions of the applied files.
     applied: BTreeSet<usize>,
-    /// The same for each table by itself.
-    applied_by_table: Vec<BTreeSet<usize>>,
+    /// The same for each table by itself, with its name.
+    applied_by_table: Vec<(String, BTreeSet<usize>)>,
     /// Positions of the applied files for which a history has another name or checksum.
     different: BTreeSet<usize>,
     /// A version that has failed, with the position of its file.
@@ -123,8 +123,8 @@ impl Takeover {
         }
         self.unknown = self.unknown.take().or(unknown);
         self.applied.extend(&applied);
-        if !applied.is_empty() {
-            self.applied_by_table.push(applied);
+        if !applied.is_empty() || history.rows.is_empty() {
+            self.applied_by_table.push((history.table.clone(), applied));
         }
     }
 
@@ -136,16 +136,20 @@ impl Takeover {
     /// True when two tables have different files. The project may have changed its tool. But one
     /// table may also belong to another folder, such as that of the seeds.
     pub(super) fn is_ambiguous(&self) -> bool {
-        self.applied_by_table.windows(2).any(|two| two[0] != two[1])
+        self.applied_by_table.windows(2).any(|two| two[0].1 != two[1].1)
     }
 
-    /// True when one of the tables ends with the file at this position.
-    pub(super) fn has_table_up_to(&self, place: usize) -> bool {
-        self.applied_by_table.iter().any(|applied| applied.last() == Some(&place))
+    /// Says for each table with which file it ends.
+    pub(super) fn show_ends(&self, files: &Files<'_>) -> String {
+        let show = |(table, applied): &(String, BTreeSet<usize>)| {
+            let last = applied.last().map_or("no file", |place| files.versions.path(*place));
+            format!("{} ends with {}", table.escape_debug(), last.escape_debug())
+        };
+        Vec::from_iter(self.applied_by_table.iter().map(show)).join(", and ")
     }
 
     /// Returns the position of the last file that another tool has applied.
-    fn last_applied(&self) -> Option<usize> {
+    pub(super) fn last_applied(&self) -> Option<usize> {
         self.applied.last().copied()
     }
 
@@ -203,10 +207,11 @@ impl Takeover {
         let different = self.different.range(first..).next();
 
         let finding = match (&self.failed, &self.unknown, hole, last, different) {
-            _ if self.is_ambiguous() => "which implies no baseline, because these tables \
-                 have different files: find out which table belongs to your files, and give its \
-                 last version as the baseline"
-                .to_owned(),
+            _ if self.is_ambiguous() => format!(
+                "which implies no baseline, because the tables have different files ({}): find out \
+                 which table belongs to your files, and give its last version as the baseline",
+                self.show_ends(files)
+            ),
             (.., Some(place)) => format!(
                 "which implies no baseline, because it has another name or checksum than {}: use \
                  the files that the tool has applied, or find out which of yours the database \

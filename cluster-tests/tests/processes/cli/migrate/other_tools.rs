@@ -147,10 +147,19 @@ async fn two_tables_that_differ_imply_no_baseline() -> Result<()> {
 
         refused(&cluster.quire(&["migrate", name, dir])?, "have different files")?;
         refused(&cluster.quire(&["migrate", name, dir, "--baseline", "1"])?, "different files")?;
-        warned(&cluster.quire(&["migrate", name, dir, "--baseline", "2"])?, "baseline decides")?;
+        let lower = ["migrate", name, dir, "--baseline", "2"];
+        refused(&cluster.quire(&lower)?, "schema_migrations ends with 0002_b.sql")?;
+        let highest = ["migrate", name, dir, "--baseline", "3", "--dry-run"];
+        warned(&cluster.quire(&highest)?, "baseline decides")?;
+        run(cluster, &[&lower[..], &["--ignore-history"]].concat())?;
         assert_eq!(integer(cluster, name, TRACE).await?, 123);
     }
-    Ok(())
+
+    let name = "m_seeds_empty";
+    let dir = &folder(cluster, name, &files(PLAIN))?;
+    let emptied = format!("{DBMATE} (1); DELETE FROM schema_migrations; {GOOSE}, (1, 1)");
+    run(cluster, &["sql", "--create", name, &emptied])?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "schema_migrations ends with no file")
 }
 
 /// A baseline is too low, or an old deployment goes on using goose. A file would run twice.
