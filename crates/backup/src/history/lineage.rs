@@ -151,10 +151,13 @@ impl Line {
         }
     }
 
+    pub fn cluster_name(&self) -> Option<&str> {
+        self.facts.as_ref()?.name.as_deref()
+    }
+
     /// True when `word` is the id or the name of its cluster.
     pub(super) fn is_of(&self, word: &str) -> bool {
-        let name = self.facts.as_ref().and_then(|facts| facts.name.as_deref());
-        self.cluster() == word || name == Some(word)
+        self.cluster() == word || self.cluster_name() == Some(word)
     }
 
     /// True when `word` is a name that this line has or had. Each new leader changes its last part.

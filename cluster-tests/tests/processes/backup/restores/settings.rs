@@ -181,3 +181,40 @@ async fn the_keys_come_back_before_the_first_database() -> Result<()> {
     ensure!(!names.is_empty() && names.iter().all(|name| name.ends_with(".age")), "{names:?}");
     Ok(())
 }
+
+/// A restore was interrupted after it had set the keys.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_archived_keys_do_not_keep_the_users_away() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let identity = old.scratch("identity");
+    let public = change_key(&old, &identity)?;
+    run(&old, "user add bob --role write")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    run(&new, &format!("backup encrypt {public}"))?;
+    let all = format!("restore --all {place} --as-of latest --identity {identity}");
+    says(&new, &all, 0, &["set the user bob"]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let identity = old.scratch("identity");
+    let public = change_key(&old, &identity)?;
+    settle(&old).await?;
+    old.kill(1)?;
+    remove_files(&place, "__quire.")?;
+
+    let new = start_another().await?;
+    run(&new, &format!("archive on --all {}", new.scratch("own")))?;
+    let all = format!("restore --all {place} --as-of latest --identity {identity}");
+    says(&new, &all, 1, &["would get plain copies"])?;
+    assert_eq!(databases(&new).await?, [""; 0]);
+
+    run(&new, &format!("backup encrypt {public}"))?;
+    says(&new, &all, 1, &["the users and settings"])?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}

@@ -268,6 +268,7 @@ async fn a_replaced_database_is_not_set_back_to_the_end_of_a_mirror() -> Result<
     assert_eq!(rows(&cluster, "shop").await?, [1]);
 
     run(&cluster, "database drop shop")?;
+    says(&cluster, one.trim_end_matches(" --replace"), 1, &["was dropped or replaced since"])?;
     says(&cluster, &all, 1, &["was dropped or replaced since"]).map(drop)
 }
 
@@ -285,7 +286,38 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     run(&new, &format!("restore --all {place} --as-of latest"))?;
     insert(&new, "shop", [2]).await?;
     let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
-    says(&new, &all, 1, &["shop has gone on in the running cluster"])?;
+    let one = format!("restore shop {mirror} --as-of latest --replace");
+    for words in [&all, &one] {
+        says(&new, words, 1, &["shop has gone on in the running cluster"])?;
+    }
+    assert_eq!(rows(&new, "shop").await?, [1, 2]);
+
+    run(&new, "database drop shop")?;
+    for words in [&all, &one] {
+        says(&new, words, 1, &["shop has gone on in the running cluster"])?;
+    }
+    Ok(())
+}
+
+/// The new cluster has the name before its restore, and never gets an archive.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_without_an_archive_keeps_its_writes() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, "cluster name production")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    run(&new, "cluster name production")?;
+    run(&new, "database create shop")?;
+    let all = format!("restore --all {place} --no-archives --replace --as-of");
+    run(&new, &format!("{all} latest"))?;
+    run(&new, &format!("{all} latest"))?;
+
+    insert(&new, "shop", [2]).await?;
+    for as_of in [moment().await, "latest".to_owned()] {
+        says(&new, &format!("{all} {as_of}"), 1, &["shop has gone on in the running cluster"])?;
+    }
     assert_eq!(rows(&new, "shop").await?, [1, 2]);
     Ok(())
 }

@@ -69,7 +69,8 @@ pub(crate) struct Changes<'a> {
     archived: &'a Archived,
     request: Request<'a>,
     identity: Identity,
-    had_keys: bool,
+    /// True when it had other keys than the archived cluster.
+    had_own_keys: bool,
     /// False if new files might be less protected than those of the archived cluster.
     is_encryption_sound: bool,
     /// True once this cluster writes to a place of the archived one.
@@ -87,19 +88,25 @@ impl<'a> Changes<'a> {
     ) -> Result<Changes<'a>> {
         let own_keys: Vec<String> =
             serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
+        // An interrupted restore may have set the archived keys already.
+        let is_restored = matches!(&request.keys, Keys::Known(keys) if *keys == own_keys);
         let mut changes = Changes {
             api,
             client,
             archived,
             request,
             identity: Identity::read(api).await?,
-            had_keys: !own_keys.is_empty(),
+            had_own_keys: !own_keys.is_empty() && !is_restored,
             is_encryption_sound: false,
             has_taken_over: false,
             failures: Vec::new(),
         };
         changes.is_encryption_sound = changes.restore_keys(&own_keys).await;
         Ok(changes)
+    }
+
+    pub(crate) fn is_encryption_sound(&self) -> bool {
+        self.is_encryption_sound
     }
 
     /// Restores the rest. `restored` has the databases that are back, with the ids that they had, and
@@ -113,7 +120,7 @@ impl<'a> Changes<'a> {
         let is_same_cluster = self.is_same_cluster();
         let has_own_users =
             self.identity.has_revoked || accounts.has_own_users(&self.archived.accounts);
-        let is_new = !is_same_cluster && !self.had_keys && !has_own_users;
+        let is_new = !is_same_cluster && !self.had_own_keys && !has_own_users;
 
         if self.is_encryption_sound
             && let Some(write_to) = self.request.write_to

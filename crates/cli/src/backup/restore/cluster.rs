@@ -23,6 +23,7 @@ use crate::backup::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
 };
 use crate::backup::history::settings::{self, Archived, Changes, Keys};
+use crate::backup::statuses::Archives;
 use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
 
@@ -102,7 +103,6 @@ impl Restore<'_> {
             cluster: &plan.cluster,
             name: survey.facts.get(&plan.cluster).and_then(|it| it.name.as_deref()),
             place: Some(self.place_text),
-            as_of: scope.as_of,
         };
         // The operator who has chosen one copy of a cluster wants that copy's state.
         let live = match self.fork {
@@ -124,6 +124,10 @@ impl Restore<'_> {
                 Changes::begin(&self.api, &self.client, archived, request).await
             };
             settings = Some(begin.await);
+        }
+        let has_keys = matches!(&settings, Some(Ok(changes)) if changes.is_encryption_sound());
+        if !has_keys && targets.iter().any(|(_, choice)| choice.line.is_encrypted()) {
+            self.check_writes_no_plain_copies().await?;
         }
 
         let mut restored = Vec::new();
@@ -248,6 +252,23 @@ impl Restore<'_> {
             !(is_wanted && may_be_outdated),
             "the running cluster may have changed them since the end of this archive (--allow-stale \
              restores their last version)"
+        );
+        Ok(())
+    }
+
+    /// Fails if the running cluster would write the restored databases out without encryption.
+    async fn check_writes_no_plain_copies(&self) -> Result<()> {
+        if self.api.get("/encryption").await?["recipients"][0].is_string() {
+            return Ok(());
+        }
+
+        let archives = Archives::get(&self.api, None).await?;
+        let has_archives = !archives.archives.is_empty() || archives.rule_for_all().is_some();
+        ensure!(
+            !has_archives && self.client.schedules().await?.is_empty(),
+            "the keys of the archived cluster cannot be restored, so the archives or schedules of \
+             this one would get plain copies: run `quire backup encrypt` first, or turn them \
+             off{UNCHANGED}"
         );
         Ok(())
     }

@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 
-use quire_backup::history::{AsOf, Line};
+use quire_backup::history::Line;
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
 use crate::api::Api;
 use crate::backup::history::past::Source;
 use crate::backup::identity::Identity;
+use crate::backup::statuses::Archives;
 
 /// Where a restore takes its data from.
 pub(super) struct Origin<'a> {
@@ -22,7 +23,6 @@ pub(super) struct Origin<'a> {
     pub name: Option<&'a str>,
     /// The place, if the operator has named one.
     pub place: Option<&'a str>,
-    pub as_of: AsOf,
 }
 
 /// What the running cluster is to the archived one.
@@ -31,8 +31,9 @@ enum Relation {
     #[default]
     Stranger,
     Same,
-    /// It was recovered from the archived cluster, or has taken over its name.
-    Successor,
+    Recovered,
+    /// It has the name of the archived cluster. It may have got that name before its first restore.
+    Namesake,
 }
 
 /// The databases of the running cluster.
@@ -42,6 +43,8 @@ pub(super) struct Live {
     databases: BTreeMap<DatabaseId, LiveDatabase>,
     /// Those that are too damaged to tell their version. They may be replaced.
     damaged: BTreeSet<String>,
+    /// The names that have an archive, also those of dropped databases.
+    archived: BTreeSet<String>,
 }
 
 struct LiveDatabase {
@@ -49,27 +52,25 @@ struct LiveDatabase {
     version: u64,
 }
 
-async fn relation_to(api: &Api, origin: &Origin<'_>) -> Relation {
-    let Ok(own) = Identity::read(api).await else { return Relation::Stranger };
-    if own.cluster == origin.cluster {
-        return Relation::Same;
+impl LiveDatabase {
+    /// A restore, or the first migration of an application, gives version 1.
+    fn was_written(&self) -> bool {
+        self.version > 1
     }
-    if own.continues(origin.cluster) {
-        return Relation::Successor;
-    }
-
-    // A new cluster may have got the name before its restore. It wants the last state of the old
-    // one, but a time may mean its own past.
-    let has_name = origin.name.is_some() && own.name.as_deref() == origin.name;
-    if has_name && matches!(origin.as_of, AsOf::Time(_)) && has_archives(api).await {
-        return Relation::Successor;
-    }
-    Relation::Stranger
 }
 
-async fn has_archives(api: &Api) -> bool {
-    let answer = api.get("/archives").await.unwrap_or_default();
-    answer["archives"].as_array().is_some_and(|all| !all.is_empty())
+async fn relation_to(api: &Api, origin: &Origin<'_>) -> Relation {
+    let Ok(own) = Identity::read(api).await else { return Relation::Stranger };
+    let has_name = origin.name.is_some() && own.name.as_deref() == origin.name;
+    if own.cluster == origin.cluster {
+        Relation::Same
+    } else if own.continues(origin.cluster) {
+        Relation::Recovered
+    } else if has_name {
+        Relation::Namesake
+    } else {
+        Relation::Stranger
+    }
 }
 
 impl Live {
@@ -85,6 +86,9 @@ impl Live {
             return Ok(live);
         }
 
+        if let Ok(listed) = Archives::get(api, only.map(DatabaseName::as_str)).await {
+            live.archived.extend(listed.archives.into_iter().map(|it| it.database));
+        }
         let mut names = client.databases().await?;
         names.retain(|name| only.is_none_or(|only| only.as_str() == name));
         for name in names {
@@ -98,12 +102,22 @@ impl Live {
         Ok(live)
     }
 
+    /// True when the cluster may have a later state of the archived one.
     pub(super) fn is_related(&self) -> bool {
-        self.relation != Relation::Stranger
+        match self.relation {
+            Relation::Stranger => false,
+            Relation::Same | Relation::Recovered => true,
+            Relation::Namesake => self.databases.values().any(LiveDatabase::was_written),
+        }
     }
 
-    pub(super) fn has(&self, name: &DatabaseName) -> bool {
-        self.databases.values().any(|it| it.name == name.as_str())
+    /// True when the cluster has a database with this name, or the archive of a dropped one.
+    pub(super) fn knows(&self, name: &DatabaseName) -> bool {
+        self.named(name).is_some() || self.archived.contains(name.as_str())
+    }
+
+    fn named(&self, name: &DatabaseName) -> Option<&LiveDatabase> {
+        self.databases.values().find(|it| it.name == name.as_str())
     }
 
     pub(super) fn has_id(&self, id: DatabaseId) -> bool {
@@ -131,9 +145,13 @@ impl Live {
             (Relation::Same, Some(live)) => format!("{} has version {}", live.name, live.version),
             // Its archive would have ended with a last file.
             (Relation::Same, None) => "that database was dropped or replaced since".to_owned(),
+            // A new cluster waits for its data.
+            (Relation::Namesake, _) if self.named(name).is_some_and(|it| !it.was_written()) => {
+                return None;
+            }
             // Versions prove nothing here. A recovery can lose some, and then use them again.
-            (Relation::Successor, _) => {
-                if !self.has(name) || Source::is_complete_at(api, name, origin.place).await {
+            (Relation::Recovered | Relation::Namesake, _) => {
+                if !self.knows(name) || Source::is_complete_at(api, name, origin.place).await {
                     return None;
                 }
                 format!("{name} has gone on in the running cluster, which does not archive it here")

@@ -57,12 +57,12 @@ pub(super) async fn restore_one(
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
 
-    if args.replace && as_of == AsOf::Latest && args.past.line.is_empty() {
-        let origin = Origin { cluster: line.cluster(), name: None, place, as_of };
+    if args.file.is_none() && as_of == AsOf::Latest && args.past.line.is_empty() {
+        let origin = Origin { cluster: line.cluster(), name: line.cluster_name(), place };
         let live = Live::read(&api, &args.cluster.client()?, &origin, Some(target)).await?;
         // `--into` may name a scratch copy, or the archived database after a rename.
-        let replaces_original = (*target == name && live.has(target)) || live.has_id(line.id());
-        if replaces_original
+        let has_its_name = *target == name && live.knows(target);
+        if (has_its_name || live.has_id(line.id()))
             && let Some(why) = live.why_ahead_of(&api, &origin, target, &line).await
         {
             bail!("{why}. To go back all the same, give --as-of {}{UNCHANGED}", rebuilt.version);
