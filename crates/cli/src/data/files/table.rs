@@ -348,7 +348,12 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
     }
 }
 
-/// True when `record` has each text of `other`, at any position.
+/// True when `record` has each text of `other` as often as that, at any positions. Empty fields may
+/// differ in number.
 fn has_all(record: &Record, other: &Record) -> bool {
-    other.texts().all(|text| record.texts().any(|it| field::repeats(text, it)))
+    let count = |of: &Record, text: &str| of.texts().filter(|it| field::repeats(text, it)).count();
+    other.texts().all(|text| match count(record, text) {
+        0 => false,
+        times => text.is_empty() || times == count(other, text),
+    })
 }
