@@ -292,6 +292,9 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     }
     assert_eq!(rows(&new, "shop").await?, [1, 2]);
 
+    run(&new, "restore shop --as-of 2 --replace")?;
+    says(&new, &all, 1, &["shop has gone on in the running cluster"])?;
+
     run(&new, "database drop shop")?;
     for words in [&all, &one] {
         says(&new, words, 1, &["shop has gone on in the running cluster"])?;

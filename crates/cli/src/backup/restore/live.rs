@@ -120,6 +120,12 @@ impl Live {
         self.databases.values().find(|it| it.name == name.as_str())
     }
 
+    /// True for the database of a new cluster. One with an archive may have come from an import.
+    fn awaits_data(&self, name: &DatabaseName) -> bool {
+        let is_archived = self.archived.contains(name.as_str());
+        self.named(name).is_some_and(|it| it.version == 0 || !(it.was_written() || is_archived))
+    }
+
     pub(super) fn has_id(&self, id: DatabaseId) -> bool {
         self.databases.contains_key(&id)
     }
@@ -145,10 +151,7 @@ impl Live {
             (Relation::Same, Some(live)) => format!("{} has version {}", live.name, live.version),
             // Its archive would have ended with a last file.
             (Relation::Same, None) => "that database was dropped or replaced since".to_owned(),
-            // A new cluster waits for its data.
-            (Relation::Namesake, _) if self.named(name).is_some_and(|it| !it.was_written()) => {
-                return None;
-            }
+            (Relation::Namesake, _) if self.awaits_data(name) => return None,
             // Versions prove nothing here. A recovery can lose some, and then use them again.
             (Relation::Recovered | Relation::Namesake, _) => {
                 if !self.knows(name) || Source::is_complete_at(api, name, origin.place).await {
