@@ -22,7 +22,7 @@
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
-//! statement writes, or it is one page of events.
+//! statement writes, it is one page of events, or the client speaks HTTP/1.0.
 
 pub(super) mod attempt;
 mod counters;

@@ -201,7 +201,8 @@ impl JsonSession {
         texts: &[Cow<'static, str>],
     ) -> Slice<ValueSink> {
         let record = self.session.record.clone();
-        let (sink, once) = (ValueSink::new(usize::MAX, record.account()), self.once.take());
+        let sink = ValueSink::new(usize::MAX, record.account());
+        let once = self.once.take();
         let cancel = &*self.cancel.insert(Cancel::default());
         let sql_at = |at: usize| texts.get(at).map(|sql| &**sql);
         let answer = record

@@ -19,7 +19,8 @@ pub(super) struct KnownSubjects {
 
 impl KnownSubjects {
     pub(super) async fn read(db: &Cluster) -> Result<KnownSubjects> {
-        let (hasher, mut hashes) = (RandomState::new(), HashSet::new());
+        let hasher = RandomState::new();
+        let mut hashes = HashSet::new();
         visit_subjects(db, |subject| _ = hashes.insert(hasher.hash_one(subject))).await?;
         Ok(KnownSubjects { hasher, hashes })
     }
