@@ -1,7 +1,7 @@
 //! Long answers for HTTP/1.0, which nginx speaks by default. It has no chunks. An answer without a
 //! length ends with its connection, so a part would pass for the whole.
 //!
-//! *Invariant*: an answer has a length, or its connection can end with a reset.
+//! *Invariant*: an answer has a length, or shows its own end, or its connection can end with a reset.
 
 use std::io;
 
@@ -17,7 +17,7 @@ use crate::server::net::sockets::SocketState;
 use quire_base::memory::Held;
 
 use super::output::BREAK_AFTER;
-use super::problem::{EVENTS, Problem};
+use super::problem::{EVENTS, JSON, Problem};
 
 /// Longest answer that is held in order to learn its length.
 const HELD_BYTES_MAX: usize = 64 << 20;
@@ -49,12 +49,21 @@ pub(super) async fn show_end(
             continue;
         }
 
-        let Some(socket) = plain else { return Problem::unknown(TOO_LONG).into_response() };
-        socket.reset_unless_shut_down();
+        if let Some(socket) = plain {
+            socket.reset_unless_shut_down();
+        } else if !is_one_document(&head, &bytes) {
+            return Problem::unknown(TOO_LONG).into_response();
+        }
         let all = stream::iter([Ok(charged(bytes, held))]).chain(rest);
         return Response::from_parts(head, Body::from_stream(all));
     }
     Response::from_parts(head, Body::from(charged(bytes, held)))
+}
+
+/// True for one value of JSON, of which no part parses. A cursor of libSQL has the same content
+/// type, but a value on each line.
+fn is_one_document(head: &Parts, start: &[u8]) -> bool {
+    head.headers.get(CONTENT_TYPE).is_some_and(|it| it == JSON) && !start.contains(&b'\n')
 }
 
 /// Answers with the `bytes` that came before a failure.

@@ -413,11 +413,13 @@ const TOO_LONG_TO_HOLD: &str = "SELECT zeroblob(100000) FROM generate_series(1, 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_answer_of_http_1_0_has_a_length_under_tls() -> Result<()> {
     let secure = super::Secure::start(Options::new(1)).await?;
-    // Returns the body, and the number of bytes that it lacks of its length.
-    let ask = async |sql: &str| {
+    // Returns the body, and the number of bytes that it lacks of its length, if it has one.
+    let ask = async |sql: &str, form: &str| {
         let mut stream = secure.tls()?.dial(secure.cluster.address(1)).await?;
         let (token, length) = (secure.admin.trim(), sql.len());
-        let head = format!("Authorization: Bearer {token}\r\nContent-Length: {length}");
+        let head = format!(
+            "Authorization: Bearer {token}\r\nAccept: application/{form}\r\nContent-Length: {length}"
+        );
         let request = format!("POST /db/main/query HTTP/1.0\r\n{head}\r\n\r\n{sql}");
         stream.write_all(request.as_bytes()).await?;
         stream.flush().await?;
@@ -428,16 +430,21 @@ async fn a_long_answer_of_http_1_0_has_a_length_under_tls() -> Result<()> {
         let answer = String::from_utf8(answer)?;
         let (head, body) = answer.split_once("\r\n\r\n").context("a head")?;
         let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
-        anyhow::Ok((body.to_owned(), length.context("a length")?.parse::<usize>()? - body.len()))
+        let length = length.map(str::parse::<usize>).transpose()?;
+        anyhow::Ok((body.to_owned(), length.map(|length| length - body.len())))
     };
 
     let rows = "FROM generate_series(1, 100000)";
-    let (whole, lacking) = ask(&format!("SELECT value {rows}")).await?;
-    ensure!(whole.contains("[100000]") && lacking == 0, "{lacking}");
+    let (whole, lacking) = ask(&format!("SELECT value {rows}"), "json").await?;
+    ensure!(whole.contains("[100000]") && lacking == Some(0), "{lacking:?}");
     let (failed, lacking) =
-        ask(&format!("SELECT json(iif(value < 50000, 1, '{{')) {rows}")).await?;
-    ensure!(failed.contains("malformed JSON") && lacking == 1, "{lacking}");
-    let (refusal, _) = ask(TOO_LONG_TO_HOLD).await?;
+        ask(&format!("SELECT json(iif(value < 50000, 1, '{{')) {rows}"), "json").await?;
+    ensure!(failed.contains("malformed JSON") && lacking == Some(1), "{lacking:?}");
+
+    // A cut document does not parse, but some of the lines would pass for all.
+    let (document, _) = ask(TOO_LONG_TO_HOLD, "json").await?;
+    ensure!(document.len() > 64 << 20 && document.trim_end().ends_with(":0}"), "{document:.200}");
+    let (refusal, _) = ask(TOO_LONG_TO_HOLD, "x-ndjson").await?;
     ensure!(refusal.contains("proxy_http_version 1.1"), "{refusal:.200}");
     Ok(())
 }
