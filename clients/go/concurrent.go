@@ -10,8 +10,26 @@ import (
 // Runs of a function before it takes the write lock at its BEGIN, and all its runs.
 const concurrentRunsMax, runsMax = 2, 11
 
-// A context with this key makes BeginTx send BEGIN CONCURRENT.
-type concurrentKey struct{}
+// workRun is one call of the function of Concurrently. BeginTx finds it in its context.
+type workRun struct {
+	concurrent bool // BeginTx sends BEGIN CONCURRENT.
+	committed  bool
+	unknown    error // Error of a commit whose outcome is unknown.
+}
+
+type workRunKey struct{}
+
+func runOf(ctx context.Context) *workRun {
+	run, _ := ctx.Value(workRunKey{}).(*workRun)
+	return run
+}
+
+func (r *workRun) noteCommit(err error) {
+	r.committed = err == nil
+	if errors.Is(err, ErrOutcomeUnknown) {
+		r.unknown = err
+	}
+}
 
 // The node adds this to the error of a constraint that only another transaction's commit has broken.
 const conflictRemark = "the transaction was rolled back because another transaction"
@@ -26,29 +44,39 @@ func IsConflict(err error) bool {
 // if work returns nil, and rolls back otherwise.
 //
 // After a conflict or a change of the leader, it calls work again. From the third call on, other
-// writers wait, so there is no conflict. It never calls work again after ErrOutcomeUnknown.
+// writers wait, so there is no conflict. It never calls work again after ErrOutcomeUnknown, or
+// after work itself has committed.
 func Concurrently(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
 	for runs, pause := 0, backoff(0); ; {
-		begin := ctx
-		if runs < concurrentRunsMax {
-			begin = context.WithValue(ctx, concurrentKey{}, true)
-		}
-		err := runTransaction(begin, db, work)
+		run := &workRun{concurrent: runs < concurrentRunsMax}
+		err := run.transact(ctx, db, work)
 		runs++
-		mayRepeat := !errors.Is(err, ErrOutcomeUnknown) && (IsConflict(err) || errors.Is(err, ErrTransactionLost))
-		if !mayRepeat || runs == runsMax || !pause.wait(ctx) {
+		if !invitesRepeat(err) || runs == runsMax || !pause.wait(ctx) {
 			return err
 		}
 	}
 }
 
-func runTransaction(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
+func invitesRepeat(err error) bool {
+	return !errors.Is(err, ErrOutcomeUnknown) && (IsConflict(err) || errors.Is(err, ErrTransactionLost))
+}
+
+func (r *workRun) transact(ctx context.Context, db *sql.DB, work func(*sql.Tx) error) error {
+	tx, err := db.BeginTx(context.WithValue(ctx, workRunKey{}, r), nil)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback()
-	if err := work(tx); err != nil {
+
+	// work itself may call Commit.
+	err = work(tx)
+	switch {
+	case r.unknown != nil:
+		return r.unknown
+	case r.committed && invitesRepeat(err):
+		cause := "the function has committed its transaction, and has then failed: " + err.Error()
+		return &outcomeError{outcome: ErrOutcomeUnknown, cause: cause}
+	case r.committed || err != nil:
 		return err
 	}
 	return tx.Commit()

@@ -33,3 +33,18 @@ func TestConcurrentlyRollsBackAfterAnError(t *testing.T) {
 	expectError(t, err, own)
 	expectValue(t, db, "0", "SELECT count(*) FROM t")
 }
+
+// A function commits by itself. Then it ends, or meets a conflict in another transaction.
+func TestConcurrentlyStoresAFunctionThatCommitsOnce(t *testing.T) {
+	db := newDatabase(t)
+	commitAndReturn := func(later error) error {
+		return Concurrently(context.Background(), db, func(tx *sql.Tx) error {
+			mustExec(t, tx, "INSERT INTO t VALUES ((SELECT count(*) FROM t))")
+			check(t, tx.Commit())
+			return later
+		})
+	}
+	check(t, commitAndReturn(nil))
+	expectError(t, commitAndReturn(&Error{Code: codeBusy}), ErrOutcomeUnknown)
+	expectValue(t, db, "2", "SELECT count(*) FROM t")
+}

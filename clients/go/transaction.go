@@ -48,7 +48,7 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 	frame := beginImmediateFrame
 	if options.ReadOnly {
 		frame = beginFrame
-	} else if ctx.Value(concurrentKey{}) != nil {
+	} else if run := runOf(ctx); run != nil && run.concurrent {
 		frame = beginConcurrentFrame
 	}
 	t, err := c.begin(ctx, frame, options.ReadOnly)
@@ -124,6 +124,14 @@ func (t *transaction) Rollback() error {
 }
 
 func (t *transaction) Commit() error {
+	err := t.commit()
+	if run := runOf(t.ctx); run != nil {
+		run.noteCommit(err)
+	}
+	return err
+}
+
+func (t *transaction) commit() error {
 	c := t.conn
 	ctx, cancel := c.connector.limitTime(t.ctx)
 	defer cancel()
