@@ -58,10 +58,14 @@ impl Membership {
             return self.have_successor_change(ASSIGN, role).await;
         }
         if role == Role::Voter {
-            self.wait_until_told(id).await;
-            self.check_alive(id).await?;
+            self.check_ready_to_vote(id).await?;
         }
         self.shared.core.assign(id, role, ChangeTurn::Now).await
+    }
+
+    async fn check_ready_to_vote(&self, id: NodeId) -> Result<(), ChangeFailure> {
+        self.wait_until_told(id).await;
+        self.check_alive(id).await
     }
 
     /// A new node cannot campaign before a leader has told it that it is a member. A host gives it a
@@ -146,7 +150,7 @@ impl Membership {
                 return refuse("is a voter, and no other member can replace it: start a new one");
             }
             let successor = successor.ok_or(ChangeFailure::SuccessorNotReady(old))?;
-            self.check_alive(successor).await?;
+            self.check_ready_to_vote(successor).await?;
             self.shared.core.swap(old, successor, ChangeTurn::Wait).await?;
         }
         self.shared.core.remove(old, ChangeTurn::Wait).await
