@@ -201,6 +201,8 @@ impl RowFile {
 
             in_part += 1;
             if Some(in_part) == part_rows {
+                // No commit may store rows of a file that was not the checked one.
+                self.stamp.check()?;
                 in_part = 0;
                 batch.end = Some(hasher.bookmark());
                 send(&mut batch)?;
@@ -321,6 +323,22 @@ mod tests {
         std::fs::write(&path, "CREATE TABLE t(a);\n")?;
         let error = stream.read_to_end(&mut Vec::new()).err().context("it was read")?;
         assert!(error.to_string().contains("has changed"), "{error}");
+        Ok(())
+    }
+
+    /// A nightly export rewrites the file while `--commit-every` reads it.
+    #[test]
+    fn no_part_of_a_rewritten_file_is_sent() -> Result<()> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("rows.csv");
+        std::fs::write(&path, "n\n1\n2\n")?;
+        let file = RowFile::open(&path, None, &[], Options::default())?;
+        std::fs::write(&path, "n\n30\n40\n")?;
+
+        let (sender, batches) = mpsc::channel(4);
+        let error = file.send(0, Some(1), &sender).err().context("the file has passed")?;
+        assert!(format!("{error:#}").contains("the file has changed"), "{error:#}");
+        assert!(batches.is_empty());
         Ok(())
     }
 }
