@@ -267,7 +267,7 @@ impl Remark {
             Remark::Zone => ("times lost the name of their zone", ""),
             Remark::TwoForms => (
                 "dates fit two forms, and were read by the first",
-                "give the column one form, with --date-format {column}=FORM",
+                "name the column of each form, and give this one only one: --date-format {column}=FORM",
             ),
             Remark::UnusedForm => (
                 "--date-format fits no value of the file",
