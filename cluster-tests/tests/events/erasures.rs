@@ -135,6 +135,24 @@ async fn the_list_of_a_namesake_is_not_trusted() -> Result<()> {
     operator.says("restore --replace shop backups", 0, "did not know 1 of the present subjects")
 }
 
+/// A restore is killed between its upload and its erasures. The operator runs it again.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_a_killed_restore_is_named() -> Result<()> {
+    let operator = Operator::start().await?;
+    let db = operator.database("shop")?;
+    schema::create_schema(&*db).await?;
+    Keys::open(db).await?.seal("ann", b"tea").await?;
+    operator.run("backup shop backups", 0)?;
+    std::fs::write(operator.dir.path().join("erasures-shop-aB3dE9.txt"), "\"ann\"\n")?;
+    std::fs::write(operator.dir.path().join("erasures-shop-eu-aB3dE9.txt"), "\"bob\"\n")?;
+
+    operator.says("restore --replace shop backups", 0, "erasures-shop-aB3dE9.txt`")?;
+    operator.run("erasures repeat shop erasures-shop-aB3dE9.txt", 0)?;
+    let said = operator.run("restore --replace shop backups", 0)?;
+    ensure!(!said.contains("warning"), "{said}");
+    Ok(())
+}
+
 /// The replacement of `main` closes the gate for a moment, and the next list could not be read.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gate_keeps_no_erasure_from_being_repeated() -> Result<()> {

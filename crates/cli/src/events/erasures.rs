@@ -5,16 +5,16 @@
 //! damaged or behind a closed gate. That file is removed only when the database has all its erasures.
 
 mod known;
+mod lists;
 
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use tokio::time::{Instant, sleep};
 
-use crate::output::escape::one_line;
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options};
 use quire_events::db::{Cluster, Database as _, DbError, ReadLevel, Statement};
@@ -24,6 +24,7 @@ use crate::data::database::{ClusterArgs, explain};
 use crate::data::upload::{UNCHANGED, UNKNOWN};
 use crate::process::{note, say, shell_word, unless_interrupted};
 use known::KnownSubjects;
+use lists::{lines, read_file, write_file};
 
 /// Words of the node and of SQLite for a damaged database. A `DbError` has no code.
 const DAMAGED: [&str; 4] =
@@ -254,12 +255,8 @@ impl Erasures {
                      keys may work again: give a saved list to `quire erasures repeat`"
             ));
         }
-        if let Ok(others @ 1..) = unless_interrupted(self.count_unknown_subjects()).await {
-            note(format_args!(
-                "warning: the replaced {name} did not know {others} of the present subjects, so \
-                 their erased keys may work again: give a saved list to `quire erasures repeat`"
-            ));
-        }
+        self.warn_of_unknown_subjects().await;
+        self.warn_of_lists_left_behind();
 
         let Some(file) = &self.file else { return Ok(()) };
         let db = Cluster::new(self.client.database(name));
@@ -275,6 +272,37 @@ impl Erasures {
             Err(error) => bail!("erased keys may work again in {name} ({error:#}): {advice}"),
         }
         Ok(())
+    }
+
+    async fn warn_of_unknown_subjects(&self) {
+        let name = &self.name;
+        let why = match unless_interrupted(self.count_unknown_subjects()).await {
+            Ok(0) => return,
+            Ok(others) => {
+                format!("the replaced {name} did not know {others} of the present subjects")
+            }
+            Err(error) => format!("the subjects of {name} cannot be compared ({error:#})"),
+        };
+        note(format_args!(
+            "warning: {why}, so erased keys may work again: give a saved list to `quire erasures \
+             repeat`"
+        ));
+    }
+
+    /// A command that was killed after its upload leaves a database without the erasures, and their
+    /// list. Only the operator knows whether a list is of this cluster, and no erasure can be undone.
+    fn warn_of_lists_left_behind(&self) {
+        let name = &self.name;
+        let is_known = |subject: &String| self.subjects.binary_search(subject).is_ok();
+        for file in lists::saved_for(name) {
+            if read_file(&file).is_ok_and(|subjects| !subjects.iter().all(is_known)) {
+                note(format_args!(
+                    "warning: an earlier command has left a list of erasures that {name} may lack: \
+                     if it is of this cluster, {}",
+                    self.advice(&file)
+                ));
+            }
+        }
     }
 
     async fn count_unknown_subjects(&self) -> Result<usize> {
@@ -321,39 +349,6 @@ async fn erase(db: &Cluster, subjects: &[String]) -> Result<bool> {
         erasure::erase_all(db, subjects).await?;
     }
     Ok(has_table)
-}
-
-fn read_file(path: &Path) -> Result<Vec<String>> {
-    let name = path.display();
-    let text = quire_text::read(path).with_context(|| format!("cannot read {name}"))?;
-    let mut subjects = Vec::new();
-    for (line, number) in quire_text::tidy(&text).lines().zip(1_u64..) {
-        if line.is_empty() {
-            continue;
-        }
-        let Ok(subject) = serde_json::from_str::<String>(line) else {
-            bail!("{name}, line {number}: write a subject as one JSON string, such as \"ann\"");
-        };
-        erasure::check_subject(&subject).map_err(|why| anyhow!("{name}, line {number}: {why}"))?;
-        subjects.push(subject);
-    }
-    Ok(subjects)
-}
-
-/// Writes a new file. Prefers the working directory, because a restart may empty the temporary one.
-fn write_file(database: &str, subjects: &[String]) -> std::io::Result<PathBuf> {
-    let prefix = format!("erasures-{database}-");
-    let mut new = tempfile::Builder::new();
-    new.prefix(&prefix).suffix(".txt");
-    let mut file = new.tempfile_in(".").or_else(|_| new.tempfile())?;
-    file.write_all(lines(subjects).as_bytes())?;
-    file.as_file().sync_all()?;
-    Ok(file.keep()?.1)
-}
-
-fn lines(subjects: &[String]) -> String {
-    let line = |it: &String| one_line(&serde_json::Value::from(it.as_str()).to_string()) + "\n";
-    subjects.iter().map(line).collect()
 }
 
 fn count(subjects: &[String]) -> String {
