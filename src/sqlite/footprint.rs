@@ -58,6 +58,8 @@ pub(super) struct Footprint {
     /// Tables in which it reads or overwrites any other rows: in their order, by an index, or by
     /// rowids that it computes.
     pub scanned: BTreeSet<TableId>,
+    /// The table of an UPDATE that only adds to one row. It depends on whether that row exists.
+    pub added_to: Option<TableId>,
     pub may_read_clock: bool,
     /// Set for a write that takes values from other rows, or changes rows that SQLite's update hook
     /// does not report.
@@ -153,6 +155,7 @@ impl Footprint {
         if !footprint.has_hidden_effects && only_adds(raw, &without_bookkeeping(&program))? {
             footprint.looked_up.clear();
             footprint.scanned.clear();
+            footprint.added_to = footprint.written.first().copied();
         }
         Ok(Some(footprint))
     }
@@ -161,6 +164,9 @@ impl Footprint {
     fn add(&mut self, program: &[&Instruction], kind: Program, roots: &Roots) -> bool {
         let mut cursors = BTreeMap::<i64, Cursor>::new();
         let mut reads_other_rows = false;
+        // The tables in which it looks for a key, and those in which it changes or deletes rows.
+        let mut probed = BTreeSet::new();
+        let mut changed = BTreeSet::new();
 
         for (at, instruction) in program.iter().enumerate() {
             if instruction.opcode.starts_with("Open") || instruction.opcode == "ReopenIdx" {
@@ -178,6 +184,9 @@ impl Footprint {
             let Some(cursor) = cursors.get_mut(&instruction.p1) else { continue };
             let table = cursor.table;
             let next = program.get(at + 1).map_or("", |next| next.opcode.as_str());
+            if !cursor.may_write && is_probe(instruction, next) {
+                probed.insert(table);
+            }
             match instruction.opcode.as_str() {
                 // The leader reserves no rowid for a trigger's row, so that row goes behind the last.
                 "NewRowid" if kind == Program::Trigger => {
@@ -198,7 +207,11 @@ impl Footprint {
                     reads_other_rows |= !cursor.may_write;
                 }
                 "SeekRowid" => {
-                    let rowid = named_rowid(program, at);
+                    // No answer shows whether a trigger has found its row, and SQLite's update hook
+                    // does not report the rows of AUTOINCREMENT.
+                    let is_followed =
+                        kind == Program::Statement && table != TableId::of("sqlite_sequence");
+                    let rowid = named_rowid(program, at).filter(|_| is_followed);
                     cursor.is_on_named_row = rowid.is_some();
                     match rowid {
                         Some(rowid) => self.looked_up.push((table, rowid)),
@@ -215,6 +228,7 @@ impl Footprint {
                     reads_other_rows |= !cursor.may_write;
                 }
                 "Delete" => {
+                    changed.insert(table);
                     if cursor.has_rowids && !cursor.is_on_named_row {
                         self.scanned.insert(table);
                     }
@@ -227,7 +241,17 @@ impl Footprint {
             }
         }
 
-        reads_other_rows
+        // EXISTS and IN learn of a row without reading any of its columns.
+        reads_other_rows || !probed.is_subset(&changed)
+    }
+}
+
+/// True when the instruction looks for a key, unless that is only to check a foreign key.
+fn is_probe(instruction: &Instruction, next: &str) -> bool {
+    match instruction.opcode.as_str() {
+        "SeekRowid" | "SeekGE" | "SeekLE" | "NotFound" => true,
+        "Found" => !matches!(next, "Halt" | "FkCounter"),
+        _ => false,
     }
 }
 
@@ -395,6 +419,9 @@ mod tests {
             ("INSERT INTO o(a) VALUES(?) RETURNING id", "os//"),
             ("INSERT INTO w VALUES(1, 2)", "w//"),
             ("INSERT INTO i(n) VALUES((SELECT n FROM a WHERE id = 1))", "i//a!"),
+            ("INSERT INTO i(n) VALUES(EXISTS(SELECT 1 FROM a WHERE id = 1))", "i//a!"),
+            ("INSERT INTO i(n) VALUES(EXISTS(SELECT 1 FROM w WHERE k = 1))", "i/w/!"),
+            ("SELECT seq FROM sqlite_sequence WHERE rowid = 1", "/s/"),
             ("INSERT INTO t VALUES(1)", "it/io/!"),
             ("UPDATE a SET x = x - ? WHERE k = ?", "a//"),
             ("UPDATE a SET x = x + 1.5 WHERE id = 1", "a//"),

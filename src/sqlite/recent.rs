@@ -30,6 +30,8 @@ pub(super) struct RecentUse {
     unknown_until: u64,
     /// The writers that may have read the clock.
     clock: Uses,
+    /// The table and the version of the last statement, if it is an addition without a row so far.
+    unmatched_addition: Option<(TableId, u64)>,
 }
 
 type Rows = BTreeMap<(TableId, i64), RowUse>;
@@ -72,6 +74,12 @@ impl Uses {
 
 impl RecentUse {
     pub(super) fn note_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
+        // An addition that has found no row may have missed one that an overtaken transaction inserts.
+        if let Some((table, version)) = self.unmatched_addition {
+            self.table(table, version).scanned = version;
+        }
+        self.unmatched_addition = footprint.added_to.map(|table| (table, version));
+
         if footprint.may_read_clock {
             self.clock.note(version);
         }
@@ -94,6 +102,9 @@ impl RecentUse {
     }
 
     pub(super) fn note_write(&mut self, table: TableId, rowid: i64, version: u64) {
+        if self.unmatched_addition == Some((table, version)) {
+            self.unmatched_addition = None;
+        }
         self.note_row(table, rowid, version, |row| &mut row.writes);
     }
 

@@ -84,8 +84,13 @@ async fn an_overtaken_transfer_conflicts_only_if_the_order_shows() {
     let read_and_add = |id| format!("SELECT 1 FROM t WHERE id = {id} AND v < 0; {}", add(id));
     let overwrite = "UPDATE t SET v = 0 WHERE id = 1";
     let sum_up = "UPDATE t SET v = (SELECT sum(amount) FROM transfer) WHERE id = 2";
+    let open = "INSERT INTO t VALUES(7, 100)";
+    let probe = "INSERT INTO transfer(amount) VALUES(EXISTS(SELECT 1 FROM t WHERE id = 7))";
     for (of_ada, of_bob, conflicts) in [
         (add(1), add(1), false),
+        (open.to_owned(), add(1), false),
+        (open.to_owned(), add(7), true),
+        (probe.to_owned(), open.to_owned(), true),
         (read_and_add(1), read_and_add(2), false),
         (read_and_add(1), add(1), true),
         (add(1), read_and_add(1), true),
@@ -110,6 +115,20 @@ async fn an_overtaken_transfer_conflicts_only_if_the_order_shows() {
             assert_eq!(ada.try_run("COMMIT").await.is_err(), conflicts, "{of_ada}; {of_bob}");
         }
     }
+}
+
+/// Ada logs a deposit, which a trigger adds. Bob closes that account, and logs that second.
+#[tokio::test(start_paused = true)]
+async fn a_trigger_that_misses_its_row_in_the_replay_conflicts() {
+    let trigger = "CREATE TABLE log(v); CREATE TABLE deposit(v);
+        CREATE TRIGGER g AFTER INSERT ON deposit BEGIN UPDATE t SET v = v + new.v WHERE id = 2; END";
+    let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; {trigger}; {SETTING}")).await;
+    ada.run("BEGIN; INSERT INTO deposit VALUES(7); INSERT INTO log VALUES('deposit')").await;
+    bob.run(
+        "BEGIN IMMEDIATE; DELETE FROM t WHERE id = 2; INSERT INTO log VALUES('closed'); COMMIT",
+    )
+    .await;
+    ada.conflicts("COMMIT").await;
 }
 
 /// Bob's work before Ada's BEGIN is in no record, because no concurrent transaction was open then.
