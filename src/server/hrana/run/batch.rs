@@ -2,6 +2,7 @@
 
 mod push;
 mod references;
+mod shifts;
 
 use crate::server::http::output::Output;
 use crate::server::http::problem::Problem;

@@ -157,3 +157,27 @@ async fn a_late_push_sets_no_row_back() -> Result<()> {
     }
     Ok(())
 }
+
+/// A device sets `a` to 77, and then drops `a`. Its SDK pushes that value for `b`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_push_with_shifted_columns_fails() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut http = Http::plain(cluster.address(1));
+    http.create(
+        "shop",
+        "CREATE TABLE t(id PRIMARY KEY, a, b, c); INSERT INTO t VALUES(1, 2, 3, 4)",
+    )
+    .await?;
+
+    let update = r#"UPDATE "t" SET "b" = 77 WHERE "id" IS 1"#;
+    for drop in ["alter table t drop column a", "ALTER TABLE main.[T] DROP `A`;"] {
+        let error = send(&mut http, push(&[update, drop])).await?;
+        ensure!(error.as_ref().is_some_and(|it| it.contains("another column for b")), "{error:?}");
+        assert_eq!(http.rows("shop", "SELECT * FROM t").await?, json!([[1, 2, 3, 4]]));
+    }
+
+    let unshifted = ["ALTER TABLE t DROP a", update, "ALTER TABLE t DROP c"];
+    assert_eq!(send(&mut http, push(&unshifted)).await?, None);
+    assert_eq!(http.rows("shop", "SELECT * FROM t").await?, json!([[1, 77]]));
+    Ok(())
+}

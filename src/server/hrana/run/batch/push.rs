@@ -22,6 +22,7 @@ use quire_base::sql::{self, Verb};
 
 use super::MESSAGE_BYTES_MAX;
 use super::references::{BrokenReferences, has_actions};
+use super::shifts::NamedColumns;
 
 const BEGIN: &str = "BEGIN IMMEDIATE";
 const COMMIT: &str = "COMMIT";
@@ -231,7 +232,12 @@ impl Attempt<'_> {
     }
 
     async fn apply(&mut self, push: &Push<'_>) -> Result<(), Problem> {
+        let mut named = push.changes_tables().then(NamedColumns::default);
         for (sql, stmt) in &push.changes {
+            if let Some(named) = &mut named {
+                let followed = named.follow(&mut self.run.stream.session, sql).await;
+                self.explain(followed)?;
+            }
             let ran = self.change(sql, stmt).await?;
             self.results.push(ran);
         }
