@@ -61,6 +61,8 @@ class Session:
             for text in settings
         }
         self._has_temporary = False
+        # A `PRAGMA auto_vacuum` that waits for its VACUUM, and the link that has got it.
+        self._auto_vacuum: tuple[bytes, Link] | None = None
         # Counts the commits and single writes that have stored something, or may have.
         self.stores = 0
         # `last_insert_rowid()` and `changes()` as a connection that never broke would have them.
@@ -313,9 +315,23 @@ class Session:
     def _try_without_id(self, statement: Statement, request: bytes) -> wire.Answer:
         link = self._connect()
         self._check_counters(link, statement)
+        if (statement.kind, statement.name) == (Kind.MAINTENANCE, "vacuum"):
+            return self._vacuum(link, request)
         answer = self._call(link, statement, request)
         if statement.kind is Kind.SETTING:
             self._settings[statement.name] = request
+        elif statement.name == "auto_vacuum":
+            self._auto_vacuum = request, link
+        return answer
+
+    def _vacuum(self, link: Link, request: bytes) -> wire.Answer:
+        # Unlike a setting, this PRAGMA may write. So a new link gets it only when it is needed.
+        if self._auto_vacuum is not None:
+            pragma, informed_link = self._auto_vacuum
+            if link is not informed_link:
+                link.call(pragma)
+        answer = link.call(request)
+        self._auto_vacuum = None
         return answer
 
     def _write_once(self, statement: Statement, request: bytes) -> wire.Answer:

@@ -59,7 +59,7 @@ class Kind(enum.Enum):
 class Statement:
     text: str
     kind: Kind
-    # Name of the savepoint or the setting.
+    # Name of the savepoint or the setting. For maintenance: "vacuum", "auto_vacuum" or none.
     name: str
     # Name of each parameter, with its first character. `None` for a plain `?`.
     parameters: tuple[str | None, ...]
@@ -182,6 +182,8 @@ def _classify(verb: str, words: list[str]) -> tuple[Kind, str]:
     match words:
         case ["begin", *_]:
             return Kind.BEGIN, ""
+        case ["vacuum", *_]:
+            return Kind.MAINTENANCE, "vacuum"
         case ["savepoint", name]:
             return Kind.SAVEPOINT, _unquote(name)
         case ["release", name] | ["release", "savepoint", name]:
@@ -202,6 +204,8 @@ def _classify_pragma(words: list[str]) -> tuple[Kind, str]:
         return Kind.SETTING, name
     if has_value and name in ("user_version", "application_id"):
         return Kind.WRITE, ""
+    if has_value and name == "auto_vacuum":
+        return Kind.MAINTENANCE, name
     if name in ("optimize", "incremental_vacuum", "delete_database"):
         return Kind.MAINTENANCE, ""
     return Kind.READ, ""

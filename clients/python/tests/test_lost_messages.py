@@ -78,6 +78,12 @@ class LostMessages(NodeTest):
         with self.assertRaisesRegex(quire.OutcomeUnknown, "temporary tables"):
             self.shop.executescript("SELECT n FROM scratch")
 
+    def test_a_repeated_vacuum_still_changes_auto_vacuum(self):
+        self.shop.execute("PRAGMA auto_vacuum = FULL")
+        self.proxy.lose_request(b"VACUUM")
+        self.shop.execute("VACUUM")
+        self.assertEqual(self.query("PRAGMA auto_vacuum"), [(1,)])
+
     def test_a_write_is_executed_once(self):
         self.shop.isolation_level = None
         for rowid, lose in enumerate([self.proxy.lose_answer, self.proxy.lose_request], 1):
