@@ -11,8 +11,9 @@
 
 use std::ops::Range;
 
-use super::{Suspect, headings, is_comment};
-use quire_client::sql::lexer;
+use super::{Suspect, headings, is_comment, words};
+use crate::statement::is_listed;
+use quire_client::sql::{self, lexer};
 
 /// Names that follow `+` in a marker.
 const TOOLS: [&str; 3] = ["goose", "migrate", "micrate"];
@@ -76,6 +77,30 @@ impl Marker {
     }
 }
 
+/// True for `-- -- +goose Down`. Its author may have meant it to be no marker.
+fn is_commented_out(marker: &str) -> bool {
+    let mut parts = marker.split_whitespace();
+    parts.next() == Some("--") && parts.next().is_some_and(|it| it.starts_with("--"))
+}
+
+/// True when words that are no options follow the direction, as in `-- migrate:down to undo it`.
+fn has_prose(marker: &str) -> bool {
+    const OPTIONS: &str = "notransaction no transaction true false";
+    let from_direction = words(marker).into_iter().skip_while(|word| !is_listed(word, "up down"));
+    from_direction.skip(1).any(|word| !is_listed(&word, OPTIONS))
+}
+
+/// True for a line that may be meant as the marker of an up section, such as `-- migrate up`.
+fn resembles_up(line: &str) -> bool {
+    let words = words(line);
+    let is_up = match words.as_slice() {
+        [word] => word == "up",
+        [tool, word] => TOOLS.contains(&tool.as_str()) && word.starts_with("up"),
+        _ => false,
+    };
+    is_up && is_comment(line.trim_start())
+}
+
 /// What the markers of a file say. Positions are in bytes.
 #[derive(Default)]
 pub(super) struct Marked {
@@ -85,11 +110,35 @@ pub(super) struct Marked {
     pub(super) statement_ends: Vec<usize>,
     ups: Vec<usize>,
     misspelled: Option<usize>,
+    /// The first marker that begins or ends a down section, but may be a mere comment.
+    loose: Option<usize>,
 }
 
 impl Marked {
     pub(super) fn has_sections(&self) -> bool {
         !self.ups.is_empty() || !self.down.is_empty()
+    }
+
+    /// Returns a comment that may be a marker or not, if it decides whether some SQL runs.
+    pub(super) fn unclear(&self, text: &str) -> Option<usize> {
+        // Without its marker, an up section would be skipped with the down section before it.
+        let missed_up = || {
+            let down = self.down.first().filter(|_| self.ups.is_empty())?;
+            let line = text[down.clone()].lines().find(|line| resembles_up(line))?;
+            Some(lexer::offset(text, line))
+        };
+        self.loose.or_else(missed_up).filter(|start| !sql::is_blank(&text[*start..]))
+    }
+
+    /// True when `comment` reads as `marker`, but its author may have meant none. Some tools allow
+    /// prose after a marker, so prose counts only where the file has no need of that marker.
+    fn is_loose(&self, marker: Marker, comment: &str) -> bool {
+        let is_expected = match marker {
+            Marker::Down => !self.ups.is_empty(),
+            Marker::Up if !self.down.is_empty() => self.ups.is_empty(),
+            Marker::Up | Marker::StatementEnd | Marker::Misspelled => return false,
+        };
+        is_commented_out(comment) || has_prose(comment) && !is_expected
     }
 
     /// Returns the place where the author may have meant to write the marker of a down section.
@@ -135,6 +184,9 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
         if is_in_statement && matches!(marker, Marker::Down | Marker::StatementEnd) {
             marked.statement_ends.push(start);
             is_in_statement = false;
+        }
+        if marked.is_loose(marker, token) {
+            marked.loose = marked.loose.or(Some(start));
         }
         match marker {
             Marker::Up => marked.ups.push(start),

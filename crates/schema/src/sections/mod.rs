@@ -33,7 +33,7 @@ pub(crate) enum DownSection {
     ByName,
 }
 
-/// Reason to think that SQL which would run is a down section.
+/// Reason to think that the down section is not where it was found, if it was found at all.
 #[derive(Clone, Debug)]
 pub(crate) struct Doubt {
     /// The cause, and the way to settle it.
@@ -106,7 +106,7 @@ impl Sections {
         };
 
         // The tools end a statement at these comments, even without a semicolon.
-        for start in marked.statement_ends {
+        for &start in &marked.statement_ends {
             if sections.up.get(start..start + 2) == Some("--") {
                 let line = sections.up[start..].lines().next().map_or(0, str::len);
                 let end = ";".to_owned() + &" ".repeat(line - 1);
@@ -114,7 +114,10 @@ impl Sections {
             }
         }
 
-        sections.doubt = suspect.map(|suspect| suspect.explain(name, text));
+        sections.doubt = match marked.unclear(text) {
+            Some(start) => Some(explain_unclear_marker(name, line_at(text, start))),
+            None => suspect.map(|suspect| suspect.explain(name, text)),
+        };
         sections
     }
 
@@ -140,7 +143,7 @@ impl Sections {
 
 impl Suspect {
     fn explain(&self, name: &str, text: &str) -> Doubt {
-        let line = text[..self.start].matches('\n').count() + 1;
+        let line = line_at(text, self.start);
         let text = format!(
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \
              otherwise reword the comment; for a released file, write `{name} {line}` (it does) \
@@ -149,6 +152,20 @@ impl Suspect {
         );
         Doubt { text, is_likely: self.is_likely }
     }
+}
+
+fn explain_unclear_marker(name: &str, line: usize) -> Doubt {
+    let text = format!(
+        "line {line} may be a marker or a mere comment: write the marker alone, or reword the \
+         comment; for a released file, write `{name}` into the file {} beside it, followed by the \
+         first line of its down section or by `none`",
+        overrides::FILE
+    );
+    Doubt { text, is_likely: true }
+}
+
+fn line_at(text: &str, position: usize) -> usize {
+    text[..position].matches('\n').count() + 1
 }
 
 /// Replaces the `ranges` of `text`, which are in order, by blanks. Line ends stay.

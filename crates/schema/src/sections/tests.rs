@@ -28,6 +28,7 @@ fn the_marker_of_each_tool_skips_its_section() {
         "-- +micrate Up\n$;\n-- +micrate Down\n!;",
         "-- +migrate Down notransaction\n!;\nIt can't be undone.\n-- +migrate Up\n$;",
         "-- migrate:up transaction:false\n$\n-- migrate:down transaction:false\n!;",
+        "-- +migrate Up adds t\n$;\n-- +migrate Down removes t\n!;",
         "-- migrate: up\n$;\n-- migrate: down\n!;",
         "$;\n---- create above / drop below ----\n!;",
         "-- // create t\n$;\n-- //@UNDO\n!;",
@@ -58,6 +59,7 @@ fn an_ordinary_comment_skips_nothing() {
         "-- Up\n$;\n-- Each price is now rounded\n-- down.\n$;",
         "$;\n-- Migrate: down payments are in cents\n$;",
         "$;\n/*\n-- +goose Down\n!;\n*/\n$;",
+        "-- +goose Up\n$;\n$;\n-- -- +goose Down\n-- !;",
         "-- Upload\n$;\n-- Download\n$;",
         "$;\n-- ROLLBACK;\n--rollback DROP TABLE t\n$;",
         "$\n--> statement-breakpoint\n$",
@@ -97,5 +99,21 @@ fn an_unknown_heading_is_in_doubt() {
         assert!(doubt.text.starts_with("line 3 may begin a down section"), "{text}");
         assert_eq!(doubt.is_likely, is_likely, "{text}");
         assert!(!sections.has_down, "{text}");
+    }
+}
+
+/// Each of these skipped SQL of the up section, or ran SQL of the down section.
+#[test]
+fn a_marker_that_may_be_a_comment_is_in_doubt() {
+    for text in [
+        "-- +goose Up\n$;\n-- -- +goose Down\n-- !;\n$;",
+        "\n-- Run npm with\n-- migrate:down to undo this file\n$;",
+        "-- +goose Up\n$; -- +goose Down\n-- +goose Up did this\n!;",
+        "-- +goose Up\n$; -- +goose Down\n-- -- +goose Up\n!;",
+        "-- migrate:down\n!;\n-- migrate up\n$;",
+        "-- +goose Down\n!;\n-- +goose Upp\n$;",
+    ] {
+        let doubt = read(text).doubt.expect(text);
+        assert!(doubt.text.starts_with("line 3 may be a marker") && doubt.is_likely, "{text}");
     }
 }
