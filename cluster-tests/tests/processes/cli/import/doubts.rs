@@ -184,6 +184,9 @@ async fn a_doubt_about_the_layout_gets_a_warning() -> Result<()> {
             .or("--no-header", "'ann','rome' 'bob','rome'"),
         Doubt::new(NEW, "ann\t\\N\nbob\t3\n", "header", "'bob',3")
             .or("--no-header", "'ann',NULL 'bob',3"),
+        Doubt::new(NEW, "ann,\nbob,3\n", "header", "'bob',3")
+            .or("--no-header", "'ann',NULL 'bob',3"),
+        Doubt::new(NEW, "ann,n/a\nbob,3\n", "header", "'bob',3"),
         Doubt::new(NEW, "ann@x.org\nbob.b@y.org\n", "header", "'bob.b@y.org'")
             .or("--no-header", "'ann@x.org' 'bob.b@y.org'"),
         Doubt::new(NEW, "A-1001,Rome\nB-7,Oslo\n", "header", "'B-7','Oslo'")

@@ -4,6 +4,8 @@ use std::io::{BufRead, Read as _};
 
 use anyhow::{Result, bail};
 
+use quire_base::sql::lexer::is_any;
+
 use super::column::{Column, Finder};
 use super::field::{NULL, repeats};
 use super::plan::Options;
@@ -16,6 +18,10 @@ pub(super) const SEPARATORS: [u8; 4] = *b",\t;|";
 const SAMPLE_BYTES: u64 = 1 << 20;
 const SAMPLE_ROWS: usize = 100;
 const TITLE_ROWS_MAX: usize = 30;
+
+/// What people write for a missing number or date.
+const GAPS: [&str; 12] =
+    ["", "-", "?", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "NaN", "nan"];
 
 pub(super) struct Layout {
     pub separator: u8,
@@ -145,16 +151,17 @@ fn ends_with_series(row: &Record, next: &Record) -> bool {
     }
 }
 
-/// True when a name is an address, or a code such as `A-1001`, like most values below it.
+/// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below it.
 fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
     let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
+    let is_boolean = |text: &str| is_any(text, &["true", "false"]);
     let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
     let marks = |text: &str| text.chars().filter(|c| !c.is_alphanumeric()).collect::<String>();
 
     let name = first.field(field).0;
     let is_alike = |text: &str| {
         let is_same_code = has_digit(name) && has_digit(text) && marks(name) == marks(text);
-        is_same_code || is_address(name) && is_address(text)
+        is_same_code || is_address(name) && is_address(text) || is_boolean(name) && is_boolean(text)
     };
     2 * others.iter().filter(|row| is_alike(row.field(field).0)).count() > others.len()
 }
@@ -217,11 +224,15 @@ impl<'a> Sample<'a> {
 
     /// True when a field has a word in row `at`, and numbers or dates in most rows below.
     fn heads_data(&self, at: usize, field: usize) -> bool {
-        let mut texts = self.rows[at..].iter().map(|row| row.field(field).0.trim());
-        let is_word = texts.next().is_some_and(|text| !text.is_empty() && !is_data(text));
+        let name = self.rows.get(at).map_or("", |row| row.field(field).0.trim());
+        !name.is_empty() && !is_data(name) && self.has_data_below(at, field)
+    }
+
+    fn has_data_below(&self, at: usize, field: usize) -> bool {
+        let texts = self.rows.iter().skip(at + 1).map(|row| row.field(field).0.trim());
         let votes =
             texts.filter(|text| !text.is_empty()).map(|it| if is_data(it) { 1 } else { -1 });
-        is_word && votes.sum::<i32>() > 0
+        votes.sum::<i32>() > 0
     }
 
     /// True when only the first field of the first row is empty, as above the index of a data frame.
@@ -255,9 +266,15 @@ impl<'a> Sample<'a> {
             let same = pairs.filter(|(name, text)| repeats(text, name)).count();
             same > 0 && same < first.filled().count()
         };
-        let heads_data = || (0..first.width()).any(|field| self.heads_data(at, field));
+        let is_gap = |field: usize| GAPS.contains(&first.field(field).0.trim());
+        let heads_data = || (0..first.width()).any(|it| !is_gap(it) && self.heads_data(at, it));
+        // The index of a data frame has no name either.
+        let first_named = usize::from(self.begins_with_index());
+        let lacks_a_value =
+            (first_named..first.width()).any(|it| is_gap(it) && self.has_data_below(at, it));
         let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
         let is_like_data = others.iter().any(repeats_a_name)
+            || lacks_a_value
             || (0..first.width()).any(|field| is_like_values(first, others, field));
 
         let is_unproven = self.table.is_empty() && !options.as_sqlite3;
