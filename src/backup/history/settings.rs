@@ -83,10 +83,14 @@ impl Setting {
     /// Returns the times that the archives at the destination kept last, by database. Without a
     /// typed time, one that is turned on again must keep no less.
     async fn earlier_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
-        let mut times = BTreeMap::new();
         if self.keep_ms.is_some() {
-            return Ok(times);
+            return Ok(BTreeMap::new());
         }
+        self.stored_times(member).await
+    }
+
+    async fn stored_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+        let mut times = BTreeMap::new();
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let read =
             async { Facts::read_all(&Place::parse(&self.destination).await?, &cluster).await };
@@ -96,6 +100,21 @@ impl Setting {
             *longest_ms = known.keep_ms.unwrap_or(0).max(*longest_ms);
         }
         Ok(times)
+    }
+
+    /// Archives that were turned off have left their files at the destination, and a restore of
+    /// those needs the users of their time. Returns the edit that keeps the users and settings for
+    /// that long, whatever the new archive of the database `id` keeps.
+    async fn keep_system_for_others(&self, member: &Member, id: DatabaseId) -> Option<Edit> {
+        let times = self.stored_times(member).await.ok()?;
+        let catalog = member.catalog();
+        let system = catalog.by_name(&DatabaseName::system())?;
+        let is_other =
+            |it: DatabaseId| it != id && it != system.id() && catalog.by_id(it).is_some();
+
+        let keep_ms = times.into_iter().filter(|(it, _)| is_other(*it)).map(|(_, ms)| ms).max()?;
+        let target = Target { destination: self.destination.clone(), keep_ms };
+        Some(Edit::Put { id: system.id(), database: system.name().to_string(), target })
     }
 
     /// Returns the longest time that one of `archives` keeps, if this setting shortens it.
@@ -219,8 +238,12 @@ pub(crate) async fn turn_on(
         return Ok(Outcome::unchanged(age_ms));
     }
 
-    let mut settings = Settings::lock(member).await?;
     let mut edits = Vec::from_iter(restart);
+    if all.iter().all(|it| it.destination != setting.destination) {
+        edits.extend(setting.keep_system_for_others(member, id).await);
+    }
+
+    let mut settings = Settings::lock(member).await?;
     // Another request may have come first.
     if !is_on_at(&settings.archives, id, &setting.destination)? {
         check_room(member, &settings, name)?;
