@@ -139,6 +139,11 @@ impl BackupReader {
         BackupReader::open_with(file, &Identities::default()).await
     }
 
+    #[doc(hidden)]
+    pub fn is_encrypted(&self) -> bool {
+        self.decrypted.is_some()
+    }
+
     /// Like [`BackupReader::open`], also for a backup that is encrypted for one of `keys`.
     pub async fn open_with(file: &Place, keys: &Identities) -> Result<BackupReader> {
         let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;

@@ -189,17 +189,29 @@ fn has_listed_holder(line: &Line, database: &str, ms: u64) -> bool {
     facts.databases.iter().any(|it| it.has_had_name(database) && it.id != line.id() && existed(it))
 }
 
-/// Fails if `choice` is after a fork. The other copy has no line of its own for a database that it
-/// has not changed, so it gives no second reading.
-fn check_undisputed(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Result<()> {
-    let line = choice.line;
-    let disputed_from = line.disputed_from.filter(|first| choice.version >= *first);
-    let Some(first) = disputed_from.filter(|_| wanted.lines.is_empty()) else { return Ok(()) };
+/// Returns the last version of `line` that all copies of its cluster have.
+fn last_shared_version(line: &Line) -> Option<u64> {
+    match line.disputed_from {
+        Some(first) => (first > line.first_version()).then(|| first - 1),
+        None => Some(line.last_version()),
+    }
+}
 
+/// Fails if `choice` is after a fork. The other copy has no line of its own for a database that it
+/// has not changed, so it gives no second reading. `lines` are those of the cluster.
+fn check_undisputed(choice: &Choice<'_>, lines: &[&Line], wanted: &Wanted<'_>) -> Result<()> {
+    let is_disputed = choice.line.disputed_from.is_some_and(|first| choice.version >= first);
+    if !is_disputed || !wanted.lines.is_empty() {
+        return Ok(());
+    }
+
+    // If one copy has replaced the database, the other one still has an earlier line.
+    let mut candidates = [choice.line].into_iter().chain(lines.iter().rev().copied());
+    let shared = candidates.find_map(|line| Some((line, last_shared_version(line)?)));
     let mut options = vec![choice.option()];
-    if first > line.first_version() {
+    if let Some((line, version)) = shared {
         options.push(Alternative {
-            flags: format!("--line {} --as-of {}", line.name, first - 1),
+            flags: format!("--line {} --as-of {version}", line.name),
             description: "the last version that all copies have".to_owned(),
         });
     }
@@ -314,7 +326,7 @@ pub async fn select<'a>(
     let Some(choice) = found.pop().filter(|it| !it.is_past_end) else {
         bail!("the archive of {database} does not have {as_of}. It has {}", list_spans(&lines));
     };
-    check_undisputed(&choice, wanted)?;
+    check_undisputed(&choice, &lines, wanted)?;
     let doubt = doubt_about_cluster(&choice, all, wanted)
         .or_else(|| doubt_about_name(&choice, all, &lines, wanted))
         .or_else(|| doubt_about_end(&choice, wanted));

@@ -81,6 +81,21 @@ impl Line {
         self.known()?.origin
     }
 
+    /// Returns the id of the database that has `name`, by the last list of its cluster.
+    #[doc(hidden)]
+    pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
+        let mut all = self.facts.as_ref()?.databases.iter();
+        all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
+    }
+
+    /// If this database began empty after another of its name was dropped, returns the drop's time.
+    #[doc(hidden)]
+    pub fn earlier_drop_ms(&self) -> Option<u64> {
+        let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
+        let mut all = self.facts.as_ref()?.databases.iter();
+        all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
+    }
+
     /// True when its cluster has noted that the database is no longer archived at this place.
     #[doc(hidden)]
     pub fn is_off(&self) -> bool {

@@ -9,6 +9,7 @@ mod choice;
 mod cluster;
 mod live;
 mod past;
+mod plain;
 
 use std::path::PathBuf;
 
@@ -29,6 +30,7 @@ use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::{Erasures, RepeatArgs};
 use crate::process::{CommandError, note, say, unless_interrupted};
 use choice::{Asked, Candidates, Chosen};
+use live::Origin;
 
 #[derive(Clone, Debug, Args)]
 #[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
@@ -253,23 +255,36 @@ async fn preview(
     Ok(())
 }
 
-/// In a directory that several clusters share, the only backups of a name may be another cluster's.
-/// So such a backup replaces no database of a named cluster, unless the operator says so.
-async fn check_origin(args: &RestoreArgs, file: &Place, header: &Header) -> Result<()> {
-    let origin = header.cluster_name.as_deref().or(header.cluster.as_deref());
-    let Some(origin) = origin.filter(|_| args.from_cluster.is_none()) else { return Ok(()) };
+/// The only backups or archives in a place may be those of staging. So another cluster's data
+/// replaces no database of a named cluster, unless the operator says so. `what` names the data.
+async fn check_origin(args: &RestoreArgs, what: &str, origin: &Origin<'_>) -> Result<()> {
+    if !args.replace || args.from_cluster.is_some() || !args.past.line.is_empty() {
+        return Ok(());
+    }
     let own = Identity::read(&args.cluster.api()).await.unwrap_or_default();
-    if header.cluster.as_ref() == Some(&own.cluster) {
+    let Some(own_name) = &own.name else { return Ok(()) };
+
+    let shown = origin.name.unwrap_or(origin.cluster);
+    ensure!(
+        own.continues(origin.cluster) || own_name == shown,
+        "{what} of the cluster {shown}, and this one is {own_name}: to use it, give --from-cluster \
+         {shown}{UNCHANGED}"
+    );
+    Ok(())
+}
+
+/// Checks the cluster that has made a backup, and names it if it is not the running one.
+async fn check_backup_origin(args: &RestoreArgs, file: &Place, header: &Header) -> Result<()> {
+    let cluster = header.cluster.as_deref().filter(|_| args.from_cluster.is_none());
+    let Some(cluster) = cluster else { return Ok(()) };
+    if Identity::read(&args.cluster.api()).await.is_ok_and(|own| own.cluster == cluster) {
         return Ok(());
     }
 
-    if let Some(own) = own.name.filter(|own| own != origin && args.replace) {
-        bail!(
-            "{file} is a backup of the cluster {origin}, and this one is {own}: to use it, give \
-             --from-cluster {origin}{UNCHANGED}"
-        );
-    }
-    note(format_args!("note: {file} is a backup of the cluster {origin}"));
+    let what = format!("{file} is a backup");
+    let origin = Origin { cluster, name: header.cluster_name.as_deref(), place: None };
+    check_origin(args, &what, &origin).await?;
+    note(format_args!("note: {what} of the cluster {}", origin.name.unwrap_or(cluster)));
     Ok(())
 }
 
@@ -283,7 +298,10 @@ async fn restore(
     let (name, keys) = (args.into.as_ref().unwrap_or(name), args.past.identity.read()?);
     let mut reader = unless_interrupted(BackupReader::open_with(file, &keys)).await?;
     let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
-    unless_interrupted(check_origin(args, file, reader.header())).await?;
+    unless_interrupted(check_backup_origin(args, file, reader.header())).await?;
+    if reader.is_encrypted() {
+        plain::warn_of_copies(&args.cluster, name).await;
+    }
 
     if args.dry_run {
         check_free(args, client, [name]).await?;
@@ -350,6 +368,9 @@ async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chos
     let own = own_cluster(args).await?;
     let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
     let mut chosen = choice::choose(&place, vec![found], asked)?;
+    if let Ok(survey) = Survey::read(&place, Some(name.as_str())).await {
+        warn_of_archives(&place, &survey);
+    }
     match chosen.failures.0.pop() {
         Some((_, why)) => Err(anyhow!(why)),
         None => Ok(chosen),

@@ -242,3 +242,59 @@ async fn the_backup_of_a_nameless_cluster_replaces_nothing_in_a_named_one() -> R
     assert_eq!(rows(&production, "shop").await?, [1]);
     Ok(())
 }
+
+/// An operator of production names the place of staging by mistake.
+#[tokio::test(flavor = "multi_thread")]
+async fn another_archive_replaces_nothing_of_a_named_cluster() -> Result<()> {
+    let (staging, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&staging, "cluster name staging")?;
+    settle(&staging).await?;
+
+    let production = start_another().await?;
+    run(&production, "cluster name production")?;
+    create(&production, "shop", [2]).await?;
+    let one = format!("restore shop {place} --as-of latest --replace");
+    for words in [&one, &one.replacen("shop", "--all", 1)] {
+        says(&production, words, 1, &["this one is production", "--from-cluster staging"])?;
+    }
+    assert_eq!(rows(&production, "shop").await?, [2]);
+
+    run(&production, &format!("{one} --from-cluster staging"))?;
+    assert_eq!(rows(&production, "shop").await?, [1]);
+    Ok(())
+}
+
+/// An operator forgets `--as-of`, and gets a backup that is older than the archive beside it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_restore_of_one_backup_names_the_archive() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup shop {place}"))?;
+    let restore = format!("restore shop {place} --into copy");
+    says(&cluster, &restore, 0, &["also has continuous archives of shop"]).map(drop)
+}
+
+/// Two databases have had one name, and the place loses all files of one of them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let directory = async |cluster: &Cluster| {
+        settle(cluster).await?;
+        let id = cluster.client()?.digest("shop", false).await?.database;
+        anyhow::Ok(format!("{place}/_archive/{}-{id}", id_of(cluster)?))
+    };
+    let first = directory(&old).await?;
+    run(&old, "database drop shop")?;
+    settle(&old).await?;
+    create(&old, "shop", [2]).await?;
+    let second = directory(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let aside = old.scratch("aside");
+    fs::rename(&second, &aside)?;
+    says(&new, &format!("archive verify shop {place}"), 1, &["only an earlier one"])?;
+
+    fs::rename(&aside, &second)?;
+    fs::remove_dir_all(&first)?;
+    says(&new, &format!("restore shop {place} --as-of latest"), 0, &["shop began empty"]).map(drop)
+}

@@ -147,3 +147,24 @@ async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
     assert_eq!(rows(&cluster, "back").await?, [1, 2, 3]);
     Ok(())
 }
+
+/// Staging replaces a database that production leaves idle. The refusal offered only staging's rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
+    let (mut production, place) = start_production().await?;
+    let mut staging = start_copy(&mut production).await?;
+    insert(&production, "shop", [2]).await?;
+    settle(&production).await?;
+    let file = staging.scratch("conf.sql");
+    fs::write(&file, format!("{TABLE}; INSERT INTO t VALUES(-1);"))?;
+    run(&staging, &format!("import conf {file} --replace"))?;
+    settle(&staging).await?;
+    staging.kill(1)?;
+    production.kill(1)?;
+
+    let new = start_another().await?;
+    let said = says(&new, &format!("restore conf {place} --as-of latest"), 1, &["two copies"])?;
+    run(&new, &format!("restore conf {place} {}", option(&said, "all copies have")?))?;
+    assert_eq!(rows(&new, "conf").await?, [1]);
+    Ok(())
+}

@@ -203,6 +203,7 @@ async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
     let identity = old.scratch("identity");
     let public = change_key(&old, &identity)?;
+    run(&old, &format!("backup shop {place} --encrypt-to {public}"))?;
     settle(&old).await?;
     old.kill(1)?;
     remove_files(&place, "__quire.")?;
@@ -211,10 +212,30 @@ async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
     run(&new, &format!("archive on --all {}", new.scratch("own")))?;
     let all = format!("restore --all {place} --as-of latest --identity {identity}");
     says(&new, &all, 1, &["would get plain copies"])?;
+    let one = format!("restore shop {place} --identity {identity} --dry-run");
+    for words in [&one, &format!("{one} --as-of latest")] {
+        says(&new, words, 0, &["write plain ones"])?;
+    }
     assert_eq!(databases(&new).await?, [""; 0]);
 
     run(&new, &format!("backup encrypt {public}"))?;
     says(&new, &all, 1, &["the users and settings"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}
+
+/// The files of an archive that is off stay, and so must the users of their time.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_short_archive_keeps_the_users_of_an_older_one() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "cache", []).await?;
+    settle(&cluster).await?;
+    run(&cluster, "archive off shop")?;
+    run(&cluster, &format!("archive on cache {place} --keep 1h"))?;
+
+    let listed = http(&cluster).ok("GET /archives", "").await?;
+    let mut archives = listed["archives"].as_array().context("archives")?.iter();
+    let system = archives.find(|it| it["database"] == "_quire").context("the users' archive")?;
+    assert_eq!(system["keep_seconds"], 30 * 86_400);
     Ok(())
 }

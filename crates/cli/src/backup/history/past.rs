@@ -315,7 +315,17 @@ pub(crate) fn offer_earlier(error: anyhow::Error, line: &Line, all: &[Line]) -> 
 pub(crate) fn note_surprises(database: &str, line: &Line, rebuilt: &Rebuilt) {
     let last_name = line.database();
     if last_name != database {
-        note(format_args!("note: this {database} was renamed to {last_name}"));
+        note(format_args!(
+            "note: this {database} was renamed to {last_name}. Roles go by name, so those on \
+             {last_name} do not guard a restored {database}"
+        ));
+    }
+    // The place may have lost all files of the earlier one, which then is no choice.
+    if let Some(drop_ms) = line.earlier_drop_ms() {
+        note(format_args!(
+            "warning: this {last_name} began empty, after an earlier one was dropped at {}",
+            show_time(drop_ms)
+        ));
     }
     for fault in &rebuilt.faults {
         note(format_args!("warning: {fault}; other files took its place"));

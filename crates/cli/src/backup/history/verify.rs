@@ -181,6 +181,20 @@ impl Check<'_> {
         }
     }
 
+    /// Checks that `lines` are not only those of earlier databases with this name.
+    fn last_holder(&mut self, name: &str, lines: &[&Line]) {
+        let holders: BTreeSet<(&str, DatabaseId)> =
+            lines.iter().filter_map(|it| Some((it.cluster(), it.holder_of(name)?))).collect();
+        for (cluster, id) in holders {
+            if lines.iter().all(|it| (it.cluster(), it.id()) != (cluster, id)) {
+                self.fault(format_args!(
+                    "the last database {name} of the cluster {cluster} has no files here, only an \
+                     earlier one of that name"
+                ));
+            }
+        }
+    }
+
     /// Checks that the archive has not ended before its database.
     fn currency(&mut self, line: &Line) {
         let Some(why) = line.why_stale() else { return };
@@ -295,6 +309,7 @@ pub(super) async fn one(
     }
     ensure!(!found.is_empty(), "{} has no archive of {database}", places.join(" or "));
 
+    check.last_holder(name, &Vec::from_iter(found.iter().map(|(_, line)| line)));
     for (place, line) in &mut found {
         check.line(place, line).await;
     }
@@ -368,6 +383,12 @@ async fn check_place(
         clusters.entry(line.cluster()).or_default().push(line);
     }
     for (cluster, lines) in clusters {
+        if !survey.facts.contains_key(cluster) {
+            note(format_args!(
+                "warning: the place has no list of the databases of the cluster {cluster}, so the \
+                 loss of an archive's last files cannot be noticed"
+            ));
+        }
         check.cluster(&format!("the cluster {cluster}"), &lines, text).await;
         if Some(cluster) != confirmed
             && let Some(line) = lines.iter().max_by_key(|line| line.latest_ms())

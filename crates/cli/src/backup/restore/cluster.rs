@@ -16,14 +16,15 @@ use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Client;
 
 use super::live::{Live, Origin};
-use super::{Failures, RestoreArgs, check_free, is_interruption, past, preview, put_gate_last};
+use super::{
+    Failures, RestoreArgs, check_free, is_interruption, past, plain, preview, put_gate_last,
+};
 use crate::api::Api;
 use crate::backup::history::past::{LISTINGS_MAX, Source};
 use crate::backup::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
 };
 use crate::backup::history::settings::{self, Archived, Changes, Keys};
-use crate::backup::statuses::Archives;
 use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
 
@@ -104,6 +105,7 @@ impl Restore<'_> {
             name: survey.facts.get(&plan.cluster).and_then(|it| it.name.as_deref()),
             place: Some(self.place_text),
         };
+        super::check_origin(self.args, "that is an archive", &origin).await?;
         // The operator who has chosen one copy of a cluster wants that copy's state.
         let live = match self.fork {
             Some(_) => Live::default(),
@@ -258,14 +260,8 @@ impl Restore<'_> {
 
     /// Fails if the running cluster would write the restored databases out without encryption.
     async fn check_writes_no_plain_copies(&self) -> Result<()> {
-        if self.api.get("/encryption").await?["recipients"][0].is_string() {
-            return Ok(());
-        }
-
-        let archives = Archives::get(&self.api, None).await?;
-        let has_archives = !archives.archives.is_empty() || archives.rule_for_all().is_some();
         ensure!(
-            !has_archives && self.client.schedules().await?.is_empty(),
+            !plain::writes_copies(&self.args.cluster).await?,
             "the keys of the archived cluster cannot be restored, so the archives or schedules of \
              this one would get plain copies: run `quire backup encrypt` first, or turn them \
              off{UNCHANGED}"

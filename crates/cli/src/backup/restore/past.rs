@@ -14,7 +14,7 @@ use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
 use super::live::{Live, Origin};
-use super::{RestoreArgs, check_free, preview};
+use super::{RestoreArgs, check_free, check_origin, plain, preview};
 use crate::backup::history::past::{Request, describe};
 use crate::backup::keys::persist;
 use crate::data::upload::UNCHANGED;
@@ -57,8 +57,9 @@ pub(super) async fn restore_one(
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
 
+    let origin = Origin { cluster: line.cluster(), name: line.cluster_name(), place };
+    check_origin(args, "that is an archive", &origin).await?;
     if args.file.is_none() && as_of == AsOf::Latest && args.past.line.is_empty() {
-        let origin = Origin { cluster: line.cluster(), name: line.cluster_name(), place };
         let live = Live::read(&api, &args.cluster.client()?, &origin, Some(target)).await?;
         // `--into` may name a scratch copy, or the archived database after a rename.
         let has_its_name = *target == name && live.knows(target);
@@ -69,6 +70,9 @@ pub(super) async fn restore_one(
         }
     }
 
+    if args.file.is_none() && line.is_encrypted() {
+        plain::warn_of_copies(&args.cluster, target).await;
+    }
     match &args.file {
         Some(path) if args.dry_run => {
             say(format_args!(
