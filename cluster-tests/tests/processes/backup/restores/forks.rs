@@ -51,11 +51,11 @@ async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
     Ok(())
 }
 
-/// The copy is a snapshot of a machine that goes on running. So production has no new leader, and
-/// staging looks like its successor. No database has commits of both.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "long"]
-async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
+/// Copies production while it runs, and makes `change` in the copy. Production then adds the row 2
+/// to `shop`, and both are lost.
+async fn fork_by_snapshot(
+    change: impl AsyncFnOnce(&Cluster) -> Result<()>,
+) -> Result<(Cluster, String)> {
     let (mut production, place) = start_production().await?;
     let mut staging = Cluster::launch(Options::new(1))?;
     staging.kill(1)?;
@@ -64,7 +64,7 @@ async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
     let _ = fs::remove_dir_all(staging.dir(1));
     copy_dir(production.dir(1), staging.dir(1))?;
     restart(&mut staging).await?;
-    insert(&staging, "conf", [-1]).await?;
+    change(&staging).await?;
     settle(&staging).await?;
     staging.kill(1)?;
 
@@ -78,6 +78,15 @@ async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
     })
     .await?;
     production.kill(1)?;
+    Ok((production, place))
+}
+
+/// The copy is a snapshot of a machine that goes on running. So production has no new leader, and
+/// staging looks like its successor. No database has commits of both.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
+    let (_production, place) = fork_by_snapshot(async |it| insert(it, "conf", [-1]).await).await?;
 
     let new = start_another().await?;
     let one = format!("restore conf {place} --as-of latest");
@@ -150,17 +159,14 @@ async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
 
 /// Staging replaces a database that production leaves idle. The refusal offered only staging's rows.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
-    let (mut production, place) = start_production().await?;
-    let mut staging = start_copy(&mut production).await?;
-    insert(&production, "shop", [2]).await?;
-    settle(&production).await?;
-    let file = staging.scratch("conf.sql");
-    fs::write(&file, format!("{TABLE}; INSERT INTO t VALUES(-1);"))?;
-    run(&staging, &format!("import conf {file} --replace"))?;
-    settle(&staging).await?;
-    staging.kill(1)?;
-    production.kill(1)?;
+    let replace = async |staging: &Cluster| {
+        let file = staging.scratch("conf.sql");
+        fs::write(&file, format!("{TABLE}; INSERT INTO t VALUES(-1);"))?;
+        run(staging, &format!("import conf {file} --replace")).map(drop)
+    };
+    let (_production, place) = fork_by_snapshot(replace).await?;
 
     let new = start_another().await?;
     let said = says(&new, &format!("restore conf {place} --as-of latest"), 1, &["two copies"])?;
