@@ -160,13 +160,10 @@ impl Footprint {
         Ok(Some(footprint))
     }
 
-    /// Adds one program. Returns true if it reads other rows than those that it changes.
+    /// Adds one program. Returns true if it may read other rows than those that it changes.
     fn add(&mut self, program: &[&Instruction], kind: Program, roots: &Roots) -> bool {
         let mut cursors = BTreeMap::<i64, Cursor>::new();
         let mut reads_other_rows = false;
-        // The tables in which it looks for a key, and those in which it changes or deletes rows.
-        let mut probed = BTreeSet::new();
-        let mut changed = BTreeSet::new();
 
         for (at, instruction) in program.iter().enumerate() {
             if instruction.opcode.starts_with("Open") || instruction.opcode == "ReopenIdx" {
@@ -184,9 +181,8 @@ impl Footprint {
             let Some(cursor) = cursors.get_mut(&instruction.p1) else { continue };
             let table = cursor.table;
             let next = program.get(at + 1).map_or("", |next| next.opcode.as_str());
-            if !cursor.may_write && is_probe(instruction, next) {
-                probed.insert(table);
-            }
+            // EXISTS and IN learn of a row without reading any of its columns.
+            reads_other_rows |= !cursor.may_write && is_probe(instruction, next);
             match instruction.opcode.as_str() {
                 // The leader reserves no rowid for a trigger's row, so that row goes behind the last.
                 "NewRowid" if kind == Program::Trigger => {
@@ -228,7 +224,6 @@ impl Footprint {
                     reads_other_rows |= !cursor.may_write;
                 }
                 "Delete" => {
-                    changed.insert(table);
                     if cursor.has_rowids && !cursor.is_on_named_row {
                         self.scanned.insert(table);
                     }
@@ -240,9 +235,7 @@ impl Footprint {
                 _ => {}
             }
         }
-
-        // EXISTS and IN learn of a row without reading any of its columns.
-        reads_other_rows || !probed.is_subset(&changed)
+        reads_other_rows
     }
 }
 
@@ -421,6 +414,7 @@ mod tests {
             ("INSERT INTO i(n) VALUES((SELECT n FROM a WHERE id = 1))", "i//a!"),
             ("INSERT INTO i(n) VALUES(EXISTS(SELECT 1 FROM a WHERE id = 1))", "i//a!"),
             ("INSERT INTO i(n) VALUES(EXISTS(SELECT 1 FROM w WHERE k = 1))", "i/w/!"),
+            ("UPDATE a SET x = EXISTS(SELECT 1 FROM a WHERE id = 7) WHERE id = 1", "a//a!"),
             ("SELECT seq FROM sqlite_sequence WHERE rowid = 1", "/s/"),
             ("INSERT INTO t VALUES(1)", "it/io/!"),
             ("UPDATE a SET x = x - ? WHERE k = ?", "a//"),

@@ -86,11 +86,13 @@ async fn an_overtaken_transfer_conflicts_only_if_the_order_shows() {
     let sum_up = "UPDATE t SET v = (SELECT sum(amount) FROM transfer) WHERE id = 2";
     let open = "INSERT INTO t VALUES(7, 100)";
     let probe = "INSERT INTO transfer(amount) VALUES(EXISTS(SELECT 1 FROM t WHERE id = 7))";
+    let probe_own = "UPDATE t SET v = EXISTS(SELECT 1 FROM t WHERE id = 7) WHERE id = 1";
     for (of_ada, of_bob, conflicts) in [
         (add(1), add(1), false),
         (open.to_owned(), add(1), false),
         (open.to_owned(), add(7), true),
         (probe.to_owned(), open.to_owned(), true),
+        (probe_own.to_owned(), open.to_owned(), true),
         (read_and_add(1), read_and_add(2), false),
         (read_and_add(1), add(1), true),
         (add(1), read_and_add(1), true),
