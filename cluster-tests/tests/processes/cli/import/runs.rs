@@ -85,7 +85,7 @@ async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<(
 /// A program has its file open, with commits in the `-wal`. A pipe brought only the older rows, and
 /// the import said nothing.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_pipe_cannot_bring_the_commits_of_a_wal() -> Result<()> {
+async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     let path = cluster.scratch("piped.db");
     let open = Connection::open(&path)?;
@@ -102,6 +102,11 @@ async fn a_pipe_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     refused_at_last(&piped("--strict")?, "nothing was changed")?;
     ensure!(!exists(&cluster, "piped").await?);
     shows(&piped("--replace")?, &["warning: the file is in WAL mode", "by its path"])?;
+
+    let link = cluster.scratch("linked.db");
+    std::fs::hard_link(&path, &link)?;
+    let linked = cluster.quire(&["import", "--strict", "--replace", "piped", &link])?;
+    refused_at_last(&linked, "nothing was changed")?;
     run(&cluster, &["import", "--strict", "--replace", "piped", &path])?;
     assert_eq!(integer(&cluster, "piped", SUM).await?, 1005);
     Ok(())

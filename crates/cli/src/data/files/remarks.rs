@@ -319,8 +319,8 @@ impl Remark {
                 "to store all rows again, delete the others and use --restart",
             ),
             Remark::Wal => (
-                "the file is in WAL mode, and the commits in its -wal file are missing from a pipe \
-                 or a compressed copy",
+                "the file is in WAL mode, and the commits in its -wal file are missing from a pipe, \
+                 a compressed copy or a hard link",
                 "import the original by its path",
             ),
             Remark::LostTables => (

@@ -105,9 +105,10 @@ pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> R
         if !brought.iter().any(|it| it.eq_ignore_ascii_case(&table)) {
             lost.push(table);
         } else if has_rows(file, &table) == Some(false) {
-            let rows = database.query(&any_row(&table), params![]).await;
-            if rows.is_ok_and(|found| !found.rows.is_empty()) {
-                lost.push(format!("the rows of {table}"));
+            match database.query(&any_row(&table), params![]).await {
+                Ok(found) if found.rows.is_empty() => {}
+                Ok(_) => lost.push(format!("the rows of {table}")),
+                Err(_) => lost.push(format!("any rows of {table}, which cannot be read")),
             }
         }
     }

@@ -3,6 +3,7 @@
 //! *Invariant*: all warnings are printed before the first page is sent. No message suggests
 //! `--replace` for a file that lacks tables of the present database.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -19,7 +20,7 @@ use super::contents::{self, Present};
 use super::report::script_command;
 use super::source::Source;
 use super::{ImportArgs, dump, rows};
-use crate::data::files::input::{Format, Input, name_of};
+use crate::data::files::input::{Format, Input, beside, name_of};
 use crate::data::files::remarks::{Finding, Remark};
 
 /// A file that is ready to be sent.
@@ -128,6 +129,9 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
     let is_dump = !input.is_database();
     let mut findings = Vec::new();
     if let Some(path) = input.path_of_database() {
+        if input.is_in_wal_mode() && may_have_wal_elsewhere(&path)? {
+            findings.push(Finding::new(Remark::Wal, "if it has one under its other name"));
+        }
         drop(input);
         let source = Source::open(&path, &name, copy, functions)?;
         return Ok(Opened { source, is_dump, findings });
@@ -159,4 +163,11 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
     }
     let source = Source::open(copy, &name, &copy.with_extension("2"), functions)?;
     Ok(Opened { source, is_dump, findings })
+}
+
+/// SQLite names the `-wal` after the path by which a program has opened the file.
+fn may_have_wal_elsewhere(path: &Path) -> Result<bool> {
+    let wal = beside(&path.canonicalize()?, "-wal");
+    let has_own_wal = wal.metadata().is_ok_and(|wal| wal.len() > 0);
+    Ok(path.metadata()?.nlink() > 1 && !has_own_wal)
 }
