@@ -13,7 +13,7 @@ mod tests;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
 use hyper::header::{AUTHORIZATION, HOST};
@@ -66,6 +66,27 @@ enum Miss {
     Unavailable(String),
     /// The member may have executed the request.
     Lost(String),
+}
+
+/// The error of a request that no member has answered, as during an election. It has changed nothing.
+#[derive(Debug)]
+struct Unanswered(String);
+
+impl std::fmt::Display for Unanswered {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unanswered {}
+
+/// Returns `None` for a request that the cluster has refused, as an earlier version does. The lack
+/// of an answer stays an error: a check must not pass because an election was under way.
+pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
+    match answer {
+        Err(error) if error.is::<Unanswered>() => Err(error),
+        answer => Ok(answer.ok()),
+    }
 }
 
 impl Api {
@@ -136,7 +157,7 @@ impl Api {
                 Err(miss) => misses.push(miss),
             }
         }
-        Err(describe(&misses))
+        Err(describe(&misses).into())
     }
 }
 
@@ -208,17 +229,16 @@ async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Resul
     }
 }
 
-/// Makes the error of a request that has changed nothing.
-fn describe(misses: &[Miss]) -> anyhow::Error {
+fn describe(misses: &[Miss]) -> Unanswered {
     let has_answer = misses.iter().any(|miss| matches!(miss, Miss::Unavailable(_)));
     let reasons = misses.iter().map(|miss| match miss {
         Miss::NotSent(why) | Miss::Unavailable(why) | Miss::Lost(why) => why.as_str(),
     });
     let reasons = reasons.collect::<Vec<_>>().join("; ");
     if has_answer {
-        anyhow!("no member can serve the request: {reasons}")
+        Unanswered(format!("no member can serve the request: {reasons}"))
     } else {
-        anyhow!("no member can be reached: {reasons}")
+        Unanswered(format!("no member can be reached: {reasons}"))
     }
 }
 

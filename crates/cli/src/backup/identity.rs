@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde::Deserialize;
 
-use crate::api::Api;
+use crate::api::{Api, unless_refused};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -18,10 +18,10 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) async fn read(api: &Api) -> Result<Identity> {
-        let answer = match api.get("/cluster/name").await {
-            Ok(answer) => answer,
+        let answer = match unless_refused(api.get("/cluster/name").await)? {
+            Some(answer) => answer,
             // A node of 0.15 tells only the id.
-            Err(_) => api.get("/cluster").await?,
+            None => api.get("/cluster").await?,
         };
         Ok(serde_json::from_value(answer)?)
     }

@@ -23,6 +23,7 @@ use quire_base::DatabaseName;
 use quire_client::{Client, ImportTarget};
 
 use super::backups::{LAYOUT, Selection, names_file};
+use crate::api::unless_refused;
 use crate::backup::history::past::PastArgs;
 use crate::backup::identity::Identity;
 use crate::data::database::{ClusterArgs, granted_on, look_up};
@@ -261,7 +262,9 @@ async fn check_origin(args: &RestoreArgs, what: &str, origin: &Origin<'_>) -> Re
     if !args.replace || args.from_cluster.is_some() || !args.past.line.is_empty() {
         return Ok(());
     }
-    let own = Identity::read(&args.cluster.api()).await.unwrap_or_default();
+    let own = unless_refused(Identity::read(&args.cluster.api()).await)
+        .map_err(|error| anyhow!("cannot tell which cluster this is: {error:#}{UNCHANGED}"))?
+        .unwrap_or_default();
     let Some(own_name) = &own.name else { return Ok(()) };
 
     let shown = origin.name.unwrap_or(origin.cluster);
@@ -297,22 +300,29 @@ async fn restore(
 ) -> Result<Option<Erasures>> {
     let (name, keys) = (args.into.as_ref().unwrap_or(name), args.past.identity.read()?);
     let mut reader = unless_interrupted(BackupReader::open_with(file, &keys)).await?;
-    let Header { page_size, pages, digest, version, taken, .. } = reader.header().clone();
+    let Header { database, page_size, pages, digest, version, taken, .. } = reader.header().clone();
     unless_interrupted(check_backup_origin(args, file, reader.header())).await?;
     if reader.is_encrypted() {
-        plain::warn_of_copies(&args.cluster, name).await;
+        unless_interrupted(plain::warn_of_copies(&args.cluster, name)).await?;
     }
+    let note_other_name = || {
+        if args.into.is_none() && database != name.as_str() {
+            note(format_args!("note: {file} is a backup of the database {database:?}"));
+        }
+    };
 
     if args.dry_run {
         check_free(args, client, [name]).await?;
         unless_interrupted(reader.verify()).await?;
         let source = format!("version {version} of {taken}, {pages} pages, from {file}");
+        note_other_name();
         return preview(args, client, name, &source).await.map(|()| None);
     }
 
     let erasures =
         import(args, client, name, (page_size, pages, digest), async || reader.next().await)
             .await?;
+    note_other_name();
     say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
     Ok(Some(erasures))
 }

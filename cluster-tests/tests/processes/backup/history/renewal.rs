@@ -188,6 +188,8 @@ async fn a_whole_place_is_verified_with_its_users_and_settings() -> Result<()> {
     names_fault("archives books here, but it has no files")?;
     fs::write(files_with(&archive, "-facts.json")?.first().context("no facts")?, "{")?;
     names_fault("-facts.json is damaged")?;
+    remove_files_with(&archive, "-facts.json")?;
+    names_fault("the place has no list of the databases")?;
     remove_files_with(&archive, "__quire.")?;
     names_fault("the users and settings of the cluster")
 }

@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use tokio::net::{TcpListener, TcpStream};
+
 use super::*;
 
 /// All is lost. The setup of a new cluster creates `shop` and archives it to the old place. The
@@ -262,6 +264,53 @@ async fn another_archive_replaces_nothing_of_a_named_cluster() -> Result<()> {
     run(&production, &format!("{one} --from-cluster staging"))?;
     assert_eq!(rows(&production, "shop").await?, [1]);
     Ok(())
+}
+
+/// Passes each connection on to `address`, unless it asks for the cluster's name.
+async fn drop_questions_of_name(listener: TcpListener, address: String) {
+    while let Ok((mut client, _)) = listener.accept().await {
+        let address = address.clone();
+        tokio::spawn(async move {
+            let mut start = [0; 32];
+            client.peek(&mut start).await?;
+            if !start.starts_with(b"GET /cluster/name") {
+                let mut node = TcpStream::connect(address).await?;
+                tokio::io::copy_bidirectional(&mut client, &mut node).await?;
+            }
+            anyhow::Ok(())
+        });
+    }
+}
+
+/// As in an election, the restore's question gets no answer, but its import would succeed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_does_not_answer_is_not_taken_for_a_nameless_one() -> Result<()> {
+    let (staging, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&staging, &format!("backup shop {place}"))?;
+    settle(&staging).await?;
+    let production = start_another().await?;
+    run(&production, "cluster name production")?;
+    create(&production, "shop", [2]).await?;
+
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let relay = listener.local_addr()?.to_string();
+    tokio::spawn(drop_questions_of_name(listener, production.address(1).to_owned()));
+    for which in ["shop", "--as-of latest shop", "--as-of latest --all"] {
+        let words = format!("restore --replace {which} {place}");
+        let output = cluster_tests::quire_on(&relay, &Vec::from_iter(words.split(' ')))?;
+        cluster_tests::commands::refused_at_last(&output, "cannot tell which cluster this is")?;
+    }
+    assert_eq!(rows(&production, "shop").await?, [2]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_restore_of_a_file_names_another_database() -> Result<()> {
+    let (cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
+    let file = cluster.scratch("nightly.zst");
+    run(&cluster, &format!("backup shop {file}"))?;
+    let restore = format!("restore books {file} --dry-run");
+    says(&cluster, &restore, 0, &["is a backup of the database \"shop\""]).map(drop)
 }
 
 /// An operator forgets `--as-of`, and gets a backup that is older than the archive beside it.

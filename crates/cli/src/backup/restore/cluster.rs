@@ -105,11 +105,11 @@ impl Restore<'_> {
             name: survey.facts.get(&plan.cluster).and_then(|it| it.name.as_deref()),
             place: Some(self.place_text),
         };
-        super::check_origin(self.args, "that is an archive", &origin).await?;
+        unless_interrupted(super::check_origin(self.args, "that is an archive", &origin)).await?;
         // The operator who has chosen one copy of a cluster wants that copy's state.
         let live = match self.fork {
             Some(_) => Live::default(),
-            None => Live::read(&self.api, &self.client, &origin, None).await?,
+            None => unless_interrupted(Live::read(&self.api, &self.client, &origin, None)).await?,
         };
         let mut failures = Failures::default();
         let newer = newer_than_place(survey, &plan, &live, scope);

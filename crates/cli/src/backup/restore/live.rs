@@ -9,9 +9,9 @@ use anyhow::Result;
 
 use quire_backup::history::Line;
 use quire_base::{DatabaseId, DatabaseName};
-use quire_client::Client;
+use quire_client::{Client, DriverError};
 
-use crate::api::Api;
+use crate::api::{Api, unless_refused};
 use crate::backup::history::past::Source;
 use crate::backup::identity::Identity;
 use crate::backup::statuses::Archives;
@@ -59,10 +59,12 @@ impl LiveDatabase {
     }
 }
 
-async fn relation_to(api: &Api, origin: &Origin<'_>) -> Relation {
-    let Ok(own) = Identity::read(api).await else { return Relation::Stranger };
+async fn relation_to(api: &Api, origin: &Origin<'_>) -> Result<Relation> {
+    let Some(own) = unless_refused(Identity::read(api).await)? else {
+        return Ok(Relation::Stranger);
+    };
     let has_name = origin.name.is_some() && own.name.as_deref() == origin.name;
-    if own.cluster == origin.cluster {
+    Ok(if own.cluster == origin.cluster {
         Relation::Same
     } else if own.continues(origin.cluster) {
         Relation::Recovered
@@ -70,7 +72,7 @@ async fn relation_to(api: &Api, origin: &Origin<'_>) -> Relation {
         Relation::Namesake
     } else {
         Relation::Stranger
-    }
+    })
 }
 
 impl Live {
@@ -81,22 +83,28 @@ impl Live {
         origin: &Origin<'_>,
         only: Option<&DatabaseName>,
     ) -> Result<Live> {
-        let mut live = Live { relation: relation_to(api, origin).await, ..Live::default() };
+        let mut live = Live { relation: relation_to(api, origin).await?, ..Live::default() };
         if live.relation == Relation::Stranger {
             return Ok(live);
         }
 
-        if let Ok(listed) = Archives::get(api, only.map(DatabaseName::as_str)).await {
+        let listed = Archives::get(api, only.map(DatabaseName::as_str)).await;
+        if let Some(listed) = unless_refused(listed)? {
             live.archived.extend(listed.archives.into_iter().map(|it| it.database));
         }
         let mut names = client.databases().await?;
         names.retain(|name| only.is_none_or(|only| only.as_str() == name));
         for name in names {
-            if let Ok(digest) = client.digest(&name, false).await {
-                let database = LiveDatabase { name, version: digest.version };
-                live.databases.insert(digest.database, database);
-            } else {
-                live.damaged.insert(name);
+            match client.digest(&name, false).await {
+                Ok(digest) => {
+                    let database = LiveDatabase { name, version: digest.version };
+                    live.databases.insert(digest.database, database);
+                }
+                // Only the node's own word shows a damage. A lost leader does not.
+                Err(DriverError::Sqlite { .. }) => {
+                    live.damaged.insert(name);
+                }
+                Err(error) => return Err(error.into()),
             }
         }
         Ok(live)

@@ -57,21 +57,8 @@ pub(super) async fn restore_one(
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
 
-    let origin = Origin { cluster: line.cluster(), name: line.cluster_name(), place };
-    check_origin(args, "that is an archive", &origin).await?;
-    if args.file.is_none() && as_of == AsOf::Latest && args.past.line.is_empty() {
-        let live = Live::read(&api, &args.cluster.client()?, &origin, Some(target)).await?;
-        // `--into` may name a scratch copy, or the archived database after a rename.
-        let has_its_name = *target == name && live.knows(target);
-        if (has_its_name || live.has_id(line.id()))
-            && let Some(why) = live.why_ahead_of(&api, &origin, target, &line).await
-        {
-            bail!("{why}. To go back all the same, give --as-of {}{UNCHANGED}", rebuilt.version);
-        }
-    }
-
-    if args.file.is_none() && line.is_encrypted() {
-        plain::warn_of_copies(&args.cluster, target).await;
+    if args.file.is_none() {
+        unless_interrupted(check_target(args, &request, &line)).await?;
     }
     match &args.file {
         Some(path) if args.dry_run => {
@@ -88,6 +75,32 @@ pub(super) async fn restore_one(
         }
         None => import(args, &args.cluster.client()?, target, &rebuilt).await?.repeat().await,
     }
+}
+
+/// Asks the running cluster whether the archived `line` may take the place of what it has.
+async fn check_target(args: &RestoreArgs, request: &Request<'_>, line: &Line) -> Result<()> {
+    let api = args.cluster.api();
+    let target = args.into.as_ref().unwrap_or(request.database);
+    let origin =
+        Origin { cluster: line.cluster(), name: line.cluster_name(), place: request.place };
+    check_origin(args, "that is an archive", &origin).await?;
+
+    if request.as_of == AsOf::Latest && request.lines.is_empty() {
+        let live = Live::read(&api, &args.cluster.client()?, &origin, Some(target)).await?;
+        // `--into` may name a scratch copy, or the archived database after a rename.
+        let has_its_name = target == request.database && live.knows(target);
+        if (has_its_name || live.has_id(line.id()))
+            && let Some(why) = live.why_ahead_of(&api, &origin, target, line).await
+        {
+            let last = line.last_version();
+            bail!("{why}. To go back all the same, give --as-of {last}{UNCHANGED}");
+        }
+    }
+
+    if line.is_encrypted() {
+        plain::warn_of_copies(&args.cluster, target).await?;
+    }
+    Ok(())
 }
 
 /// Describes a version for a dry run.

@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use quire_base::DatabaseName;
 
+use crate::api::unless_refused;
 use crate::backup::statuses::Archives;
 use crate::data::database::ClusterArgs;
 use crate::process::note;
@@ -21,11 +22,12 @@ pub(super) async fn writes_copies(cluster: &ClusterArgs) -> Result<bool> {
 }
 
 /// For a restore that brings back no keys. A cluster may lack them on purpose, so this only warns.
-pub(super) async fn warn_of_copies(cluster: &ClusterArgs, name: &DatabaseName) {
-    if writes_copies(cluster).await.unwrap_or(false) {
+pub(super) async fn warn_of_copies(cluster: &ClusterArgs, name: &DatabaseName) -> Result<()> {
+    if unless_refused(writes_copies(cluster).await)? == Some(true) {
         note(format_args!(
             "warning: {name} comes from encrypted files, but the archives and schedules of this \
              cluster write plain ones: see `quire backup encrypt`"
         ));
     }
+    Ok(())
 }
