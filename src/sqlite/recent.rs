@@ -46,6 +46,8 @@ struct RowUse {
 struct TableUse {
     /// The last version that has [scanned](Footprint::scanned) the table.
     scanned: u64,
+    /// The versions with a statement that can change the table.
+    writes: Uses,
     /// The last version that has changed rows of the table.
     writer: u64,
     /// The last other version that has read such a row, or has changed one that `writer` has read.
@@ -83,22 +85,20 @@ impl RecentUse {
         if footprint.may_read_clock {
             self.clock.note(version);
         }
-        for table in &footprint.scanned {
-            self.table(*table, version).scanned = version;
+        for table in &footprint.written {
+            self.table(*table, version).writes.note(version);
         }
-
-        for (table, rowid) in &footprint.looked_up {
-            let rowid = match *rowid {
-                Rowid::Literal(rowid) => Some(rowid),
-                Rowid::Parameter(number) => integer(params, number),
-                // No other transaction can have used that row.
-                Rowid::LastInserted => continue,
-            };
+        for (table, rowid) in reads_of(footprint, params) {
             match rowid {
-                Some(rowid) => self.note_row(*table, rowid, version, |row| &mut row.reads),
-                None => self.table(*table, version).scanned = version,
+                Some(rowid) => self.note_read(table, rowid, version),
+                None => self.table(table, version).scanned = version,
             }
         }
+    }
+
+    /// Notes that a row was read or overwritten.
+    pub(super) fn note_read(&mut self, table: TableId, rowid: i64, version: u64) {
+        self.note_row(table, rowid, version, |row| &mut row.reads);
     }
 
     pub(super) fn note_write(&mut self, table: TableId, rowid: i64, version: u64) {
@@ -154,9 +154,33 @@ impl RecentUse {
         self.unknown_until.max(self.clock.other_than(version)) > snapshot
     }
 
-    /// Returns true if it can matter that the writes to `table`, by the transaction of `version`,
-    /// come after the commits since its `snapshot`. The record must have its own statements, too.
-    pub(super) fn shows_order(&self, table: TableId, snapshot: u64, version: u64) -> bool {
+    /// Returns true if it can matter that this statement, of the transaction of `version`, comes
+    /// after the commits since its `snapshot`. The record must have its own statements, too.
+    pub(super) fn order_matters(
+        &self,
+        footprint: &Footprint,
+        params: &[Value],
+        snapshot: u64,
+        version: u64,
+    ) -> bool {
+        // A value may have changed and changed back. The transaction's rowids may lie in between.
+        let was_changed = |(table, rowid)| self.writes(table, rowid).other_than(version) > snapshot;
+        footprint.has_hidden_effects
+            || reads_of(footprint, params).any(was_changed)
+            || footprint.written.iter().any(|table| self.shows_order(*table, snapshot, version))
+    }
+
+    /// Returns the writes to one row, or to any row of the table.
+    fn writes(&self, table: TableId, rowid: Option<i64>) -> Uses {
+        let Some(rowid) = rowid else {
+            return self.tables.get(&table).map(|used| used.writes).unwrap_or_default();
+        };
+        let row = self.rows.get(&(table, rowid)).or_else(|| self.older_rows.get(&(table, rowid)));
+        row.map(|used| used.writes).unwrap_or_default()
+    }
+
+    /// True if the writes to `table` can show that the transaction of `version` was overtaken.
+    fn shows_order(&self, table: TableId, snapshot: u64, version: u64) -> bool {
         if self.unknown_until > snapshot {
             return true;
         }
@@ -168,6 +192,20 @@ impl RecentUse {
         let shares_a_row = used.writer == version && used.rival > snapshot;
         is_scanned || shares_a_row
     }
+}
+
+/// Returns the rows that a statement reads or overwrites. `None` stands for any row of the table.
+fn reads_of(
+    footprint: &Footprint,
+    params: &[Value],
+) -> impl Iterator<Item = (TableId, Option<i64>)> {
+    let looked_up = footprint.looked_up.iter().filter_map(move |(table, rowid)| match *rowid {
+        Rowid::Literal(rowid) => Some((*table, Some(rowid))),
+        Rowid::Parameter(number) => Some((*table, integer(params, number))),
+        // No other transaction can have used that row.
+        Rowid::LastInserted => None,
+    });
+    footprint.scanned.iter().map(|table| (*table, None)).chain(looked_up)
 }
 
 /// Returns the parameter with this number, if it is an integer.

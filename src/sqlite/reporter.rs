@@ -105,7 +105,8 @@ impl Reporter {
 
     fn note_row(&self, operation: c_int, table: &str, rowid: i64) {
         let mut transaction = self.transaction.lock();
-        if operation == ffi::SQLITE_INSERT {
+        let is_insert = operation == ffi::SQLITE_INSERT;
+        if is_insert {
             match transaction.inserted.get_mut(table) {
                 Some(largest) => *largest = rowid.max(*largest),
                 None => drop(transaction.inserted.insert(table.into(), rowid)),
@@ -114,7 +115,7 @@ impl Reporter {
         if self.link.may_write() {
             let is_delete = operation == ffi::SQLITE_DELETE;
             let version = self.next_version();
-            self.rowids.note_write(&Write { table, rowid, is_delete, version });
+            self.rowids.note_write(&Write { table, rowid, is_insert, is_delete, version });
             // The statement may have begun before any concurrent transaction did.
             if transaction.reported == Reported::NotAll {
                 self.rowids.note_unknown(version);

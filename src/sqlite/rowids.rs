@@ -74,6 +74,7 @@ pub(super) struct Largest {
 pub(super) struct Write<'a> {
     pub table: &'a str,
     pub rowid: i64,
+    pub is_insert: bool,
     pub is_delete: bool,
     /// The version that its transaction will make.
     pub version: u64,
@@ -208,7 +209,12 @@ impl Rowids {
         if self.users() == 0 {
             return;
         }
-        state.recent.note_write(TableId::of(write.table), write.rowid, write.version);
+        let table = TableId::of(write.table);
+        if write.is_insert {
+            // An insert sets all values, so an addition to this row must not seem to precede it.
+            state.recent.note_read(table, write.rowid, write.version);
+        }
+        state.recent.note_write(table, write.rowid, write.version);
         if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
             counter.note_written(write.rowid);
         }
@@ -230,9 +236,15 @@ impl Rowids {
         self.state.lock().recent.has_read_clock(snapshot, version)
     }
 
-    /// See [`RecentUse::shows_order`].
-    pub(super) fn shows_order(&self, table: TableId, snapshot: u64, version: u64) -> bool {
-        self.state.lock().recent.shows_order(table, snapshot, version)
+    /// See [`RecentUse::order_matters`].
+    pub(super) fn order_matters(
+        &self,
+        footprint: &Footprint,
+        params: &[Value],
+        snapshot: u64,
+        version: u64,
+    ) -> bool {
+        self.state.lock().recent.order_matters(footprint, params, snapshot, version)
     }
 }
 

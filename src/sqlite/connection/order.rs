@@ -105,10 +105,9 @@ impl Connection {
         let Some(snapshot) = transcript.snapshot else { return Ok(true) };
 
         let version = reporter.next_version();
-        let shows_order = |table: &_| reporter.rowids.shows_order(*table, snapshot, version);
         for step in transcript.steps.iter().filter(|step| uses_rows(&step.sql)) {
             let Some(footprint) = self.footprint(&step.sql)? else { return Ok(true) };
-            if footprint.has_hidden_effects || footprint.written.iter().any(shows_order) {
+            if reporter.rowids.order_matters(&footprint, &step.params, snapshot, version) {
                 return Ok(true);
             }
         }

@@ -119,6 +119,33 @@ async fn an_overtaken_transfer_conflicts_only_if_the_order_shows() {
     }
 }
 
+/// With Ada's row in the middle, the log would say that she withdrew from a locked account.
+#[tokio::test(start_paused = true)]
+async fn a_value_that_has_changed_and_changed_back_conflicts() {
+    for query in ["SELECT v FROM t WHERE id = 1", "SELECT min(v) FROM t"] {
+        let (_node, [mut ada, mut bob, mut eve]) =
+            users(&format!("{TABLE}; CREATE TABLE log(v); {SETTING}")).await;
+        eve.run("BEGIN; UPDATE t SET v = 0 WHERE id = 1; INSERT INTO log VALUES('locked')").await;
+        ada.run(&format!("BEGIN; {query}; INSERT INTO log VALUES('withdrawn')")).await;
+        eve.run("COMMIT").await;
+        bob.run("BEGIN IMMEDIATE; UPDATE t SET v = 10 WHERE id = 1").await;
+        bob.run("INSERT INTO log VALUES('unlocked'); COMMIT").await;
+        ada.conflicts("COMMIT").await;
+    }
+}
+
+/// The log would end with the reset, although the stock is 5.
+#[tokio::test(start_paused = true)]
+async fn an_addition_to_a_row_that_was_inserted_meanwhile_conflicts() {
+    let schema = "CREATE TABLE s(id INTEGER PRIMARY KEY, k UNIQUE, n); CREATE TABLE log(v);
+        INSERT INTO s VALUES(1, 'tea', 9), (2, 'rum', 9)";
+    let (_node, [mut ada, mut bob]) = users(&format!("{schema}; {SETTING}")).await;
+    ada.run("BEGIN; UPDATE s SET n = n + 5 WHERE k = 'tea'; INSERT INTO log VALUES('+5')").await;
+    bob.run("BEGIN IMMEDIATE; DELETE FROM s WHERE id = 1").await;
+    bob.run("INSERT INTO s(k, n) VALUES('tea', 0); INSERT INTO log VALUES('reset'); COMMIT").await;
+    ada.conflicts("COMMIT").await;
+}
+
 /// Ada logs a deposit, which a trigger adds. Bob closes that account, and logs that second.
 #[tokio::test(start_paused = true)]
 async fn a_trigger_that_misses_its_row_in_the_replay_conflicts() {
