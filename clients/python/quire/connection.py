@@ -174,6 +174,7 @@ class Connection:
         try:
             with self._noting_stores(run):
                 result = work(self)
+            retry.check_result(result)
             self._use(Session.commit)
             return result
         finally:

@@ -52,8 +52,8 @@ class Run:
         """Calls the function of a decorator."""
         self.has_called = True
         result = work()
-        # A plain wrapper can hide such a function from `check_function`.
-        if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
+        check_result(result)
+        if inspect.isawaitable(result) or inspect.isgenerator(result):
             raise TypeError(_RUNS_LATER)
         return result
 
@@ -144,6 +144,14 @@ def check_function(function: Callable[..., object]) -> None:
         or inspect.isasyncgenfunction(function)
     )
     if is_lazy:
+        raise TypeError(_RUNS_LATER)
+
+
+def check_result(result: object) -> None:
+    """Refuses the call of such a function, which a plain wrapper hides from `check_function`."""
+    # A generator expression may merely go over rows that were read in the transaction.
+    is_generator = inspect.isgenerator(result) and result.gi_code.co_name != "<genexpr>"
+    if is_generator or inspect.iscoroutine(result) or inspect.isasyncgen(result):
         raise TypeError(_RUNS_LATER)
 
 

@@ -341,6 +341,10 @@ class Patterns:
             self.assertRaisesRegex(TypeError, "plain function", self.decorator, function)
         self.assertRaisesRegex(TypeError, "plain function", self.retrying(lambda it: generator(it)))
         self.assertRaisesRegex(TypeError, "plain function", self.other.concurrently, coroutine)
+        with self.assertRaisesRegex(TypeError, "plain function"):
+            self.other.concurrently(lambda it: generator(it))
+        rows = self.other.concurrently(lambda it: (n for (n,) in it.execute("SELECT 7")))
+        self.assertEqual(list(rows), [7])
 
 
 @functools.cache
