@@ -119,7 +119,7 @@ func (c *conn) ExecContext(
 		begun.Rollback()
 	}
 	// These errors would tell the caller that it is safe to run the whole text again.
-	if kept && err != nil && (IsBusy(err) || codeOf(err) == -1) {
+	if kept && err != nil && (IsConflict(err) || codeOf(err) == -1) {
 		cause := "earlier statements are kept, but a later one failed: " + err.Error()
 		err = &outcomeError{ErrOutcomeUnknown, cause, errors.Unwrap(err)}
 	}

@@ -106,10 +106,13 @@ func TestRefusedCommitLeavesNoTransactionInThePool(t *testing.T) {
 func TestPartlyExecutedTextIsNotSafeToRepeat(t *testing.T) {
 	p := newProxy(t)
 	db := newDatabase(t, p.address)
-	for _, f := range []fault{refuse("(2)", codeBusy), {text: "(2)"}} {
+	const codeUnique = 2067
+	lateUnique := newFrame(answerFailure).putWord(codeUnique).putText(conflictRemark).finish()
+	faults := []fault{refuse("(2)", codeBusy), {text: "(2)"}, {text: "COMMIT", answer: lateUnique}}
+	for _, f := range faults {
 		p.plan(f)
 		_, err := db.Exec("INSERT INTO t VALUES (1); BEGIN; INSERT INTO t VALUES (2); COMMIT")
-		if !errors.Is(err, ErrOutcomeUnknown) || IsBusy(err) || errors.Is(err, ErrTransactionLost) {
+		if !errors.Is(err, ErrOutcomeUnknown) || IsConflict(err) || errors.Is(err, ErrTransactionLost) {
 			t.Fatalf("got %v", err)
 		}
 	}
