@@ -176,6 +176,9 @@ async fn a_push_with_shifted_columns_fails() -> Result<()> {
         assert_eq!(http.rows("shop", "SELECT * FROM t").await?, json!([[1, 2, 3, 4]]));
     }
 
+    let added_again = [update, "ALTER TABLE t DROP b", "ALTER TABLE t ADD b"];
+    ensure!(send(&mut http, push(&added_again)).await?.is_some());
+
     let unshifted = ["ALTER TABLE t DROP a", update, "ALTER TABLE t DROP c"];
     assert_eq!(send(&mut http, push(&unshifted)).await?, None);
     assert_eq!(http.rows("shop", "SELECT * FROM t").await?, json!([[1, 77]]));

@@ -30,7 +30,12 @@ impl NamedColumns {
         };
 
         let params = vec![table.as_str().into(), dropped.as_str().into()];
-        for (later,) in session.select::<(String,)>(LATER_COLUMNS, params).await? {
+        let mut moved = session.select::<(String,)>(LATER_COLUMNS, params).await?;
+        if !moved.is_empty() {
+            // The device may have added the column again, at the end.
+            moved.push((dropped.clone(),));
+        }
+        for (later,) in moved {
             if self.0.contains(&(table.to_ascii_lowercase(), later.to_ascii_lowercase())) {
                 let why = format!(
                     "the device has changed rows of {table} and then dropped {dropped}, so its push \
