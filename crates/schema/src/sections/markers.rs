@@ -185,7 +185,10 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
             marked.statement_ends.push(start);
             is_in_statement = false;
         }
-        if marked.is_loose(marker, token) {
+        let may_be_early = marker == Marker::Down
+            && has_prose(token)
+            && has_second_down(&text[start + token.len()..]);
+        if may_be_early || marked.is_loose(marker, token) {
             marked.loose = marked.loose.or(Some(start));
         }
         match marker {
@@ -196,6 +199,13 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
         }
     }
     None
+}
+
+/// True when the down section at the start of `text` has SQL, and then another down marker.
+fn has_second_down(text: &str) -> bool {
+    let lines = text[..down_section_bytes(text)].lines().map(str::trim_start);
+    let mut markers = lines.filter(|it| is_comment(it) && Marker::of(it) == Some(Marker::Down));
+    markers.any(|line| !sql::is_blank(&text[..lexer::offset(text, line)]))
 }
 
 /// Returns the length of the down section at the start of `text`.

@@ -110,6 +110,7 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "\n-- Run npm with\n-- migrate:down to undo this file\n$;",
         "-- +goose Up\n$; -- +goose Down\n-- +goose Up did this\n!;",
         "-- +goose Up\n$; -- +goose Down\n-- -- +goose Up\n!;",
+        "-- migrate:up\n$;\n-- migrate:down drops both\n$;\n-- migrate:down\n!;",
         "-- migrate:down\n!;\n-- migrate up\n$;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
     ] {
