@@ -45,6 +45,14 @@ impl Survey {
         Survey::read_view(archive, database, None).await
     }
 
+    /// Fails if a directory could not be read. It may be that of the wanted database.
+    pub fn require_directories(mut self) -> Result<Survey> {
+        match self.unread_directories.pop_first() {
+            Some((_, error)) => Err(error),
+            None => Ok(self),
+        }
+    }
+
     /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
     pub async fn read_copy(&self, archive: &Place, copy: &Arc<Facts>) -> Result<Survey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
@@ -183,12 +191,5 @@ pub fn lines_of<'a>(
     archive: &'a Place,
     database: Option<&'a str>,
 ) -> BoxFuture<'a, Result<Vec<Line>>> {
-    Box::pin(async move {
-        let mut survey = Survey::read(archive, database).await?;
-        // That directory may be the wanted one.
-        match survey.unread_directories.pop_first() {
-            Some((_, error)) => Err(error),
-            None => Ok(survey.lines),
-        }
-    })
+    Box::pin(async move { Ok(Survey::read(archive, database).await?.require_directories()?.lines) })
 }

@@ -34,6 +34,7 @@ async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
 
     let new = start_another().await?;
     says(&new, &format!("archive verify --all {place}"), 1, &["has a fork"])?;
+    says(&new, &format!("archive verify shop {place}"), 0, &["has a fork"])?;
 
     let all = format!("restore --all {place} --as-of latest --no-archives --replace");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;

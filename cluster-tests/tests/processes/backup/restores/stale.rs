@@ -140,6 +140,7 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
         Ok((facts["archived"][&id] == 3).then_some(()))
     })
     .await?;
+    says(&old, &format!("archive verify shop {place}"), 1, &["the archive of shop fails"])?;
     old.kill(1)?;
     fs::remove_file(directory)?;
     fs::rename(&aside, directory)?;
@@ -409,5 +410,21 @@ async fn a_drop_just_before_a_stop_is_archived() -> Result<()> {
     let new = start_another().await?;
     at_control(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
     assert_eq!(databases(&new).await?, [""; 0]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+    let root = Path::new(&place).join("_archive");
+    let facts = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
+    fs::write(root.join(facts.context("no facts")?), "{")?;
+
+    let new = start_another().await?;
+    says(&new, &format!("archive verify shop {place}"), 1, &["facts.json is damaged"])?;
+    says(&new, &format!("restore shop {place} --as-of latest"), 0, &["facts.json is damaged"])?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

@@ -190,7 +190,11 @@ impl Source {
     async fn all_lines(&self, database: &DatabaseName) -> Result<Vec<Line>> {
         let mut lines = Vec::new();
         for place in &self.places {
-            lines.extend(history::lines_of(place, Some(database.as_str())).await?);
+            let survey = history::Survey::read(place, Some(database.as_str())).await?;
+            for error in survey.unread_facts.values() {
+                note(format_args!("warning: a lost last file cannot be noticed: {error:#}"));
+            }
+            lines.extend(survey.require_directories()?.lines);
         }
         ensure!(!lines.is_empty(), "{} has no archive of {database}", self.show_places());
         Ok(lines)

@@ -195,6 +195,32 @@ impl Check<'_> {
         }
     }
 
+    /// Checks that no running cluster fails to write the archive of `name` to `place`.
+    async fn writes(&mut self, api: &Api, name: &str, place: &str) {
+        let Ok(listed) = Archives::get(api, Some(name)).await else { return };
+        for status in listed.archives.iter().filter(|it| it.database == name) {
+            if let Some(error) = &status.error
+                && find_same(place, vec![status.destination.clone()]).await == [true]
+            {
+                self.fault(format_args!("the archive of {name} fails: {error}"));
+            }
+        }
+    }
+
+    /// Checks the facts of the clusters that have lines in the `survey` of one database.
+    fn facts(&mut self, survey: &Survey) {
+        let clusters: BTreeSet<&str> = survey.lines.iter().map(Line::cluster).collect();
+        for cluster in clusters {
+            if let Some(error) = survey.unread_facts.get(cluster) {
+                self.fault(format_args!("{error:#}"));
+            } else if survey.copies.contains_key(cluster) {
+                note(format_args!("warning: the cluster {cluster} has a fork"));
+            } else if !survey.facts.contains_key(cluster) {
+                warn_of_missing_facts(cluster);
+            }
+        }
+    }
+
     /// Checks that the archive has not ended before its database.
     fn currency(&mut self, line: &Line) {
         let Some(why) = line.why_stale() else { return };
@@ -258,6 +284,13 @@ async fn archives_in(
     Ok(archives)
 }
 
+fn warn_of_missing_facts(cluster: &str) {
+    note(format_args!(
+        "warning: the place has no list of the databases of the cluster {cluster}, so the loss of \
+         an archive's last files cannot be noticed"
+    ));
+}
+
 /// Only a running cluster can tell that the newest file is missing.
 fn note_unconfirmed(line: &Line) {
     let (name, version, time) = (line.database(), line.last_version(), show_time(line.latest_ms()));
@@ -278,7 +311,10 @@ pub(super) async fn one(
     let mut check = Check { keys, faults: 0, lacks_key: false };
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
     let (places, cluster, is_complete) = match (place, flushed) {
-        (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
+        (Some(place), Err(_)) => {
+            check.writes(api, name, place).await;
+            (vec![place.to_owned()], None, false)
+        }
         (Some(place), Ok(Flushed { destinations, cluster })) => {
             let is_same = find_same(place, destinations).await.last() == Some(&true);
             (vec![place.to_owned()], Some(cluster), is_same)
@@ -299,8 +335,9 @@ pub(super) async fn one(
     let mut found = Vec::new();
     for text in &places {
         let place = Place::parse(text).await?;
-        let lines = history::lines_of(&place, Some(name)).await?;
-        found.extend(lines.into_iter().map(|line| (place.clone(), line)));
+        let survey = Survey::read(&place, Some(name)).await?.require_directories()?;
+        check.facts(&survey);
+        found.extend(survey.lines.into_iter().map(|line| (place.clone(), line)));
     }
     let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
     if found.iter().any(|(_, line)| is_own(line)) {
@@ -384,10 +421,7 @@ async fn check_place(
     }
     for (cluster, lines) in clusters {
         if !survey.facts.contains_key(cluster) {
-            note(format_args!(
-                "warning: the place has no list of the databases of the cluster {cluster}, so the \
-                 loss of an archive's last files cannot be noticed"
-            ));
+            warn_of_missing_facts(cluster);
         }
         check.cluster(&format!("the cluster {cluster}"), &lines, text).await;
         if Some(cluster) != confirmed
