@@ -144,12 +144,12 @@ async fn check_may_import(args: &RestoreArgs) -> Result<()> {
     answer.map(drop).context("the cluster would refuse this restore")
 }
 
-/// Returns the id of the running cluster, if `--from-cluster` needs it and the cluster tells it.
-async fn own_cluster(args: &RestoreArgs) -> Result<Option<String>> {
+/// Returns the identity of the running cluster, if `--from-cluster` needs it and the cluster tells it.
+async fn own_cluster(args: &RestoreArgs) -> Result<Option<Identity>> {
     if args.from_cluster.is_none() {
         return Ok(None);
     }
-    Ok(Identity::read(&args.cluster.api()).await.ok().map(|own| own.cluster))
+    Ok(Identity::read(&args.cluster.api()).await.ok())
 }
 
 async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
@@ -376,7 +376,7 @@ async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chos
         Err(error) => return Err(error),
     };
     let own = own_cluster(args).await?;
-    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
+    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_ref() };
     let mut chosen = choice::choose(&place, vec![found], asked)?;
     if let Ok(survey) = Survey::read(&place, Some(name.as_str())).await {
         warn_of_archives(&place, &survey);
@@ -403,8 +403,8 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
         bail!("there are no backups in {source}: {LAYOUT}; a continuous archive needs --as-of");
     }
 
-    let own = own_cluster(args).await?;
-    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_deref() };
+    let own = Identity::read(&args.cluster.api()).await.ok();
+    let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_ref() };
     let mut chosen = choice::choose(&source, found, asked)?;
     chosen.failures.0.append(&mut unlisted.0);
     check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
@@ -412,26 +412,30 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     // The backups do not depend on the archives, so a fault there must not keep them away.
     if let Ok(survey) = Survey::read(&source, None).await {
         warn_of_archives(&source, &survey);
-        add_without_backup(&mut chosen, &survey, &client.databases().await?);
+        // In another cluster, a client may have created the database again, empty.
+        let is_same = own.is_some_and(|own| own.continues(&chosen.cluster));
+        let kept = if is_same || !args.replace { client.databases().await? } else { Vec::new() };
+        add_without_backup(&mut chosen, &survey, &kept);
     }
     Ok(chosen)
 }
 
 /// The archives in a place list all databases of their cluster. Notes each one that will not be
-/// back. `existing` has the names in the running cluster.
-fn add_without_backup(chosen: &mut Chosen, survey: &Survey, existing: &[String]) {
+/// back. `kept` has the running cluster's databases that need no backup.
+fn add_without_backup(chosen: &mut Chosen, survey: &Survey, kept: &[String]) {
     let Some(facts) = survey.facts.get(&chosen.cluster) else { return };
     for known in facts.databases.iter().filter(|it| it.until_ms.is_none()) {
         let name = &known.name;
         let is_settled = name.starts_with('_')
-            || existing.contains(name)
             || chosen.files.iter().any(|(it, _)| it.as_str() == name)
             || chosen.failures.0.iter().any(|(it, _)| it == name);
         if is_settled {
             continue;
         }
 
-        if facts.archived.contains_key(&known.id) {
+        if kept.contains(name) {
+            note(format_args!("warning: {name} stays as it is, because it has no backup"));
+        } else if facts.archived.contains_key(&known.id) {
             chosen.failures.add(name, "it has no backup, but an archive: use `--as-of latest`");
         } else {
             chosen.failures.add(name, "this place has no file of it");

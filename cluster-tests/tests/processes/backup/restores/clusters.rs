@@ -175,6 +175,11 @@ async fn after_a_second_loss_the_name_fits_both_clusters() -> Result<()> {
             // The first cluster is kept as a fallback, and starts once more.
             restart(&mut first).await?;
             first.kill(1)?;
+        } else {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            printed(&second.quire(&["backup", "shop", &place, "--at", second.address(1)])?)?;
+            let restore = format!("restore shop {place} --replace --from-cluster production");
+            says(&second, &restore, 1, &["several clusters"])?;
         }
         let successor = id_of(&second)?;
         second.kill(1)?;
@@ -208,7 +213,9 @@ async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> 
     let new = start_another().await?;
     says(&new, &restore, 1, &["later: it has no backup, but an archive"])?;
     assert_eq!(databases(&new).await?, ["shop"]);
-    Ok(())
+
+    create(&new, "later", []).await?;
+    says(&new, &restore, 1, &["later: it has no backup, but an archive"]).map(drop)
 }
 
 /// A cluster moves by its archive. It is stopped right after its last writes, and one of those made

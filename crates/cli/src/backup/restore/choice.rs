@@ -21,6 +21,7 @@ use quire_base::DatabaseName;
 
 use super::Failures;
 use crate::backup::history::past::list_readings;
+use crate::backup::identity::Identity;
 use crate::process::note;
 
 /// Largest difference between the clocks of two machines that counts as normal.
@@ -42,7 +43,7 @@ pub(super) struct Asked<'a> {
     /// The value of `--from-cluster`.
     pub cluster: Option<&'a str>,
     /// The running cluster.
-    pub own: Option<&'a str>,
+    pub own: Option<&'a Identity>,
 }
 
 /// A backup with a readable header.
@@ -212,8 +213,13 @@ fn choose_cluster(
 ) -> Result<String> {
     let is_asked = |cluster: &&str| {
         let Some(asked) = asked else { return true };
-        let is_successor = own != Some(cluster) && may_stand_for(cluster, asked, newest, all);
-        asked == *cluster || newest[cluster].cluster_name.as_deref() == Some(asked) || is_successor
+        let name = newest[cluster].cluster_name.as_deref();
+        let may_have_name = match own.filter(|own| own.cluster == *cluster) {
+            // A backup from one member lacks the name.
+            Some(own) => name.is_none() && own.name.as_deref() == Some(asked),
+            None => may_stand_for(cluster, asked, newest, all),
+        };
+        asked == *cluster || name == Some(asked) || may_have_name
     };
     let possible: Vec<&str> = newest.keys().copied().filter(is_asked).collect();
     let option = |(cluster, header): (&&str, &&Header)| {

@@ -68,7 +68,7 @@ pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Res
     let scope = Scope {
         as_of,
         from_cluster: args.from_cluster.as_deref(),
-        own: own.as_deref(),
+        own: own.as_ref().map(|it| it.cluster.as_str()),
         lines: &args.past.line,
         allows_stale: args.allow_stale,
     };

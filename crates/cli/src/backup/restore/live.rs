@@ -9,6 +9,7 @@ use anyhow::Result;
 
 use quire_backup::history::Line;
 use quire_base::{DatabaseId, DatabaseName};
+use quire_client::wire::code;
 use quire_client::{Client, DriverError};
 
 use crate::api::{Api, unless_refused};
@@ -41,8 +42,6 @@ enum Relation {
 pub(super) struct Live {
     relation: Relation,
     databases: BTreeMap<DatabaseId, LiveDatabase>,
-    /// Those that are too damaged to tell their version. They may be replaced.
-    damaged: BTreeSet<String>,
     /// The names that have an archive, also those of dropped databases.
     archived: BTreeSet<String>,
 }
@@ -100,10 +99,8 @@ impl Live {
                     let database = LiveDatabase { name, version: digest.version };
                     live.databases.insert(digest.database, database);
                 }
-                // Only the node's own word shows a damage. A lost leader does not.
-                Err(DriverError::Sqlite { .. }) => {
-                    live.damaged.insert(name);
-                }
+                // It was dropped since the list was made.
+                Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -146,7 +143,7 @@ impl Live {
         name: &DatabaseName,
         line: &Line,
     ) -> Option<String> {
-        if line.is_dropped() || self.damaged.contains(name.as_str()) {
+        if line.is_dropped() {
             return None;
         }
         let since = match (self.relation, self.databases.get(&line.id())) {
