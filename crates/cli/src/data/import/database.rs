@@ -101,7 +101,7 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
                  ({lost}): {add}choose another name{UNCHANGED}"
             );
         }
-        Present::Unread if args.replace && (args.run.dry_run || args.run.strict) => {
+        Present::Unread if args.replace => {
             let detail = format!("perhaps: {name} cannot be read");
             opened.findings.push(Finding::new(Remark::LostTables, &detail));
         }
