@@ -68,14 +68,15 @@ async fn a_request_with_a_whole_transaction_never_conflicts() {
 }
 
 /// A bid is accepted before the deadline, and commits after another writer has named the winner.
-/// That writer may go by a clock of its own, and may change nothing. If it has seen neither the
-/// clock nor the bids, the bid simply came first.
+/// That writer may go by a clock of its own, and may change nothing. If it has used neither the
+/// clock nor these tables, the bid simply came first.
 #[tokio::test(start_paused = true)]
 async fn no_transaction_goes_back_in_time_behind_another_writer() {
     let is_open = "SELECT ends > unixepoch('subsec') FROM auction";
     for (begin, closes, conflicts_at) in [
         ("BEGIN CONCURRENT", "UPDATE auction SET winner = datetime()", Some("COMMIT")),
-        ("BEGIN CONCURRENT", "UPDATE auction SET winner = 'bob'", None),
+        ("BEGIN CONCURRENT", "UPDATE auction SET winner = 'bob'", Some("COMMIT")),
+        ("BEGIN CONCURRENT", "INSERT INTO other VALUES(1)", None),
         ("BEGIN CONCURRENT", "UPDATE auction SET winner = (SELECT who FROM bid)", Some("COMMIT")),
         ("BEGIN", "UPDATE auction SET winner = 'bob'", Some("INSERT INTO bid VALUES('ada')")),
         ("BEGIN CONCURRENT", "", None),
@@ -83,6 +84,7 @@ async fn no_transaction_goes_back_in_time_behind_another_writer() {
         quire::sqlite::set_thread_clock(Arc::new(Stopped(Instant::now())));
         let (_node, [mut ada, mut bob]) = users(
             "CREATE TABLE bid(who);
+             CREATE TABLE other(v);
              CREATE TABLE auction AS SELECT unixepoch('subsec') + 1 AS ends, NULL AS winner",
         )
         .await;
