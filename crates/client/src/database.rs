@@ -142,7 +142,10 @@ impl Database {
 
     async fn run_execute(&self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
         let shape = Shape::of(sql);
-        if shape.controls && shape.effect != Effect::Script {
+        // The pool would roll back a transaction that a script leaves open.
+        if shape.controls
+            && (shape.effect != Effect::Script || super::session::leaves_transaction(sql))
+        {
             return Err(refuse_control());
         }
         let op = Op::Exec(sql.into(), params);

@@ -87,6 +87,11 @@ fn released(mut open: Vec<String>, sql: &str) -> OpenTransaction {
     if open.is_empty() { OpenTransaction::No } else { OpenTransaction::BySavepoint(open) }
 }
 
+/// True when `text` begins a transaction and does not end it.
+pub(super) fn leaves_transaction(text: &str) -> bool {
+    OpenTransaction::No.after(text) != OpenTransaction::No
+}
+
 fn leaves_state(text: &str) -> bool {
     sql::pieces(text).any(|piece| sql::leaves_state(piece.text))
 }

@@ -185,6 +185,8 @@ async fn calls_that_cannot_be_right_are_refused_here() {
         assert_eq!(db.query(sql, vec![]).await.unwrap_err().fate(), Fate::Reject);
     }
     for error in [
+        db.execute("BEGIN; DELETE FROM t", vec![]).await.unwrap_err(),
+        db.execute("SAVEPOINT a; DELETE FROM t", vec![]).await.unwrap_err(),
         db.execute("SELECT '\0'", vec![]).await.unwrap_err(),
         // Past bug: the NUL cut off the WHERE clause, so the next two calls deleted all rows.
         db.prepare("DELETE FROM t\0 WHERE id = 2").await.unwrap_err(),
