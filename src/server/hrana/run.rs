@@ -19,7 +19,7 @@ use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::{Client, ClientError};
 use crate::server::http::output::Output;
-use crate::server::http::problem::{Problem, STREAM_EXPIRED};
+use crate::server::http::problem::{NOT_LEADER, Problem, STREAM_EXPIRED};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
 use crate::server::http::unused::Unused;
@@ -275,6 +275,9 @@ impl Run {
         if self.has_committed && problem.status == StatusCode::SERVICE_UNAVAILABLE {
             // That status says that nothing was executed.
             problem = unknown(&problem.message);
+        } else if !self.is_new && problem.code == NOT_LEADER {
+            // That code would repeat the request on a stream without this one's state.
+            problem = StreamEnd::LeaderChanged.problem();
         }
         self.broken.get_or_insert(problem).clone()
     }

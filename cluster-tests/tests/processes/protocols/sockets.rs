@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail, ensure};
-use cluster_tests::{Cluster, PATIENCE, wait_for};
+use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use futures::{SinkExt as _, StreamExt as _};
 use quire_client::Stream;
 use serde_json::{Value, json};
@@ -302,5 +302,21 @@ async fn a_ping_before_the_hello_gets_a_pong() -> Result<()> {
 
     socket.write(json!({ "type": "hello" })).await?;
     assert_eq!(socket.read().await?["type"], "hello_ok");
+    Ok(())
+}
+
+/// The leader has committed, and the follower has no room for the answer.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lack_of_memory_after_the_commit_is_an_unknown_outcome() -> Result<()> {
+    let cluster = Cluster::start_with(Options::new(3).set("limits.memory", "16MiB")).await?;
+    let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    http.create("shop", "CREATE TABLE t(n)").await?;
+    let mut socket = Socket::open(&http, "shop", None).await?;
+    socket.open_stream(1).await?;
+
+    let insert = "WITH c(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM c LIMIT 15000) \
+                  INSERT INTO t SELECT 1 FROM c RETURNING n, n, n, n, n, n, n, n, n, n";
+    fails(socket.rows(1, insert).await.map(|rows| rows.len()), "OUTCOME_UNKNOWN")?;
+    assert_eq!(http.rows("shop", "SELECT count(*) FROM t").await?, json!([[15000]]));
     Ok(())
 }

@@ -246,7 +246,9 @@ impl Lane {
         }
 
         out.put(r#""type":"response_ok"}"#);
-        let (json, held) = match ran.and_then(|()| Ok(out.into_whole()?)) {
+        // The request may have committed, so a lack of memory must not invite a repeat.
+        let whole = |()| out.into_whole().map_err(|it| Fault::from(Problem::unknown(it.message)));
+        let (json, held) = match ran.and_then(whole) {
             Ok(whole) => whole,
             Err(Fault::OfRequest(error)) => (failed(id, &error), None),
             Err(Fault::OfStream(error)) => {
@@ -505,8 +507,9 @@ impl AnswerBody {
         let Some(frame) = self.body.frame().await else { return Ok(false) };
         let piece = frame.map_err(Problem::unknown)?.into_data().unwrap_or_default();
         self.unread.drain(..std::mem::take(&mut self.used));
-        // The answer is copied once more before it is sent.
-        charge_result(&mut self.held, 2 * (self.unread.len() + piece.len()))?;
+        // The answer is copied once more before it is sent. Its request may have committed.
+        charge_result(&mut self.held, 2 * (self.unread.len() + piece.len()))
+            .map_err(Problem::unknown)?;
         self.unread.extend_from_slice(&piece);
         Ok(true)
     }
