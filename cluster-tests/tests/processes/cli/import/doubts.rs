@@ -178,6 +178,7 @@ async fn a_doubt_about_the_layout_gets_a_warning() -> Result<()> {
     let lists = r#"{"name":["tea","salt"],"qty":[1,2]}"#;
     let frame = r#"{"name":{"0":"tea"},"qty":{"0":1}}"#;
     let doubts = [
+        Doubt::new(T, "Product,2024\ntea,1\n", "no-header", "'Product',2024 'tea',1"),
         Doubt::new(NEW, "size,36,38\nshirt,7,4\n", "no-header", "'size',36,38 'shirt',7,4")
             .or("--header", "'shirt',7,4"),
         Doubt::new(NEW, "ann,rome\nbob,rome\n", "header", "'bob','rome'")

@@ -85,6 +85,9 @@ async fn a_text_that_became_a_number_gets_a_warning() -> Result<()> {
         Doubt::new(NEW, "m\n2024.09\n2024.10\n", "same-number", "2024.09 2024.1")
             .or("--type m=TEXT", "'2024.09' '2024.10'"),
         Doubt::new(NEW, "m\n10.2020\n", "same-number", "10.202"),
+        Doubt::new("CREATE TABLE t(v JSON)", r#"{"v":"123"}"#, "code", "123"),
+        Doubt::new("CREATE TABLE t(v JSON)", r#"{"v":true}"#, "boolean-text", "1"),
+        Doubt::new("CREATE TABLE t(version REAL)", r#"{"version":"1.10"}"#, "same-number", "1.1"),
         Doubt::new("CREATE TABLE t(sku)", "sku\n1.10\nB2\n", "same-number", "1.1 'B2'")
             .or("--type sku=TEXT", "'1.10' 'B2'"),
         Doubt::new(T, "name,qty\na,4.00638E+12\n", "shortened", "'a',4006380000000"),

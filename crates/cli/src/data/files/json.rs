@@ -221,7 +221,10 @@ fn read(raw: &str, column: &Column, options: &Options) -> Result<(Value, Option<
     Ok(match raw {
         "null" => (Value::Null, None),
         "true" | "false" => {
-            let remark = (column.kind == Kind::Text).then_some(Remark::BooleanText);
+            let holds_json = || column.declared.to_ascii_uppercase().contains("JSON");
+            let is_textual =
+                column.kind == Kind::Text || column.kind == Kind::Loose && holds_json();
+            let remark = is_textual.then_some(Remark::BooleanText);
             (Value::Integer((raw == "true").into()), remark)
         }
         _ if raw.starts_with('"') => {
@@ -272,11 +275,11 @@ fn read_string(text: String, column: &Column, options: &Options) -> (Value, Opti
         return boolean;
     }
     match field::number(trimmed, column, options.decimal) {
-        // SQLite knows neither a decimal comma nor blanks outside of ASCII.
-        Some((number, remark)) if options.decimal.is_some() || !text.is_ascii() => {
-            (number.amount.into(), remark)
+        Some((number, remark)) => {
+            // The file says that it is a text, and a type such as JSON or UUID does not object.
+            let may_be_text = column.kind == Kind::Loose && !column.is_date;
+            (number.amount.into(), remark.or(may_be_text.then_some(Remark::Code)))
         }
-        Some((_, remark)) => (text.into(), remark),
         None => {
             let is_empty_number = trimmed.is_empty() && column.kind == Kind::Number;
             let remark = if is_empty_number || field::is_null_word(trimmed, column) {

@@ -151,6 +151,18 @@ fn ends_with_series(row: &Record, next: &Record) -> bool {
     }
 }
 
+fn is_year(text: &str) -> bool {
+    text.parse().is_ok_and(|year: u16| (1900..2100).contains(&year))
+}
+
+/// True for a row such as `Product,2024`: all its data are years, and no year stands below them.
+fn has_own_years(row: &Record, others: &[Record]) -> bool {
+    let has_year = |row: &Record, at: usize| is_year(row.field(at).0.trim());
+    let mut data = (0..row.width()).filter(|at| is_data(row.field(*at).0.trim())).peekable();
+    data.peek().is_some()
+        && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
+}
+
 /// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below it.
 fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
     let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
@@ -257,7 +269,9 @@ impl<'a> Sample<'a> {
     fn doubt(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
         let (first, others) = self.rows.get(at..)?.split_first()?;
         if !has_header {
-            return ends_with_series(first, others.first()?).then_some(Remark::NoHeader);
+            let is_like_header =
+                ends_with_series(first, others.first()?) || has_own_years(first, others);
+            return is_like_header.then_some(Remark::NoHeader);
         }
 
         // A name seldom comes again in its own column, unless the whole header does.
@@ -357,7 +371,6 @@ impl<'a> Sample<'a> {
         let Some(row) = self.rows.get(at) else { return Ok(self.table.is_empty()) };
         let mut data = row.filled().filter(|text| is_data(text)).peekable();
         let has_data = data.peek().is_some();
-        let is_year = |text: &str| text.parse().is_ok_and(|year: u16| (1900..2100).contains(&year));
         let heads_data = (0..row.width()).any(|field| self.heads_data(at, field));
         let is_sure = if self.table.is_empty() {
             if options.as_sqlite3 || !has_data {

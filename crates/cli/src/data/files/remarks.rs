@@ -227,7 +227,7 @@ impl Remark {
             Remark::SameNumber => {
                 ("values such as 1.10 become 1.1, but may be versions, months or lists", AS_TEXT)
             }
-            Remark::BooleanText => ("true and false became the texts 1 and 0", ""),
+            Remark::BooleanText => ("true and false became 1 and 0", ""),
             Remark::NullWord => (
                 "a word for a missing value stayed text",
                 "--null {text} reads it as NULL in all columns, and --null-in {column}={text} in \
