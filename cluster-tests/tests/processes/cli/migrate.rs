@@ -113,12 +113,17 @@ async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
         ("1_a.up.sql", "2_b_rollback.sql"),
         ("1_a.sql", "2_down.sql"),
         ("V1__a.sql", "V2__undo.sql"),
+        ("V1__a.sql", "R__a.rollback.sql"),
+        ("1/01_a.sql", "2/rollback_a.sql"),
     ] {
         let dir = &folder(cluster, name, &[(first, FIRST), (lone, DOWN)])?;
         let words = format!("{lone}: its name is that of a down file");
         refused(&cluster.quire(&["migrate", name, dir])?, &words)?;
     }
-    Ok(())
+
+    let files = [("1.4/01_sign_up.sql", FIRST), ("1.4/02_drill_down.sql", DOWN)];
+    let dir = &folder(cluster, name, &files)?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "has a number of its own")
 }
 
 #[tokio::test(flavor = "multi_thread")]

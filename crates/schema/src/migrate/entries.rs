@@ -78,11 +78,21 @@ impl Kinds {
         let is_paired = ends_with(path, PAIRED_DOWN)
             && self.up_names.contains(&name_without(path, PAIRED_DOWN));
         is_paired
-            || path.rsplit('/').skip(1).any(|directory| is_listed(directory, DOWN_DIRECTORIES))
-            || path.split(['.', '/']).any(|part| is_listed(part, DOWN))
+            || has_down_part(path)
             || is_flyway_undo && name.contains("__")
             || ends_with(path, DOWN) && is_last_word_enough
     }
+}
+
+fn has_down_part(path: &str) -> bool {
+    path.rsplit('/').skip(1).any(|directory| is_listed(directory, DOWN_DIRECTORIES))
+        || path.split(['.', '/']).any(|part| is_listed(part, DOWN))
+}
+
+/// True for a file that would run, but is named like `R__a.undo.sql` or `2/rollback_prices.sql`.
+pub(super) fn may_be_down(path: &str) -> bool {
+    let first_word = number::file_name(path).split(|c: char| !c.is_alphabetic()).next();
+    has_down_part(path) || first_word.is_some_and(|word| !word.is_empty() && is_listed(word, DOWN))
 }
 
 pub(super) fn is_repeatable(path: &str) -> bool {

@@ -75,7 +75,11 @@ impl Folder {
 
         let mut others = Vec::new();
         for path in paths {
-            let down = downs.get(&path).copied().unwrap_or_default();
+            let down = match downs.get(&path) {
+                Some(down) => *down,
+                None if entries::may_be_down(&path) => DownSection::ByName,
+                None => DownSection::ByComments,
+            };
             let kind = match kinds.kind(&path) {
                 Kind::Down if downs.contains_key(&path) => Kind::Up,
                 kind => kind,
@@ -270,6 +274,7 @@ impl Folder {
             let is_numbered = path.split('/').next().and_then(Number::of).is_some();
             let number = Number::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
             if number.is_none() {
+                self.warn_of_own_number(&path);
                 self.skipped.push(path);
             } else if kind == Kind::Down {
                 // It is refused when it is about to run. A database may have applied it before a
@@ -280,6 +285,20 @@ impl Folder {
             }
         }
         Ok(())
+    }
+
+    /// Within a directory, a skipped file such as `02_drill_down.sql` may be a migration.
+    fn warn_of_own_number(&mut self, path: &str) {
+        let number = Number::of(path);
+        let is_alone = self.files.iter().all(|file| file.number != number);
+        if is_alone && path.contains('/') && Number::of(number::file_name(path)).is_some() {
+            let name = path.escape_debug();
+            self.warnings.push(format!(
+                "{name} has a number of its own, but does not run: if it is SQL that migrates up, \
+                 write `{name} none` into {}",
+                overrides::FILE
+            ));
+        }
     }
 
     fn has_no_files(&self, dir: &Path) -> Error {

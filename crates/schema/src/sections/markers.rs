@@ -185,8 +185,9 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
             marked.statement_ends.push(start);
             is_in_statement = false;
         }
+        // It may be prose, or stand in place of the up marker.
         let may_be_early = marker == Marker::Down
-            && has_prose(token)
+            && (has_prose(token) || marked.ups.is_empty())
             && has_second_down(&text[start + token.len()..]);
         if may_be_early || marked.is_loose(marker, token) {
             marked.loose = marked.loose.or(Some(start));

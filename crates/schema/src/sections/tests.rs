@@ -111,6 +111,7 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- +goose Up\n$; -- +goose Down\n-- +goose Up did this\n!;",
         "-- +goose Up\n$; -- +goose Down\n-- -- +goose Up\n!;",
         "-- migrate:up\n$;\n-- migrate:down drops both\n$;\n-- migrate:down\n!;",
+        "\n\n-- +goose Down\n$;\n-- +goose Down\n!;",
         "-- migrate:down\n!;\n-- migrate up\n$;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
     ] {
