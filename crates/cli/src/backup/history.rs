@@ -122,3 +122,11 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
         }
     }
 }
+
+/// Returns a place that an operator has typed, in the form in which a node has its destinations.
+fn absolute(place: &str) -> String {
+    match std::path::absolute(place) {
+        Ok(path) if !place.contains("://") => path.display().to_string(),
+        _ => place.to_owned(),
+    }
+}

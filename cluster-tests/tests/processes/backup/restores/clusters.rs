@@ -46,6 +46,7 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
     let new = start_another().await?;
     let one = format!("restore shop {place} --as-of latest");
     says(&new, &one, 1, &["the last database shop has no archive here"])?;
+    says(&new, &format!("archive verify --all {place}"), 0, &[&format!("to {place}: shop")])?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all, 1, &["shop: this place has no file of it, because it had no archive"])?;
     assert_eq!(databases(&new).await?, ["bad"]);

@@ -140,7 +140,12 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
         Ok((facts["archived"][&id] == 3).then_some(()))
     })
     .await?;
-    says(&old, &format!("archive verify shop {place}"), 1, &["the archive of shop fails"])?;
+    for which in ["shop", "--all"] {
+        let mut verify = cluster_tests::commands::quire()?;
+        verify.current_dir(&place).args(["archive", "verify", which, ".", "--control"]);
+        let output = verify.arg(old.dir(1)).output()?;
+        ensure!(said(&output).contains("error: the archive of shop fails"), "{output:?}");
+    }
     old.kill(1)?;
     fs::remove_file(directory)?;
     fs::rename(&aside, directory)?;

@@ -120,7 +120,8 @@ impl Source {
         let (texts, cluster, is_complete) = match (place, flushed) {
             (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
             (Some(place), Ok(Flushed { destinations, cluster })) => {
-                let is_same = find_same(place, destinations).await.last() == Some(&true);
+                let is_same =
+                    find_same(&super::absolute(place), destinations).await.last() == Some(&true);
                 (vec![place.to_owned()], Some(cluster), is_same)
             }
             (None, flushed) => {

@@ -55,11 +55,9 @@ pub(crate) struct Request<'a> {
 
 /// True when `destination` is one of the places that an operator has typed.
 pub(crate) async fn is_among(destination: &str, places: &[String]) -> bool {
-    let absolute = |place: &String| match std::path::absolute(place) {
-        Ok(path) if !place.contains("://") => path.display().to_string(),
-        _ => place.clone(),
-    };
-    find_same(destination, places.iter().map(absolute).collect()).await.contains(&true)
+    find_same(destination, places.iter().map(|it| super::absolute(it)).collect())
+        .await
+        .contains(&true)
 }
 
 /// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
@@ -178,7 +176,7 @@ impl<'a> Changes<'a> {
         let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
         let archived = match &request.keys {
             Keys::Known(keys) => keys,
-            Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return true,
+            Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return keeps_own,
             Keys::Unknown(why) => {
                 let why = format!(
                     "they stay off, because the last keys of the archived cluster are unknown \

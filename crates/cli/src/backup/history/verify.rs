@@ -17,6 +17,7 @@ use quire_backup::history::{self, AsOf, Line, Missing, Scope, SpanEnd, Survey, s
 use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName};
 
+use super::absolute;
 use crate::api::{Api, text};
 use crate::backup::statuses::{Archives, SYSTEM, Status};
 use crate::process::{note, say};
@@ -116,7 +117,7 @@ impl Check<'_> {
         for (destination, databases) in &archives {
             let is_here = archives.len() == 1
                 || databases.keys().any(is_seen)
-                || find_same(place, vec![destination.clone()]).await == [true];
+                || find_same(&absolute(place), vec![destination.clone()]).await == [true];
             let missing = databases.iter().filter(|(id, _)| is_here && !present.contains(id));
             for (_, name) in missing {
                 self.fault(format_args!("{cluster} archives {name} here, but it has no files"));
@@ -199,17 +200,27 @@ impl Check<'_> {
     async fn writes(&mut self, api: &Api, name: &str, place: &str) {
         let Ok(listed) = Archives::get(api, Some(name)).await else { return };
         for status in listed.archives.iter().filter(|it| it.database == name) {
-            if let Some(error) = &status.error
-                && find_same(place, vec![status.destination.clone()]).await == [true]
-            {
-                self.fault(format_args!("the archive of {name} fails: {error}"));
+            if find_same(&absolute(place), vec![status.destination.clone()]).await == [true] {
+                self.status(status);
             }
         }
     }
 
-    /// Checks the facts of the clusters that have lines in the `survey` of one database.
-    fn facts(&mut self, survey: &Survey) {
-        let clusters: BTreeSet<&str> = survey.lines.iter().map(Line::cluster).collect();
+    fn status(&mut self, status: &Status) {
+        if let Some(error) = &status.error {
+            self.fault(format_args!("the archive of {} fails: {error}", status.database));
+        } else if let Some(warning) = status.warning() {
+            note(format_args!("warning: {warning}"));
+        }
+    }
+
+    /// Checks the facts of the clusters that have lines in the `survey` of one database. If the
+    /// `running` one is among them, the others do not matter.
+    fn facts(&mut self, survey: &Survey, running: Option<&str>) {
+        let mut clusters: BTreeSet<&str> = survey.lines.iter().map(Line::cluster).collect();
+        if let Some(running) = running.filter(|it| clusters.contains(*it)) {
+            clusters.retain(|it| *it == running);
+        }
         for cluster in clusters {
             if let Some(error) = survey.unread_facts.get(cluster) {
                 self.fault(format_args!("{error:#}"));
@@ -311,12 +322,9 @@ pub(super) async fn one(
     let mut check = Check { keys, faults: 0, lacks_key: false };
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
     let (places, cluster, is_complete) = match (place, flushed) {
-        (Some(place), Err(_)) => {
-            check.writes(api, name, place).await;
-            (vec![place.to_owned()], None, false)
-        }
+        (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
         (Some(place), Ok(Flushed { destinations, cluster })) => {
-            let is_same = find_same(place, destinations).await.last() == Some(&true);
+            let is_same = find_same(&absolute(place), destinations).await.last() == Some(&true);
             (vec![place.to_owned()], Some(cluster), is_same)
         }
         (None, Ok(Flushed { destinations, cluster })) => (destinations, Some(cluster), true),
@@ -334,9 +342,10 @@ pub(super) async fn one(
 
     let mut found = Vec::new();
     for text in &places {
+        check.writes(api, name, text).await;
         let place = Place::parse(text).await?;
         let survey = Survey::read(&place, Some(name)).await?.require_directories()?;
-        check.facts(&survey);
+        check.facts(&survey, cluster.as_deref());
         found.extend(survey.lines.into_iter().map(|line| (place.clone(), line)));
     }
     let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
@@ -387,7 +396,7 @@ async fn check_place(
     let mut is_complete = false;
     if let Some(listed) = running {
         let places: Vec<String> = listed.places_of(SYSTEM).map(str::to_owned).collect();
-        let same = find_same(text, places.clone()).await;
+        let same = find_same(&absolute(text), places.clone()).await;
         if let Some((destination, _)) = places.iter().zip(same).find(|(_, is_same)| *is_same) {
             live.extend(&listed.archives);
             live.retain(|it| it.destination == *destination && !it.is_dropped);
@@ -406,7 +415,11 @@ async fn check_place(
     let has_concern = live.iter().any(|it| it.database == SYSTEM && it.concern.is_some());
     check.usability(&survey, confirmed.filter(|_| !has_concern));
     check.backups(&place).await?;
-    for cluster in survey.facts.keys().filter(|it| Some(it.as_str()) != confirmed) {
+    for (cluster, facts) in survey.facts.iter().filter(|(it, _)| Some(it.as_str()) != confirmed) {
+        let has_files = |id| survey.lines.iter().any(|it| it.cluster() == cluster && it.id() == id);
+        let lacking =
+            facts.databases.iter().filter(|it| it.until_ms.is_none() && !has_files(it.id));
+        warn_of_unarchived(&Vec::from_iter(lacking.map(|it| it.name.as_str())), text);
         check.last_replacement(&survey, cluster).await;
     }
 
@@ -440,11 +453,7 @@ async fn complete(api: &Api, live: &[&Status], check: &mut Check<'_>) -> bool {
     let Ok(listed) = Archives::get(api, None).await else { return false };
     let destination = live.first().map(|it| &it.destination);
     for status in listed.archives.iter().filter(|it| Some(&it.destination) == destination) {
-        if let Some(error) = &status.error {
-            check.fault(format_args!("the archive of {} fails: {error}", status.database));
-        } else if let Some(warning) = status.warning() {
-            note(format_args!("warning: {warning}"));
-        }
+        check.status(status);
     }
     flushed.is_ok()
 }
@@ -455,6 +464,10 @@ async fn warn_of_others(api: &Api, live: &[&Status], place: &str) {
     let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
     let names = listed["databases"].as_array().into_iter().flatten().map(text);
     let others: Vec<&str> = names.filter(|name| !archived.contains(name)).collect();
+    warn_of_unarchived(&others, place);
+}
+
+fn warn_of_unarchived(others: &[&str], place: &str) {
     if !others.is_empty() {
         let named = others[..others.len().min(NAMED_MAX)].join(", ");
         let more = if others.len() > NAMED_MAX { ", ..." } else { "" };
