@@ -99,6 +99,18 @@ impl Setting {
             let longest_ms = times.entry(known.id).or_insert(0);
             *longest_ms = known.keep_ms.unwrap_or(0).max(*longest_ms);
         }
+
+        // A database that has replaced another while the archive was off inherits its time.
+        let catalog = member.catalog();
+        for known in stored.iter().flat_map(|it| it.databases.iter().rev()) {
+            if catalog.by_id(known.id).is_none()
+                && let Ok(name) = DatabaseName::new(&known.name)
+                && let Some(next) = catalog.by_name(&name)
+                && times.get(&next.id()).is_none_or(|ms| *ms == 0)
+            {
+                times.insert(next.id(), known.keep_ms.unwrap_or(0));
+            }
+        }
         Ok(times)
     }
 

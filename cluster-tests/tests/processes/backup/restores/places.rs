@@ -82,6 +82,13 @@ async fn an_archive_that_is_turned_on_again_keeps_its_time() -> Result<()> {
         run(&cluster, &format!("archive on {on} {place}"))?;
         says(&cluster, "archive status --mode csv", 0, &[&format!("shop,{place},365d")])?;
     }
+
+    run(&cluster, &format!("backup shop {place}"))?;
+    settle(&cluster).await?;
+    run(&cluster, "archive off --all")?;
+    run(&cluster, &format!("restore shop {place} --replace"))?;
+    says(&cluster, &format!("archive on shop {place}"), 0, &["for 365d"])?;
+
     run(&cluster, "archive off shop")?;
     says(&cluster, &format!("archive on shop {place} --keep 2d"), 0, &["for 2d"]).map(drop)
 }
