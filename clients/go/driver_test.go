@@ -105,6 +105,8 @@ func TestTextCannotLeaveATransactionInThePool(t *testing.T) {
 	for _, text := range []string{
 		"BEGIN", "COMMIT", "SAVEPOINT a", "INSERT INTO t VALUES (1); BEGIN",
 		"BEGIN; INSERT INTO t VALUES (1); INSERT INTO missing VALUES (1); COMMIT",
+		"BEGIN; INSERT INTO t VALUES (1); COMMIT\nINSERT INTO t VALUES (5)",
+		"BEGIN; INSERT INTO t VALUES (1); SAVEPOINT a; ROLLBACK a",
 		"INSERT INTO t VALUES (1)\x00, (2)",
 	} {
 		if _, err := db.Exec(text); err == nil {

@@ -33,6 +33,7 @@ type statement struct {
 	setting    string   // Name of the connection's setting that this PRAGMA changes, or empty.
 	parameters []string // Parameters as written, in the order of SQLite's numbers.
 	counters   counterUse
+	hasSurplus bool // Words follow a COMMIT or ROLLBACK, as after a forgotten semicolon.
 }
 
 func isWordByte(b byte) bool {
@@ -154,6 +155,9 @@ func newStatement(text string, tokens []string) statement {
 			s.effect = effectSavepoint
 		}
 	}
+	if s.effect == effectCommit || s.effect == effectRollback {
+		s.hasSurplus = len(tokens) > 3 || len(tokens) > 1 && !isAnyAt(tokens, 1, "TRANSACTION")
+	}
 	s.returning = s.effect == effectWrite && containsAny(tokens, "RETURNING")
 	s.yieldsRows = s.yieldsRows || s.returning || s.effect == effectRead
 	s.counters = findCounterUse(tokens, s.effect)
@@ -261,6 +265,10 @@ func bindArguments(statements []statement, args []driver.NamedValue) ([][]driver
 func checkTransactions(statements []statement, withinTx bool) error {
 	open := withinTx
 	for _, s := range statements {
+		// The driver sends its own text for such a statement, so the node cannot check it.
+		if s.hasSurplus {
+			return fmt.Errorf("quire: syntax error in %.60q", strings.TrimSpace(s.text))
+		}
 		switch s.effect {
 		case effectBegin, effectCommit, effectRollback:
 			if withinTx || open == (s.effect == effectBegin) {

@@ -174,7 +174,8 @@ pub(crate) struct Replaced {
 /// that returns the effective value. Returns `None` if `sql` needs no replacement. The query's row
 /// is discarded if the client's request expects no rows.
 pub(crate) fn replace(sql: &str) -> Option<Replaced> {
-    let pragma = Pragma::parse(sql)?;
+    // After a forgotten semicolon, the next statement is part of the text. SQLite must refuse that.
+    let pragma = Pragma::parse_exact(sql)?;
     if pragma.is("busy_timeout") {
         // SQLite treats a negative timeout as 0.
         let is_negative = pragma.argument?.starts_with('-');

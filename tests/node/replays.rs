@@ -76,6 +76,18 @@ async fn a_plain_transaction_writes_if_what_it_read_is_unchanged() {
     assert_eq!(bob.read("SELECT v FROM t").await, "11 22");
 }
 
+/// The node answers these PRAGMAs itself. If it swallowed the BEGIN, the DELETE would commit.
+#[tokio::test(start_paused = true)]
+async fn a_pragma_without_its_semicolon_is_a_syntax_error() {
+    let (_node, [mut ada]) = users(TABLE).await;
+    for pragma in ["journal_mode = WAL", "busy_timeout = 5000", "wal_checkpoint"] {
+        let script = format!("PRAGMA {pragma}\nBEGIN; DELETE FROM t; ROLLBACK");
+        let error = ada.try_run(&script).await.unwrap_err().to_string();
+        assert!(error.contains("syntax error"), "{pragma}: {error}");
+        assert_eq!(ada.read("SELECT count(*) FROM t").await, "2");
+    }
+}
+
 /// Programs go on reading after error 517, as they can in SQLite.
 #[tokio::test(start_paused = true)]
 async fn a_refused_plain_transaction_keeps_its_snapshot() {

@@ -488,7 +488,11 @@ impl Session {
     /// transaction and succeeds. COMMIT, or RELEASE of the savepoint that began the transaction,
     /// ends it and fails. Other statements are refused.
     fn end_lost(&mut self, sql: &str) -> Result<ExecResult, DriverError> {
-        let mut controls = sql::pieces(sql).map(|piece| sql::control(piece.text));
+        let control = |piece: sql::Piece<'_>| {
+            sql::control(piece.text)
+                .filter(|it| *it != Control::Rollback || sql::is_bare_end(piece.text))
+        };
+        let mut controls = sql::pieces(sql).map(control);
         let only_controls = controls.clone().all(|control| control.is_some());
         if !only_controls || self.begun.after(sql) != OpenTransaction::No {
             let cause = format!("{}; nothing else runs until a ROLLBACK", self.cause);

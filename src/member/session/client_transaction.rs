@@ -96,7 +96,8 @@ impl ClientTransaction {
     /// Returns true if the statement may run. False means success without running: that is the
     /// answer to the ROLLBACK of a transaction which the node has rolled back already.
     pub(crate) fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
-        let rolls_back = || sql::control(statement) == Some(Control::Rollback);
+        let rolls_back =
+            || sql::control(statement) == Some(Control::Rollback) && sql::is_bare_end(statement);
         match self {
             ClientTransaction::None | ClientTransaction::Open { .. } => Ok(true),
             _ if rolls_back() => std::mem::take(self).admit_rollback(),
@@ -376,6 +377,7 @@ mod tests {
             for refused in ["INSERT INTO t VALUES(1)", "BEGIN", "ROLLBACK TO a", "RELEASE a"] {
                 assert!(client.admit(refused).is_err(), "{refused}");
             }
+            assert!(client.admit("ROLLBACK\nDELETE FROM t").is_err());
             assert_eq!(client.admit(end).ok(), runs, "{end}");
             assert_eq!(client.admit("INSERT INTO t VALUES(1)").ok(), Some(true));
         }

@@ -26,7 +26,9 @@ pub(super) fn for_sqlite(sql: &str) -> Cow<'_, str> {
     }
     let is_read_only = sql::control(sql) == Some(Control::Begin)
         && sql::words(sql).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("READONLY"))
-        && sql::pieces(sql).nth(1).is_none();
+        && sql::tokens(sql)
+            .skip(2)
+            .all(|token| token == ";" || token.eq_ignore_ascii_case("TRANSACTION"));
     if is_read_only { "BEGIN TRANSACTION READONLY" } else { sql }.into()
 }
 
@@ -221,6 +223,14 @@ impl<'a> AlterColumn<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_translation_drops_no_statement() {
+        assert_eq!(for_sqlite("begin readonly;"), "BEGIN TRANSACTION READONLY");
+        for sql in ["BEGIN READONLY; SELECT 1", "BEGIN READONLY\nSELECT 1"] {
+            assert_eq!(for_sqlite(sql), sql);
+        }
+    }
 
     #[test]
     fn only_the_definition_of_the_column_changes() {

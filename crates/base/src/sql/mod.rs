@@ -376,6 +376,15 @@ pub fn control(statement: &str) -> Option<Control> {
     })
 }
 
+/// True when nothing but `TRANSACTION` and its name follows the verb of a COMMIT or a ROLLBACK.
+///
+/// Code that answers such a statement without SQLite must check this. After a forgotten semicolon,
+/// the text includes the next statement.
+pub fn is_bare_end(statement: &str) -> bool {
+    let mut rest = tokens(statement).filter(|token| *token != ";").skip(1);
+    rest.next().is_none_or(|word| is_any(word, &["TRANSACTION"])) && rest.nth(1).is_none()
+}
+
 /// Returns the word CONCURRENT of a `BEGIN CONCURRENT`, as a slice of `statement`.
 pub fn concurrent_word(statement: &str) -> Option<&str> {
     let second = (Verb::of(statement) == Verb::Begin).then(|| tokens(skip_blank(statement)).nth(1));

@@ -117,7 +117,9 @@ impl DqliteConnection {
         }
         match sql::control(statement) {
             Some(Control::Rollback) => Ok(statement),
-            Some(Control::Commit) => self.delete(cancel).await.map(|()| "ROLLBACK"),
+            Some(Control::Commit) if sql::is_bare_end(statement) => {
+                self.delete(cancel).await.map(|()| "ROLLBACK")
+            }
             _ => Err(self.spoil_deletion()),
         }
     }
