@@ -413,7 +413,8 @@ class Session:
                 return self._call(self._link, statement, request)
             except sqlite3.Error as error:
                 # A busy statement did nothing, and its error says nothing about the data.
-                if _primary_code(error) != sqlite3.SQLITE_BUSY:
+                # But a conflict has ended the transaction, and no replay may revive it.
+                if _primary_code(error) != sqlite3.SQLITE_BUSY or "rolled back" in str(error):
                     transaction.record(Step(statement, request, _describe_error(error), None))
                 raise
 

@@ -41,6 +41,17 @@ class LostMessages(NodeTest):
         self.assertFalse(self.shop.in_transaction)
         self.assert_numbers(99)
 
+    def test_a_replay_revives_no_transaction_after_its_conflict(self):
+        self.insert_other_row()
+        self.shop.execute("BEGIN CONCURRENT")
+        self.shop.execute("INSERT INTO t VALUES (1)")
+        self.insert_other_row()
+        with self.assertRaisesRegex(quire.OperationalError, "rolled back"):
+            self.shop.execute("INSERT INTO t SELECT 2")
+        self.proxy.lose_request(b"COMMIT")
+        self.assertRaises(quire.TransactionRolledBack, self.shop.commit)
+        self.assert_numbers(99, 99)
+
     def test_a_call_that_has_stored_a_part_invites_no_repeat(self):
         self.proxy.lose_request(b"VALUES (2)", then=self.insert_other_row)
         with self.assertRaisesRegex(quire.OutcomeUnknown, "first statements of this call"):
