@@ -230,7 +230,11 @@ async fn check_free(
     let Some(name) = names.into_iter().find(is_taken).filter(|_| !args.replace) else {
         return Ok(());
     };
-    let or = if args.which.one().is_some() { ", or --into with a free name" } else { "" };
+    let or = if args.which.one().is_some() {
+        ", or --into with a free name"
+    } else {
+        ", or rename it first to keep its present rows"
+    };
     bail!("the database {name} exists: use --replace to replace it{or}{UNCHANGED}")
 }
 
@@ -403,7 +407,7 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
         bail!("there are no backups in {source}: {LAYOUT}; a continuous archive needs --as-of");
     }
 
-    let own = Identity::read(&args.cluster.api()).await.ok();
+    let own = own_cluster(args).await?;
     let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_ref() };
     let mut chosen = choice::choose(&source, found, asked)?;
     chosen.failures.0.append(&mut unlisted.0);
@@ -412,12 +416,33 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     // The backups do not depend on the archives, so a fault there must not keep them away.
     if let Ok(survey) = Survey::read(&source, None).await {
         warn_of_archives(&source, &survey);
-        // In another cluster, a client may have created the database again, empty.
-        let is_same = own.is_some_and(|own| own.continues(&chosen.cluster));
-        let kept = if is_same || !args.replace { client.databases().await? } else { Vec::new() };
+        let mut kept = Vec::new();
+        for name in client.databases().await? {
+            let has_backup = chosen.files.iter().any(|(it, _)| it.as_str() == name);
+            if !has_backup && stands_for_original(args, client, &chosen.cluster, &name).await {
+                kept.push(name);
+            }
+        }
         add_without_backup(&mut chosen, &survey, &kept);
     }
     Ok(chosen)
+}
+
+/// True when the running cluster's database `name` is that of `cluster`, or has come from an earlier
+/// restore. Otherwise a client may have created it again, empty.
+async fn stands_for_original(
+    args: &RestoreArgs,
+    client: &Client,
+    cluster: &str,
+    name: &str,
+) -> bool {
+    let api = args.cluster.api();
+    if Identity::read(&api).await.is_ok_and(|own| own.continues(cluster)) {
+        return true;
+    }
+    let Ok(digest) = client.digest(name, false).await else { return false };
+    let answer = api.get(&format!("/cluster/name?database_id={}", digest.database)).await;
+    answer.is_ok_and(|it| it["is_imported"] == true)
 }
 
 /// The archives in a place list all databases of their cluster. Notes each one that will not be

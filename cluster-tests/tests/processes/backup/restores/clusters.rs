@@ -237,3 +237,24 @@ async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
     assert_eq!(rows(&new, "last").await?, [7]);
     Ok(())
 }
+
+/// A cluster with two places needs a restore from each. A client is faster than the second one.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let other = old.scratch("other");
+    create(&old, "books", [7]).await?;
+    run(&old, &format!("archive on books {other}"))?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    create(&new, "books", []).await?;
+    let all = |place| format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &all(&place), 1, &["books: this place has no file of it"])?;
+
+    run(&new, "database drop books")?;
+    says(&new, &all(&other), 0, &["shop stays as it is"])?;
+    assert_eq!(rows(&new, "books").await?, [7]);
+    Ok(())
+}

@@ -160,7 +160,14 @@ impl Restore<'_> {
         }
 
         // The users may end the caller's access, so all questions come before them.
-        let existing = self.client.databases().await.unwrap_or_default();
+        let mut existing = Vec::new();
+        for name in self.client.databases().await.unwrap_or_default() {
+            if plan.targets.contains_key(name.as_str())
+                || super::stands_for_original(self.args, &self.client, &plan.cluster, &name).await
+            {
+                existing.push(name);
+            }
+        }
         self.add_missing(survey, &plan, archived.as_ref().ok(), &existing, &mut failures);
 
         if let (Some(settings), Some(choice)) = (settings, &system) {
@@ -329,7 +336,7 @@ impl Restore<'_> {
     }
 
     /// Adds the databases that existed, and have no version in this place. `existing` has the names
-    /// in the running cluster.
+    /// in the running cluster, without those that a client may have created again.
     fn add_missing(
         &self,
         survey: &Survey,
