@@ -16,7 +16,7 @@ use quire_client::{Client, DriverError, Options, Value};
 use crate::api::Api;
 use crate::api::answers::Users;
 use crate::args::{ServerArgs, parse_wait};
-use crate::backup::statuses::Archives;
+use crate::backup::statuses::{Archives, show_keep};
 use crate::process::{note, shell_word};
 
 /// Time limit and number of the attempts of [`look_up`].
@@ -143,14 +143,29 @@ async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<S
         let place = shell_word(&archives.archives.first()?.destination);
         return Some(format!("{new} has no archive: see `quire archive on {new} {place}`"));
     };
+    let of_name = archives.archives.iter().filter(|it| it.database == new);
+    let earlier_seconds = of_name.map(|it| it.keep_seconds).max()?;
+    if own.keep_seconds < earlier_seconds {
+        return Some(shorter_history(new, own.keep_seconds, earlier_seconds));
+    }
     if archives.rule_covers(old) {
-        return None;
+        let next_seconds = archives.rule_for_all()?.keep_seconds?;
+        let next = format!("a database that takes the name {old}");
+        return (next_seconds < own.keep_seconds)
+            .then(|| shorter_history(&next, next_seconds, own.keep_seconds));
     }
     Some(format!(
         "its archive is for {new} now: a database that takes the name {old} needs its own, or \
          `quire archive on --all {}`",
         shell_word(&own.destination)
     ))
+}
+
+fn shorter_history(database: &str, seconds: u64, earlier_seconds: u64) -> String {
+    let (keep, earlier) = (show_keep(seconds), show_keep(earlier_seconds));
+    format!(
+        "{database} is archived for {keep}, and not for {earlier}: see `quire archive on --keep`"
+    )
 }
 
 async fn has_schedule(client: &Client, name: &str) -> Result<bool> {

@@ -44,7 +44,11 @@ async fn a_rename_warns_when_a_name_loses_its_archive() -> Result<()> {
     run(&cluster, &["archive", "on", "--all", &archive])?;
     let renamed = rename("shop", "store")?;
     ensure!(renamed.status.success() && renamed.stderr.is_empty(), "{renamed:?}");
-    Ok(())
+
+    run(&cluster, &["archive", "on", "store", &archive, "--keep", "90d"])?;
+    warned(&rename("store", "old")?, "the name store is archived for 30d, and not for 90d")?;
+    run(&cluster, &["database", "drop", "old"])?;
+    warned(&rename("bad", "old")?, "old is archived for 30d, and not for 90d")
 }
 
 /// Each new database needed its own `archive on`, and some were forgotten.
