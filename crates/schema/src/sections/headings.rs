@@ -26,6 +26,9 @@ const OPPOSITES: [(&str, &str); 5] = [
     ("forwards", "backwards"),
 ];
 
+/// Parts of the sentences that goose and Diesel write above new down SQL.
+const TEMPLATES: [&str; 2] = ["migration is rolled back", "should undo anything"];
+
 /// A longer comment is prose.
 const SHORT_WORDS_MAX: usize = 6;
 
@@ -57,8 +60,11 @@ impl Heading<'_> {
         self.stands_alone && !self.text.trim_end().ends_with(';')
     }
 
-    /// True for a short comment with a word such as "undo".
+    /// True for a short comment with a word such as "undo", and for the sentence of a template.
     fn mentions_down(&self) -> bool {
+        if TEMPLATES.iter().any(|phrase| self.text.contains(phrase)) {
+            return true;
+        }
         let is_down = |word: &String| is_listed(word, DOWN) || is_listed(word, MORE_DOWN);
         self.words.len() <= SHORT_WORDS_MAX && self.words.iter().any(is_down)
     }

@@ -88,6 +88,7 @@ fn an_unknown_heading_is_in_doubt() {
         ("\nALTER TABLE t ADD c;\n-- Revert with care\nALTER TABLE \"t\" DROP COLUMN c;", true),
         ("-- Up\n$;\n-- Down\n!;\n-- Up\n$;", true),
         ("-- Up\n$; -- Round\n-- down\n$;\n-- Down\n!;", true),
+        ("\n$;\n-- All SQL below runs when the migration is rolled back\n!;", true),
         ("-- Apply\n$;\n-- Unapply\n!;", true),
         ("-- Up\n\n$; -- Down\n!;", true),
         ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
