@@ -62,7 +62,12 @@ pub async fn add_details(
         } else {
             "they are encrypted for another key".to_owned()
         };
-        report.note(format!("SQL and tables of some commits are not shown: {why}"));
+        if why.contains(" is damaged") {
+            // The report lists versions as restorable that may need this file.
+            report.add_fault(why);
+        } else {
+            report.note(format!("SQL and tables of some commits are not shown: {why}"));
+        }
     }
 }
 

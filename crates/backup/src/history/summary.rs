@@ -128,6 +128,12 @@ pub struct Report {
 }
 
 impl Report {
+    pub(super) fn add_fault(&mut self, text: String) {
+        if self.faults.len() < FAULTS_MAX && !self.faults.contains(&text) {
+            self.faults.push(text);
+        }
+    }
+
     pub fn note(&mut self, text: String) {
         if self.notes.len() < FAULTS_MAX && !self.notes.contains(&text) {
             self.notes.push(text);
@@ -171,8 +177,7 @@ pub async fn report(lines: &[Line]) -> Result<Report> {
             Err(error) if PlaceError::is_missing(&error) => continue,
             Err(error) if error.is::<PlaceError>() => return Err(error),
             Err(error) => {
-                report.faults.push(error.to_string());
-                report.faults.truncate(FAULTS_MAX);
+                report.add_fault(error.to_string());
                 continue;
             }
         };
