@@ -83,6 +83,14 @@ fn any_file(bytes: &[u8], input: &mut Input<'_>) {
     }
 }
 
+/// An INT column cannot hold a text that reads as a number, because SQLite converts it.
+fn stored(value: Value, column: &Column) -> Value {
+    let Value::Text(text) = &value else { return value };
+    let with_digit = text.as_str().filter(|it| it.contains(|c: char| c.is_ascii_digit()));
+    let number = with_digit.and_then(|it| it.trim().parse().ok());
+    number.filter(|_| column.declared == "INT").map_or(value, Value::Float)
+}
+
 fn written_rows_come_back(input: &mut Input<'_>) {
     let mut table: Vec<Column> = Vec::new();
     for _ in 0..=input.below(3) {
@@ -94,7 +102,7 @@ fn written_rows_come_back(input: &mut Input<'_>) {
     let style = field::Style { separator: ',', guards: false };
     field::write_header(&mut csv, &table, style);
     for _ in 0..input.below(6) {
-        let value = |column: &Column| match (input.below(8), column.declared != "TEXT") {
+        let mut value = |column: &Column| match (input.below(8), column.declared != "TEXT") {
             (0, _) => Value::Null,
             (1, true) => Value::Integer(input.odd().cast_signed()),
             (2, true) => Value::Float(f64::from_bits(input.u64()).min(f64::INFINITY)),
@@ -103,7 +111,7 @@ fn written_rows_come_back(input: &mut Input<'_>) {
             (5, _) => column.name.as_str().into(),
             _ => text(input, ROWS, 4).into(),
         };
-        let row: Vec<Value> = table.iter().map(value).collect();
+        let row: Vec<Value> = table.iter().map(|it| stored(value(it), it)).collect();
         field::write_row(&mut csv, &table, &row, style);
         json::write_row(&mut lines, &table, &row);
         rows.push(row);

@@ -126,7 +126,9 @@ async fn a_value_that_has_changed_and_changed_back_conflicts() {
         let (_node, [mut ada, mut bob, mut eve]) =
             users(&format!("{TABLE}; CREATE TABLE log(v); {SETTING}")).await;
         eve.run("BEGIN; UPDATE t SET v = 0 WHERE id = 1; INSERT INTO log VALUES('locked')").await;
-        ada.run(&format!("BEGIN; {query}; INSERT INTO log VALUES('withdrawn')")).await;
+        ada.run("BEGIN").await;
+        assert_eq!(ada.read(query).await, "10");
+        ada.run("INSERT INTO log VALUES('withdrawn')").await;
         eve.run("COMMIT").await;
         bob.run("BEGIN IMMEDIATE; UPDATE t SET v = 10 WHERE id = 1").await;
         bob.run("INSERT INTO log VALUES('unlocked'); COMMIT").await;
