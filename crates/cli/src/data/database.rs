@@ -134,8 +134,7 @@ pub async fn execute(
 /// An archive follows its database, and not the name. That surprises an operator who swaps a
 /// restored copy in by two renames.
 async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<String> {
-    let listed = look_up(client, None, &format!("/archives?database={new}")).await.ok()?;
-    let archives: Archives = serde_json::from_value(listed).ok()?;
+    let archives = settled_archives(client, new).await?;
     let own = archives.archives.iter().rfind(|it| it.database == new && !it.is_dropped);
 
     let Some(own) = own else {
@@ -159,6 +158,21 @@ async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<S
          `quire archive on --all {}`",
         shell_word(&own.destination)
     ))
+}
+
+/// Lists the archives of a name. That of a database which was just dropped needs a moment to end,
+/// and until then it cannot be told from that of the present one.
+async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
+    let deadline = tokio::time::Instant::now() + LOOK_UP_MAX;
+    loop {
+        let listed = look_up(client, None, &format!("/archives?database={name}")).await.ok()?;
+        let archives: Archives = serde_json::from_value(listed).ok()?;
+        let open = archives.archives.iter().filter(|it| it.database == name && !it.is_dropped);
+        if open.count() <= 1 || tokio::time::Instant::now() >= deadline {
+            return Some(archives);
+        }
+        tokio::time::sleep(archives.pause()).await;
+    }
 }
 
 fn shorter_history(database: &str, seconds: u64, earlier_seconds: u64) -> String {
