@@ -176,7 +176,8 @@ async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
 }
 
 fn shorter_history(database: &str, seconds: u64, earlier_seconds: u64) -> String {
-    let (keep, earlier) = (show_keep(seconds), show_keep(earlier_seconds));
+    let keep = show_keep(seconds);
+    let earlier = show_keep(earlier_seconds);
     format!(
         "{database} is archived for {keep}, and not for {earlier}: see `quire archive on --keep`"
     )
