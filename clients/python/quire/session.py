@@ -413,8 +413,9 @@ class Session:
                 return self._call(self._link, statement, request)
             except sqlite3.Error as error:
                 # A busy statement did nothing, and its error says nothing about the data.
-                # But a conflict has ended the transaction, and no replay may revive it.
-                if _primary_code(error) != sqlite3.SQLITE_BUSY or "rolled back" in str(error):
+                # But after a conflict the transaction cannot write, and no replay may revive it.
+                is_conflict = error.sqlite_errorcode == sqlite3.SQLITE_BUSY_SNAPSHOT
+                if is_conflict or _primary_code(error) != sqlite3.SQLITE_BUSY:
                     transaction.record(Step(statement, request, _describe_error(error), None))
                 raise
 
