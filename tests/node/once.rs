@@ -243,6 +243,19 @@ fn a_transaction_is_remembered_by_its_commit() {
     assert_eq!(replicas.one("SELECT count(*) FROM c"), "1");
 }
 
+/// A program forbids further writes before its COMMIT. That COMMIT failed, but only with an id.
+#[test]
+fn query_only_does_not_keep_a_transaction_from_being_remembered() {
+    let (mut replicas, writer) = replicas();
+    run(&writer, "BEGIN IMMEDIATE; INSERT INTO t(b) VALUES(7); PRAGMA query_only = ON");
+    commit_once(&writer, &first(1), b"fine");
+    replicas.replicate();
+
+    assert_eq!(replicas.one("SELECT count(*) FROM t WHERE b = 7"), "1");
+    assert!(writer.find_request(&again(1)).unwrap().is_some());
+    assert_eq!(fails(&writer, "DELETE FROM t").code, ffi::SQLITE_READONLY);
+}
+
 /// `_quire_requests` keeps the newest requests, up to a number of bytes and an age.
 #[test]
 fn what_is_remembered_has_a_bound() {

@@ -122,7 +122,7 @@ impl Repeat {
         if !(writes && commits) {
             if keys.has_spoken() { Repeat::Never } else { Repeat::Freely }
         } else if keys.is_lone() || forbids_writes {
-            // With `query_only`, the session could not store the id.
+            // With `query_only`, the session can store an id only at a COMMIT.
             Repeat::Never
         } else if reads_outside {
             // The answer of such a read is not stored, and a second one would see the write.

@@ -523,13 +523,35 @@ impl Connection {
         self.check_valid()?;
         let saved = self.internally("SAVEPOINT quire_request");
         let remembered = saved.and_then(|()| {
-            let remembered = self.remember(request, stored);
+            let remembered = self.remember_despite_query_only(request, stored);
             if remembered.is_err() {
                 self.forget_transaction();
             }
             remembered
         });
         remembered.map_err(|error| self.explain(error))
+    }
+
+    /// A client may set `PRAGMA query_only` after its last write, and SQLite still commits.
+    fn remember_despite_query_only(
+        &self,
+        request: &Request,
+        stored: &Stored,
+    ) -> Result<(), SqlError> {
+        let is_query_only = || {
+            let read = || self.raw.pragma_query_value(None, "query_only", |row| row.get(0));
+            self.unjudged(read).unwrap_or(false)
+        };
+        // Asking only after a refusal keeps the question off the path of every other COMMIT.
+        match self.remember(request, stored) {
+            Err(error) if error.code == ffi::SQLITE_READONLY && is_query_only() => {}
+            remembered => return remembered,
+        }
+
+        self.internally("PRAGMA query_only = OFF")?;
+        let remembered = self.remember(request, stored);
+        self.internally("PRAGMA query_only = ON")?;
+        remembered
     }
 
     /// Undoes [`Connection::remember_transaction`] if the transaction was not committed.
