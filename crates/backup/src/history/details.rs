@@ -10,14 +10,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use rusqlite::{Connection, OpenFlags};
 
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo};
 
 use super::directory::{Line, Piece};
-use super::rebuild::{Rebuilt, rebuild};
+use super::rebuild::{Rebuilt, is_damage, is_outdated, rebuild};
 use super::segment::{self, Record};
 use super::summary::{Notable, Report};
 use crate::encryption::{Identities, KeyError};
@@ -31,6 +31,10 @@ pub const REPLAYED_BYTES_MAX: u64 = 256 << 20;
 const LARGE_PAGES_MIN: u32 = 16;
 
 const TABLES_MAX: usize = 20;
+
+#[derive(Debug, thiserror::Error)]
+#[error("that takes a long replay, which `quire history --full` makes")]
+struct TooLong;
 
 /// The notable commits that one backup leads to.
 struct Replay<'a> {
@@ -51,10 +55,15 @@ pub async fn add_details(
 ) {
     let mut bytes_left = bytes_max;
     for replay in plan(report, lines) {
-        let Err(error) = replay.run(&mut report.commits, keys, directory, &mut bytes_left).await
-        else {
+        let Err(error) = replay.run(report, keys, directory, &mut bytes_left).await else {
             continue;
         };
+        // The report lists versions as restorable that may need a damaged file.
+        if is_of_damaged_file(&error) {
+            report.add_fault(format!("{error:#}"));
+            continue;
+        }
+
         let why = if !error.is::<KeyError>() {
             format!("{error:#}")
         } else if keys.is_empty() {
@@ -62,13 +71,14 @@ pub async fn add_details(
         } else {
             "they are encrypted for another key".to_owned()
         };
-        if why.contains(" is damaged") {
-            // The report lists versions as restorable that may need this file.
-            report.add_fault(why);
-        } else {
-            report.note(format!("SQL and tables of some commits are not shown: {why}"));
-        }
+        report.note(format!("SQL and tables of some commits are not shown: {why}"));
     }
+}
+
+/// SQLite's errors do not count: a sound archive may hold a database that SQLite cannot read.
+fn is_of_damaged_file(error: &anyhow::Error) -> bool {
+    let is_of_details = error.is::<TooLong>() || error.is::<rusqlite::Error>();
+    is_damage(error) && !is_outdated(error) && !is_of_details
 }
 
 /// Groups the commits by the last backup before them. The group of the newest commit comes first.
@@ -99,7 +109,7 @@ fn plan<'a>(report: &mut Report, lines: &'a [Line]) -> Vec<Replay<'a>> {
 impl Replay<'_> {
     async fn run(
         &self,
-        commits: &mut [Notable],
+        report: &mut Report,
         keys: &Identities,
         directory: &Path,
         bytes_left: &mut u64,
@@ -110,11 +120,14 @@ impl Replay<'_> {
         let (header, _) = read_header(&self.backup.file.place, self.backup.file.bytes).await?;
         let database_bytes = u64::from(header.pages) * u64::from(header.page_size);
         let bytes = database_bytes + segments.iter().map(|it| it.file.bytes).sum::<u64>();
-        *bytes_left = bytes_left.checked_sub(bytes).ok_or_else(|| {
-            anyhow!("that takes a long replay, which `quire history --full` makes")
-        })?;
+        *bytes_left = bytes_left.checked_sub(bytes).ok_or(TooLong)?;
 
         let mut rebuilt = rebuild(self.line, self.backup.to, keys, directory).await?;
+        for fault in rebuilt.faults.drain(..) {
+            report.add_fault(fault);
+        }
+
+        let commits = &mut report.commits;
         let mut open: Option<OpenCommit> = None;
         for Piece { file, to } in segments {
             let mut each = |_: &segment::Head, record: Record<'_>| {

@@ -113,8 +113,12 @@ async fn the_history_fails_for_a_damage_that_its_replay_meets() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&cluster).await?;
     let backup = files(&place)?.into_iter().find(|it| it.to_string_lossy().contains("_shop.db."));
-    fs::File::options().write(true).open(backup.context("a backup")?)?.set_len(100)?;
-    says(&cluster, "history shop", 1, &["is damaged or cut short"]).map(drop)
+    let backup = fs::File::options().write(true).open(backup.context("a backup")?)?;
+    for (length, why) in [(backup.metadata()?.len() - 1, "no closing frame"), (100, "its header")] {
+        backup.set_len(length)?;
+        says(&cluster, "history shop", 1, &[why])?;
+    }
+    Ok(())
 }
 
 /// A restore replaces a database, whose versions then begin again. Its later backups are still the
