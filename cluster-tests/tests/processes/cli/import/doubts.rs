@@ -235,6 +235,8 @@ async fn a_date_loses_nothing() -> Result<()> {
             .or("--first-year 1930", "'1955-02-01'"),
         Doubt::new(NEW, "day\n46053\n", "day-count", "46053")
             .or("--date-format day=spreadsheet", "'2026-01-31'"),
+        Doubt::new("CREATE TABLE t(a DATE)", "a\n20260131\n", "other-date", "20260131")
+            .or("--date-format a=%Y%m%d", "'2026-01-31'"),
         Doubt::new(NEW, "a\n01/02/2026\n", "two-forms", "'2026-02-01'")
             .by("import --date-format %d/%m/%Y --date-format %m/%d/%Y"),
     ] {

@@ -41,6 +41,13 @@ pub(super) fn has_parts(text: &str, form: &str) -> bool {
     parse_with_zone(text, form).is_some()
 }
 
+/// True for a date without separators, such as `20260131` or `20260131140500`.
+pub(super) fn is_compact(text: &str) -> bool {
+    let has_year = text.starts_with("19") || text.starts_with("20");
+    let has_date = || NaiveDate::parse_and_remainder(text, "%Y%m%d").is_ok();
+    matches!(text.len(), 8 | 12 | 14) && has_year && has_date()
+}
+
 fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)> {
     if form == SPREADSHEET {
         return Some((of_day_count(text)?, Remark::Date));

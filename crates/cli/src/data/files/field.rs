@@ -167,6 +167,9 @@ pub(crate) fn number(
     } else if column.kind == Kind::Blob && !text.starts_with(['+', '-']) {
         // Its neighbours with an even number of digits are read as bytes.
         Some(Remark::NotBlob)
+    } else if column.kind == Kind::Loose && column.is_date && dates::is_compact(text) {
+        // SQLite's functions would take it for a Julian day.
+        Some(Remark::OtherDate)
     } else {
         day_count(text, column)
     };
