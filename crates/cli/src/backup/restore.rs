@@ -19,7 +19,7 @@ use clap::Args;
 
 use quire_backup::history::{Survey, show_time};
 use quire_backup::{BackupReader, Header, Place, listing};
-use quire_base::DatabaseName;
+use quire_base::{DatabaseId, DatabaseName};
 use quire_client::{Client, ImportTarget};
 
 use super::backups::{LAYOUT, Selection, names_file};
@@ -416,38 +416,41 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     // The backups do not depend on the archives, so a fault there must not keep them away.
     if let Ok(survey) = Survey::read(&source, None).await {
         warn_of_archives(&source, &survey);
-        let mut kept = Vec::new();
-        for name in client.databases().await? {
-            let has_backup = chosen.files.iter().any(|(it, _)| it.as_str() == name);
-            if !has_backup && stands_for_original(args, client, &chosen.cluster, &name).await {
-                kept.push(name);
-            }
-        }
-        add_without_backup(&mut chosen, &survey, &kept);
+        add_without_backup(args, client, &mut chosen, &survey).await;
     }
     Ok(chosen)
 }
 
-/// True when the running cluster's database `name` is that of `cluster`, or has come from an earlier
-/// restore. Otherwise a client may have created it again, empty.
-async fn stands_for_original(
-    args: &RestoreArgs,
-    client: &Client,
-    cluster: &str,
-    name: &str,
-) -> bool {
+/// A database of the cluster that is being restored.
+#[derive(Clone, Copy)]
+struct Original<'a> {
+    cluster: &'a str,
+    id: DatabaseId,
+    name: &'a str,
+}
+
+/// True when the running cluster's database of that name is the original, or has come from an
+/// earlier restore. Otherwise a client may have created it again, empty.
+async fn stands_for(args: &RestoreArgs, client: &Client, original: Original<'_>) -> bool {
+    let Ok(digest) = client.digest(original.name, false).await else { return false };
     let api = args.cluster.api();
-    if Identity::read(&api).await.is_ok_and(|own| own.continues(cluster)) {
+    if digest.database == original.id
+        && Identity::read(&api).await.is_ok_and(|own| own.continues(original.cluster))
+    {
         return true;
     }
-    let Ok(digest) = client.digest(name, false).await else { return false };
     let answer = api.get(&format!("/cluster/name?database_id={}", digest.database)).await;
     answer.is_ok_and(|it| it["is_imported"] == true)
 }
 
 /// The archives in a place list all databases of their cluster. Notes each one that will not be
-/// back. `kept` has the running cluster's databases that need no backup.
-fn add_without_backup(chosen: &mut Chosen, survey: &Survey, kept: &[String]) {
+/// back.
+async fn add_without_backup(
+    args: &RestoreArgs,
+    client: &Client,
+    chosen: &mut Chosen,
+    survey: &Survey,
+) {
     let Some(facts) = survey.facts.get(&chosen.cluster) else { return };
     for known in facts.databases.iter().filter(|it| it.until_ms.is_none()) {
         let name = &known.name;
@@ -458,7 +461,8 @@ fn add_without_backup(chosen: &mut Chosen, survey: &Survey, kept: &[String]) {
             continue;
         }
 
-        if kept.contains(name) {
+        let original = Original { cluster: &chosen.cluster, id: known.id, name };
+        if stands_for(args, client, original).await {
             note(format_args!("warning: {name} stays as it is, because it has no backup"));
         } else if facts.archived.contains_key(&known.id) {
             chosen.failures.add(name, "it has no backup, but an archive: use `--as-of latest`");

@@ -258,3 +258,25 @@ async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<
     assert_eq!(rows(&new, "books").await?, [7]);
     Ok(())
 }
+
+/// In the cluster that wrote the archives, the name alone counted as the database.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let other = cluster.scratch("other");
+    create(&cluster, "books", [7]).await?;
+    run(&cluster, &format!("archive on books {other}"))?;
+    settle(&cluster).await?;
+    let all = format!("restore --all {place} --as-of {} --no-archives", moment().await);
+
+    run(&cluster, "database drop shop")?;
+    says(&cluster, &all, 0, &["books stays as it is"])?;
+
+    for name in ["shop", "books"] {
+        run(&cluster, &format!("database drop {name}"))?;
+    }
+    create(&cluster, "books", []).await?;
+    says(&cluster, &all, 1, &["books: this place has no file of it"])?;
+    assert_eq!(rows(&cluster, "shop").await?, [1]);
+    Ok(())
+}

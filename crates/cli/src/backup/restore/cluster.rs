@@ -17,7 +17,8 @@ use quire_client::Client;
 
 use super::live::{Live, Origin};
 use super::{
-    Failures, RestoreArgs, check_free, is_interruption, past, plain, preview, put_gate_last,
+    Failures, Original, RestoreArgs, check_free, is_interruption, past, plain, preview,
+    put_gate_last, stands_for,
 };
 use crate::api::Api;
 use crate::backup::history::past::{LISTINGS_MAX, Source};
@@ -160,15 +161,7 @@ impl Restore<'_> {
         }
 
         // The users may end the caller's access, so all questions come before them.
-        let mut existing = Vec::new();
-        for name in self.client.databases().await.unwrap_or_default() {
-            if plan.targets.contains_key(name.as_str())
-                || super::stands_for_original(self.args, &self.client, &plan.cluster, &name).await
-            {
-                existing.push(name);
-            }
-        }
-        self.add_missing(survey, &plan, archived.as_ref().ok(), &existing, &mut failures);
+        self.add_missing(survey, &plan, archived.as_ref().ok(), &mut failures).await;
 
         if let (Some(settings), Some(choice)) = (settings, &system) {
             self.note_end(choice);
@@ -335,14 +328,12 @@ impl Restore<'_> {
         Archived::read(self.rebuild(line, version).await?.file.path())
     }
 
-    /// Adds the databases that existed, and have no version in this place. `existing` has the names
-    /// in the running cluster, without those that a client may have created again.
-    fn add_missing(
+    /// Adds the databases that existed, and have no version in this place.
+    async fn add_missing(
         &self,
         survey: &Survey,
         plan: &Plan<'_>,
         archived: Option<&Archived>,
-        existing: &[String],
         failures: &mut Failures,
     ) {
         let archives = archived.map_or(&[][..], |it| &it.archives);
@@ -393,7 +384,9 @@ impl Restore<'_> {
                         "{why}. It was archived to {place}: see `quire history {name} {place}`"
                     );
                     // A cluster with several places needs a restore from each.
-                    if is_several && !self.args.replace && existing.iter().any(|it| it == name) {
+                    let original = Original { cluster: &plan.cluster, id, name };
+                    let may_stay = is_several && !self.args.replace;
+                    if may_stay && stands_for(self.args, &self.client, original).await {
                         note(format_args!("warning: {name} stays as it is: {why}"));
                     } else {
                         failures.add(name, why);
