@@ -319,7 +319,9 @@ async fn nothing_runs_outside_a_transaction_that_was_lost() {
             assert!(session.in_transaction());
             let reply = session.execute(INSERT, params![2]).await.map(drop);
             let asked = session.query("SELECT n FROM t", vec![]).await.map(drop);
-            for refused in [reply, asked] {
+            // A forgotten semicolon must not swallow the next statement.
+            let joined = session.execute("ROLLBACK\nDELETE FROM t", vec![]).await.map(drop);
+            for refused in [reply, asked, joined] {
                 let error = refused.unwrap_err().to_string();
                 assert!(error.ends_with("nothing else runs until a ROLLBACK"), "{error}");
             }

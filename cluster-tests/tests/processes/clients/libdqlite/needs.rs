@@ -106,6 +106,9 @@ async fn only_the_commit_of_a_transaction_without_writes_deletes() -> Result<()>
     raw.run("BEGIN IMMEDIATE; PRAGMA delete_database").await?;
     ensure!(refusal(&mut raw, "INSERT INTO t VALUES (2)").await?.contains("the only statement"));
     ensure!(refusal(&mut raw, "COMMIT").await?.contains("rolled back"));
+    raw.run("BEGIN IMMEDIATE; PRAGMA delete_database").await?;
+    ensure!(refusal(&mut raw, "COMMIT\nSELECT 1").await?.contains("the only statement"));
+    raw.run("ROLLBACK").await?;
 
     raw.run("BEGIN IMMEDIATE; PRAGMA delete_database").await?;
     drop(raw);
