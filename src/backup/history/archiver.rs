@@ -394,9 +394,11 @@ impl Archiver {
         };
 
         // Write the last batch. An archive that lacks commits must not say that it is complete
-        // until now: a restore to that time would return old data.
-        let is_complete = is_at(&batch.end, point);
+        // until now: a restore to that time would return old data. Neither must one that lacks a
+        // rename: a restore would take the database for the holder of its old name.
         let is_renamed = name.as_str() != open.writer.database();
+        let lacks_rename = is_renamed && open.cursor.has_skipped;
+        let is_complete = is_at(&batch.end, point) && !lacks_rename;
         let records_time = is_complete && (is_segment_wanted || is_renamed);
         if records_time {
             batch.pass_time(began_ms);
@@ -587,7 +589,8 @@ impl Archiver {
         let Upkeep { member, archive, state, .. } = &self.upkeep;
         if open.cursor.has_skipped {
             // No database is left to compare with, so the skipped entries may have had commits.
-            // The segment must not say that it is complete until the drop.
+            // An end without a known time tells a restore so.
+            batch.end.time.is_known = false;
             let database = &archive.database;
             tracing::error!(database, "an archive may lack the last commits before a drop");
             state.send_modify(|state| state.add_gaps([self.upkeep.now_ms()]));

@@ -5,6 +5,7 @@ mod choices;
 mod clusters;
 mod forks;
 mod model;
+mod outages;
 mod places;
 mod settings;
 mod stale;

@@ -113,7 +113,7 @@ fn may_fit(line: &Line, as_of: AsOf) -> bool {
         AsOf::Time(ms) => {
             let times = line.pieces.iter().map(|it| it.file.name.earliest_ms);
             let since_ms = times.chain(line.known().map(|it| it.since_ms)).min().unwrap_or(0);
-            since_ms <= ms && !(line.is_dropped() && line.latest_ms() <= ms)
+            since_ms <= ms && !(line.was_dropped_by(ms) && line.latest_ms() <= ms)
         }
     }
 }

@@ -102,6 +102,28 @@ impl Line {
         self.known().is_some() && self.noted_version().is_none()
     }
 
+    /// True when the database was dropped, and the leader's log no longer had all entries before that.
+    #[doc(hidden)]
+    pub fn has_gap_before_drop(&self) -> bool {
+        self.is_dropped() && self.end.is_some_and(|end| !end.time.is_known)
+    }
+
+    /// True when the database was certainly dropped or replaced by the time `ms`.
+    pub(super) fn was_dropped_by(&self, ms: u64) -> bool {
+        if self.has_gap_before_drop() {
+            return self.known().and_then(|it| it.until_ms).is_some_and(|until_ms| until_ms <= ms);
+        }
+        self.is_dropped() && self.end_ms() <= ms
+    }
+
+    /// Returns the name that its cluster has noted after the end of this line, if that is a new one.
+    fn later_name(&self) -> Option<&str> {
+        let known = self.known().filter(|it| it.until_ms.is_none())?;
+        // The facts may also be older than the line.
+        let is_later = self.facts.as_ref()?.next_index > self.end?.index;
+        (is_later && known.name != self.database()).then_some(&known.name)
+    }
+
     fn noted_version(&self) -> Option<u64> {
         self.facts.as_ref()?.archived.get(&self.id()).copied()
     }
@@ -109,19 +131,28 @@ impl Line {
     /// Returns why the end of this line is known not to be the last state of its database.
     #[doc(hidden)]
     pub fn why_stale(&self) -> Option<String> {
+        let end = format!("version {} at {}", self.last_version(), show_time(self.end_ms()));
+        if self.has_gap_before_drop() {
+            return Some(format!("its archive has a gap between {end} and the drop"));
+        }
         if self.is_dropped() || self.replaced_by.is_some() {
             return None;
         }
-        let end = format!("version {} at {}", self.last_version(), show_time(self.end_ms()));
         if self.is_off() {
             return Some(format!("its archive here was turned off after {end}"));
         }
-        // The other side of a fork may have that version.
-        let noted =
-            self.noted_version().filter(|it| *it > self.last_version() && !self.is_forked)?;
+        // The other side of a fork may have what the facts say.
+        if self.is_forked {
+            return None;
+        }
+
+        let lacking = match self.noted_version().filter(|it| *it > self.last_version()) {
+            Some(noted) => format!("had version {noted}"),
+            None => format!("was renamed from {} to {}", self.database(), self.later_name()?),
+        };
         Some(format!(
-            "a file is missing, or was never written: the database had version {noted}, but its \
-             archive ends with {end}"
+            "a file is missing, or was never written: the database {lacking}, but its archive ends \
+             with {end}"
         ))
     }
 
@@ -195,6 +226,7 @@ impl Line {
             (_, None) => "began with a backup",
         };
         let ended = match self.replaced_by {
+            _ if self.has_gap_before_drop() => "then came a gap, and it was dropped or replaced",
             _ if self.is_dropped() => "then it was dropped or replaced",
             Some(Link::Gap(_)) => "then came a gap",
             Some(_) => "then the archive was turned off",

@@ -81,7 +81,7 @@ async fn find<'a>(
 ) -> Finding<'a> {
     let last = last_lines(lines);
     let is_over = |line: &&Line| match as_of {
-        AsOf::Time(ms) => line.is_dropped() && line.end_ms() <= ms,
+        AsOf::Time(ms) => line.was_dropped_by(ms),
         _ => line.is_dropped(),
     };
     let mut found = match readings(lines, as_of, keys).await {

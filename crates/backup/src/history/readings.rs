@@ -247,7 +247,13 @@ pub(super) async fn readings<'a>(
     // An idle database writes no files, so a line's last version may hold long after its end.
     let AsOf::Time(ms) = as_of else { return Ok(found) };
     for line in lines.iter().filter(|it| !it.is_dropped() && it.end_ms() <= ms) {
-        let is_unchanged = lines.iter().any(|next| line.meets(next) && ms < next.first_ms());
+        // No file says when the database was renamed between two lines.
+        let has_same_name = |next: &Line| {
+            next.backups().next().is_some_and(|first| first.file.name.database == line.database())
+        };
+        let is_unchanged = lines
+            .iter()
+            .any(|next| line.meets(next) && has_same_name(next) && ms < next.first_ms());
         let is_open = last.iter().any(|it| it.name == line.name);
         let is_found =
             found.iter().any(|it| it.line.name == line.name && it.version == line.last_version());

@@ -236,7 +236,7 @@ impl Check<'_> {
     fn currency(&mut self, line: &Line) {
         let Some(why) = line.why_stale() else { return };
         let text = format!("{} may be outdated, because {why}", line.database());
-        if line.is_off() {
+        if line.is_off() || line.has_gap_before_drop() {
             note(format_args!("warning: {text}"));
         } else {
             self.fault(text);

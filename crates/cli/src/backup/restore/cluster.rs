@@ -349,20 +349,23 @@ impl Restore<'_> {
             failures.add("the list of databases", format!("{error:#}"));
         }
 
-        // Without the list of databases, the settings still know those that had an archive.
-        if !survey.has_current_facts(&plan.cluster) {
-            let planned = plan.ids();
-            let is_back = |name: &str| plan.targets.contains_key(name);
-            let unknown = archives.iter().filter(|it| !planned.contains(&it.id));
-            for archive in unknown.filter(|it| !is_back(&it.database)) {
+        // The list of databases may be missing, or older than the settings, as in a copy of a place
+        // that was in use. The settings still know the databases that had an archive.
+        let facts = survey.facts.get(&plan.cluster);
+        let facts = facts.filter(|_| survey.has_current_facts(&plan.cluster));
+        let planned = plan.ids();
+        for archive in archives {
+            let is_known = planned.contains(&archive.id)
+                || facts.is_some_and(|facts| facts.database(archive.id).is_some());
+            if !is_known && !plan.targets.contains_key(archive.database.as_str()) {
                 missing.push((archive.id, &archive.database, "this place has no file of it"));
             }
-            if unread.is_none() {
-                note(
-                    "warning: the place has no list of this cluster's databases from its last \
-                     leader, so those without an archive cannot be named",
-                );
-            }
+        }
+        if facts.is_none() && unread.is_none() {
+            note(
+                "warning: the place has no list of this cluster's databases from its last leader, \
+                 so those without an archive cannot be named",
+            );
         }
 
         for (id, name, why) in missing {
