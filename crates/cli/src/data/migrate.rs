@@ -50,7 +50,7 @@ pub struct MigrateArgs {
     /// Order the files by their plain numbers, also dates of different widths
     #[arg(long)]
     numeric_order: bool,
-    /// Begin each file with foreign keys off, as in SQLite, and only warn of broken references
+    /// Run all the files with foreign keys off, as in SQLite, and only warn of broken references
     #[arg(long)]
     no_foreign_keys: bool,
     /// Replace ${NAME} in the files by VALUE; may be repeated

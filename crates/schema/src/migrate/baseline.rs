@@ -165,6 +165,13 @@ impl Takeover {
             )));
         }
         if !self.has_history() {
+            // A tool makes its table at its first look, so the files may have run by other means.
+            if !self.tables.is_empty() {
+                let tables = self.tables.join(" and ");
+                let tables = tables.escape_debug();
+                warning =
+                    Some(format!("{covers}, but the history in {tables} has no applied file"));
+            }
             // Another program may have made a table in a new database.
             return match start.baseline.map(|baseline| self.compare_tables(files, baseline)) {
                 Some(Err(NoTables)) => Err(Error::other(format!(

@@ -60,7 +60,8 @@ pub struct Migration<'a> {
     pub baseline: Option<usize>,
     /// Runs the files after the baseline and no others, whatever a history says.
     pub ignores_history: bool,
-    /// Begins each file with foreign keys on. Otherwise a broken reference is only a warning.
+    /// Begins each file with foreign keys on. Otherwise they stay off, and a broken reference is
+    /// only a warning.
     pub has_foreign_keys: bool,
     /// Rolls back instead of committing.
     pub is_dry: bool,

@@ -74,6 +74,8 @@ pub(crate) struct Script<'a> {
     is_as_written: bool,
     refills: Vec<Refill>,
     keys: ForeignKeys,
+    /// True when the file cannot switch foreign keys on, as in another tool's transaction.
+    keeps_keys_off: bool,
     /// PRAGMAs to switch off at the end, such as the [`LASTING`] ones that are on.
     lasting: Vec<String>,
 }
@@ -97,6 +99,7 @@ impl<'a> Script<'a> {
             is_as_written: false,
             refills: Vec::new(),
             keys: ForeignKeys::default(),
+            keeps_keys_off: false,
             lasting: Vec::new(),
         }
     }
@@ -149,6 +152,7 @@ impl<'a> Script<'a> {
         }
         self.keys.watch_parents(self.tx, text).await?;
         if !has_foreign_keys {
+            self.keeps_keys_off = true;
             self.keys.set(self.tx, false).await?;
         }
 
@@ -372,7 +376,7 @@ impl<'a> Script<'a> {
         let Some(pragma) = Pragma::parse_exact(text) else { return Ok(false) };
         let Some(on) = pragma.boolean() else { return Ok(false) };
         if is_listed(pragma.name, "foreign_keys") || foreign_keys_switch(text).is_some() {
-            return self.keys.set(self.tx, on).await.map(|()| true);
+            return self.keys.set(self.tx, on && !self.keeps_keys_off).await.map(|()| true);
         }
         if is_listed(pragma.name, LASTING) {
             self.lasting.retain(|name| !name.eq_ignore_ascii_case(pragma.name));

@@ -14,7 +14,7 @@ use quire_client::sql::{self, lexer};
 /// Words that may head a down section.
 const DOWN: &str = "down downs downgrade rollback undo revert reverse backward backwards";
 
-/// Words that may head a down section, but only the SQL after them can tell.
+/// Words that may head a down section, but never make one certain.
 const MORE_DOWN: &str = "teardown unapply uninstall";
 
 /// Words that make two comments a pair, if the comments differ in nothing else.
@@ -62,11 +62,17 @@ impl Heading<'_> {
 
     /// True for a short comment with a word such as "undo", and for the sentence of a template.
     fn mentions_down(&self) -> bool {
-        if TEMPLATES.iter().any(|phrase| self.text.contains(phrase)) {
-            return true;
-        }
         let is_down = |word: &String| is_listed(word, DOWN) || is_listed(word, MORE_DOWN);
-        self.words.len() <= SHORT_WORDS_MAX && self.words.iter().any(is_down)
+        self.is_template() || self.words.len() <= SHORT_WORDS_MAX && self.words.iter().any(is_down)
+    }
+
+    fn is_template(&self) -> bool {
+        TEMPLATES.iter().any(|phrase| self.text.contains(phrase))
+    }
+
+    /// True for a comment such as `name: down`.
+    fn has_down_as_value(&self) -> bool {
+        self.text.contains(':') && matches!(&self.words[..], [_, value] if is_listed(value, DOWN))
     }
 
     /// True for the form of an unknown tool's marker: `+tool Down`, `@down`, `tool:down`.
@@ -162,9 +168,13 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
 
         // A first comment describes the file, which may undo an earlier one.
         let is_description = heading.is_leading && !has_up;
+        let may_follow_up_sql = has_opposite
+            || heading.is(MORE_DOWN)
+            || heading.is_template()
+            || heading.has_down_as_value();
         let reads_as_heading = heading.is(DOWN)
             || heading.looks_like_marker()
-            || has_opposite && !heading.is_leading
+            || may_follow_up_sql && !heading.is_leading
             || says_only_down(heading.text) && !is_description
             || first_word == "down" && has_up
             || is_listed(first_word, DOWN) && is_undone;

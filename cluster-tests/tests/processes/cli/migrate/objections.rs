@@ -80,6 +80,8 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
         ("-- +goose ENVSUB ON\nUPDATE t SET n = '$N'", None, "the placeholder $N has no value"),
         (&liquibase, None, "condition of Liquibase"),
         ("-- atlas:checkpoint\nINSERT INTO t VALUES (1);", None, "checkpoint of Atlas"),
+        ("-- atlas:txtar\n-- checks.sql --\nSELECT 0;\nDELETE FROM t;", None, "archive of Atlas"),
+        ("SAVEPOINT a; ROLLBACK TO a;\nROLLBACK TO b;", None, "line 2 names no savepoint"),
         (
             "UPDATE t SET n = '{{.n}}';\n---- create above / drop below ----",
             None,

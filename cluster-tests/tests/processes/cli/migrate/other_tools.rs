@@ -372,3 +372,26 @@ async fn a_baseline_needs_the_tables_of_its_files() -> Result<()> {
     let output = cluster.quire(&["migrate", "m_early_part", dir, "--baseline", "2"])?;
     warned(&output, "the database lacks their tables sale\n").map(drop)
 }
+
+/// goose has made its table, and applied nothing. The files were recorded without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_baseline_beside_an_empty_history_gets_a_warning() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_empty_history");
+    run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {GOOSE}")])?;
+    let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
+    let output = cluster.quire(&["migrate", name, dir, "--baseline", "2"])?;
+    warned(&output, "the history in goose_db_version has no applied file").map(drop)
+}
+
+/// goose runs a file in a transaction, where SQLite ignores the PRAGMA. Here it deleted a child row.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_file_switches_foreign_keys_on_against_the_flag() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_keys_stay_off");
+    let sql = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES(1);
+        CREATE TABLE c(p REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES(1);
+        PRAGMA foreign_keys = ON; REPLACE INTO p VALUES(1);";
+    let dir = &folder(cluster, name, &[("1_a.sql", sql)])?;
+    run(cluster, &["migrate", name, dir, "--no-foreign-keys"])?;
+    assert_eq!(integer(cluster, name, "SELECT count(*) FROM c").await?, 1);
+    Ok(())
+}

@@ -13,7 +13,7 @@ use crate::placeholders::{self, Need};
 use crate::schema::rebuild::Rebuilds;
 use crate::schema::refill::{self, Refill};
 use crate::statement::is_listed;
-use quire_client::sql::{self, lexer};
+use quire_client::sql::{self, Control, Verb, lexer};
 
 /// Attributes with which Liquibase runs a changeset only sometimes, or more than once.
 const CONDITIONS: [&str; 7] =
@@ -71,6 +71,21 @@ impl Script<'_> {
                 "this checkpoint of Atlas would repeat the files before it: leave it out, or them"
                     .to_owned(),
             )?;
+        }
+        if comments().any(|comment| comment.contains("atlas:txtar")) {
+            self.object(
+                "all parts of this archive of Atlas would run, whatever its checks find: keep only \
+                 the SQL that must run"
+                    .to_owned(),
+            )?;
+        }
+        if self.is_released
+            && let Some(line) = foreign_rollback(text)
+        {
+            self.object(format!(
+                "the ROLLBACK in line {line} names no savepoint of this file, so it could undo an \
+                 earlier file"
+            ))?;
         }
         let is_of_tern = comments().any(|comment| comment.contains("create above / drop below"));
         if is_of_tern && text.contains("{{") {
@@ -181,6 +196,23 @@ impl Script<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the line of the first ROLLBACK TO whose savepoint `text` has not made.
+fn foreign_rollback(text: &str) -> Option<usize> {
+    let mut made = Vec::new();
+    for piece in sql::pieces(text) {
+        match (sql::control(piece.text), Verb::of(piece.text)) {
+            (Some(Control::Savepoint), _) => made.push(sql::savepoint(piece.text)),
+            (Some(Control::Release), Verb::Rollback)
+                if !made.contains(&sql::savepoint(piece.text)) =>
+            {
+                return Some(piece.line);
+            }
+            _ => {}
+        }
+    }
+    None
 }
 
 /// True for a comment by which Liquibase decides whether SQL runs.
