@@ -49,6 +49,7 @@ use super::database::{Borrowed, Database};
 use super::executor::InlinePermit;
 use super::write::SlotGuard;
 use super::{Failure, Member};
+pub(crate) use client_transaction::ended_because;
 use client_transaction::{ClientTransaction, Ending};
 use contention::Contention;
 pub(crate) use contention::Outlook;

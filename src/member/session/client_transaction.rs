@@ -194,7 +194,7 @@ impl ClientTransaction {
     }
 }
 
-pub(super) fn ended_because(why: &str) -> String {
+pub(crate) fn ended_because(why: &str) -> String {
     format!("the transaction was rolled back because {why}")
 }
 
@@ -296,8 +296,10 @@ impl Session {
     /// Turns the failure of a COMMIT into the end of the transaction, if its code says that SQLite
     /// may have rolled back. The same failure of any other statement is reported in that way, too.
     pub(crate) fn as_ended_transaction(&self, failure: Failure) -> Failure {
+        let may_have_ended =
+            may_end_transaction(&failure) || matches!(failure, Failure::Interrupted);
         match &self.client_transaction {
-            ClientTransaction::CommitFailed(failed) if may_end_transaction(&failure) => {
+            ClientTransaction::CommitFailed(failed) if may_have_ended => {
                 Failure::TransactionEnded(failed.message())
             }
             _ => failure,

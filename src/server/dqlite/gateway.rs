@@ -506,8 +506,8 @@ impl Gateway {
             }
             Err(error) => match error.kind() {
                 io::ErrorKind::OutOfMemory => {
+                    let why = client.refuse_arriving(&error.to_string());
                     client.close();
-                    let why = Response::failure(code::NOMEM, &error.to_string());
                     if socket.send_last(&why, limits::REFUSAL_READ_MAX).await {
                         let_read(socket).await;
                     }

@@ -9,6 +9,7 @@ mod deletion;
 mod node;
 mod open;
 mod permit;
+mod python;
 mod sql;
 mod stores;
 
@@ -79,6 +80,10 @@ pub(crate) struct DqliteConnection {
     legacy: bool,
     /// Version of Quire's extensions that Hello agreed on. 0 if the client has sent no Hello.
     version: u64,
+    /// True if the client has given itself an id, as dqlite's Python client does.
+    has_client_id: bool,
+    /// True if such a client had a transaction when its present request began.
+    is_python_transaction: bool,
     /// Options for the next Open.
     options: SessionOptions,
     /// True if this node named itself in its last answer to a Leader request on this connection.
@@ -111,6 +116,8 @@ impl DqliteConnection {
             is_refused: false,
             legacy: handshake == Handshake::Legacy,
             version: 0,
+            has_client_id: false,
+            is_python_transaction: false,
             options: SessionOptions { creates: true, ..SessionOptions::default() },
             named_itself: false,
             sending: None,
@@ -159,19 +166,20 @@ impl DqliteConnection {
         out: &mut BytesMut,
     ) -> Progress {
         self.sending = None;
+        self.note_python_transaction();
         let request = match request {
             Ok(request) => request,
             Err(error) => match error.answer() {
                 Answer::Close => return Progress::Failed(io::Error::new(InvalidData, error)),
                 Answer::Failure { code, text } => {
                     self.once = None;
-                    return self.refuse(&Refusal::new(code, text), out);
+                    return self.refuse(Refusal::new(code, text), out);
                 }
             },
         };
         let began = self.client.member().env().clock.monotonic();
         let served = self.serve(request, cancel, out).await;
-        let progress = served.unwrap_or_else(|refusal| self.refuse(&refusal, out));
+        let progress = served.unwrap_or_else(|refusal| self.refuse(refusal, out));
         self.answered = self.client.member().env().clock.monotonic();
         self.record.note_request(self.answered.saturating_sub(began));
         self.note_end(progress)
@@ -193,7 +201,8 @@ impl DqliteConnection {
                 Response::Empty
             }
             Request::Leader => Box::pin(self.leader()).await,
-            Request::Client { .. } => {
+            Request::Client { id } => {
+                self.has_client_id = id != 0;
                 Response::Welcome { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS }
             }
             Request::Open { name, .. } => Box::pin(self.open(&name)).await?,
@@ -312,7 +321,7 @@ impl DqliteConnection {
         match (self.more.take(), self.session()) {
             (Some(More::Rows(sink)), Some(session)) => {
                 let read = session.next_rows(cancel, sink).await;
-                Ok(self.rows(read, cancel, out).unwrap_or_else(|why| self.refuse(&why, out)))
+                Ok(self.rows(read, cancel, out).unwrap_or_else(|why| self.refuse(why, out)))
             }
             (Some(More::Dump(mut dumping)), _) => {
                 let (piece, is_last) = dumping.next(self.client.member()).await?;
@@ -349,15 +358,15 @@ impl DqliteConnection {
     /// Writes the error answer to a request. After "not leader", also closes the database, unless
     /// the client reads on followers. The client may have sent more requests of the same
     /// transaction already. With the database closed, these requests fail too.
-    fn refuse(&mut self, refusal: &Refusal, out: &mut BytesMut) -> Progress {
+    fn refuse(&mut self, mut refusal: Refusal, out: &mut BytesMut) -> Progress {
         if refusal.code == code::NOT_LEADER {
             self.open.take_if(|open| open.session.replica == Replica::Leader);
         }
         if refusal.code == code::INTERRUPT && self.record.is_asked_to_end() {
-            put(out, &Response::failure(refusal.code, &format!("{}: {BY_OPERATOR}", refusal.text)));
-        } else {
-            put(out, &Response::failure(refusal.code, &refusal.text));
+            refusal.text = format!("{}: {BY_OPERATOR}", refusal.text);
         }
+        let refusal = self.adapt_for_python(refusal);
+        put(out, &Response::failure(refusal.code, &refusal.text));
         Progress::All
     }
 

@@ -3,6 +3,7 @@
 mod ended;
 mod greedy;
 mod interrupts;
+mod python;
 mod refused;
 
 use std::time::{Duration, Instant};
