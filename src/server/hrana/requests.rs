@@ -38,7 +38,14 @@ pub(in crate::server) async fn pipeline(
     let only_closes = closes && pipeline.requests.len() == 1;
     let judge = || repeat::of_pipeline(&pipeline);
     let surely_ends = closes && !may_refuse_close(&pipeline);
-    let wanted = Wanted { baton: baton.as_ref(), only_closes, closes: surely_ends, judge: &judge };
+    let commits = || has_commit(&pipeline);
+    let wanted = Wanted {
+        baton: baton.as_ref(),
+        only_closes,
+        closes: surely_ends,
+        judge: &judge,
+        commits: &commits,
+    };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let pipeline = pipeline.clone();
         async move { run.pipeline(&pipeline, out).await }
@@ -57,7 +64,11 @@ pub(in crate::server) async fn pipeline(
 /// True when a failed COMMIT would keep the stream open, so that even a new stream needs a baton.
 fn may_refuse_close(pipeline: &Pipeline) -> bool {
     pipeline.requests.iter().any(|request| request.kind == RequestKind::GetAutocommit)
-        && pipeline.statements().any(|sql| sql::control(sql) == Some(Control::Commit))
+        && has_commit(pipeline)
+}
+
+fn has_commit(pipeline: &Pipeline) -> bool {
+    pipeline.statements().any(|sql| sql::control(sql) == Some(Control::Commit))
 }
 
 /// True when the request failed because its stream or its leader was lost.
@@ -94,7 +105,13 @@ pub(in crate::server) async fn cursor(
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
     let judge = || repeat::of_cursor(&cursor);
-    let wanted = Wanted { baton: baton.as_ref(), only_closes: false, closes: false, judge: &judge };
+    let wanted = Wanted {
+        baton: baton.as_ref(),
+        only_closes: false,
+        closes: false,
+        judge: &judge,
+        commits: &|| false,
+    };
     let answer = with_stream(&streams, &call, wanted, "text/plain", |run, out| {
         let cursor = cursor.clone();
         async move { run.cursor(&cursor.batch, out).await }
@@ -110,7 +127,8 @@ pub(in crate::server) async fn single(
     call.admit().await?;
     let single: Arc<Single> = Arc::new(call.read_json().await?);
     let judge = || repeat::of_single(&single);
-    let wanted = Wanted { baton: None, only_closes: false, closes: true, judge: &judge };
+    let wanted =
+        Wanted { baton: None, only_closes: false, closes: true, judge: &judge, commits: &|| false };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }
@@ -127,6 +145,8 @@ struct Wanted<'a> {
     closes: bool,
     /// Says whether the request may be sent again, if it runs on a new stream.
     judge: &'a (dyn Fn() -> Repeat + Sync),
+    /// Says whether the request may be the repeat of a COMMIT whose answer was lost.
+    commits: &'a (dyn Fn() -> bool + Sync),
 }
 
 /// Answers with `work` on the wanted stream, or has the stream's member answer. If the stream is
@@ -161,7 +181,11 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
                 _ => StreamEnd::LeaderChanged,
             }
         };
-        if wanted.only_closes {
+        // Only this member knows that the baton was used. The next leader would report a rollback.
+        let must_tell_doubt = end == StreamEnd::AnswerLost
+            && call.member().leading_term().is_err()
+            && (wanted.commits)();
+        if wanted.only_closes || must_tell_doubt {
             return Err(end.problem());
         }
         gone = Some((baton.carried, end));

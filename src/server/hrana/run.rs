@@ -479,11 +479,7 @@ impl Run {
                 None => self.explain(failure, out),
             };
             if sql::control(sql) == Some(Control::Commit) {
-                // Only the stream's own member could tell a first COMMIT from its repeat.
-                if matches!(lost, Some(StreamEnd::LeaderChanged | StreamEnd::MemberGone)) {
-                    problem.message += "; but if an earlier COMMIT of this transaction got no \
-                                        answer, that one may have succeeded";
-                }
+                problem.message += lost.map_or("", StreamEnd::caveat);
                 self.failed_commit = Some(problem.clone());
             }
             problem

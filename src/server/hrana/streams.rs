@@ -135,6 +135,18 @@ impl StreamEnd {
         }
     }
 
+    /// Returns the warning for a COMMIT on a stream that has ended this way, or an empty text. Only
+    /// the stream's own member could tell a first COMMIT from its repeat.
+    pub(super) fn caveat(self) -> &'static str {
+        match self {
+            StreamEnd::LeaderChanged | StreamEnd::MemberGone => {
+                "; but if an earlier COMMIT of this transaction got no answer, that one may have \
+                 succeeded"
+            }
+            _ => "",
+        }
+    }
+
     pub(super) fn problem(self) -> Problem {
         // A program that hears of a rollback would run the transaction a second time.
         if self == StreamEnd::AnswerLost {
@@ -311,7 +323,9 @@ impl Stream {
         }
         (self.carried, self.has_lost_counters) = (carried, carried.has_counters);
         if carried.in_transaction || carried.is_irreplaceable {
-            self.session.session.demand_rollback(end.label_and_reason().1);
+            // The session gives this reason to each further COMMIT.
+            let why = [end.label_and_reason().1, end.caveat()].concat();
+            self.session.session.demand_rollback(&why);
             self.lost = Some(end);
         }
         Ok(())

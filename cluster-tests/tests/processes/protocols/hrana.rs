@@ -196,6 +196,25 @@ async fn a_request_that_has_committed_a_part_is_not_run_again() -> Result<()> {
     Ok(())
 }
 
+/// The answer to a COMMIT is lost, the leader changes, and the program commits again. It was told
+/// that the stored transaction was rolled back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_leader_knows_that_a_commit_is_a_repeat() -> Result<()> {
+    let cluster = cluster_tests::Cluster::start(3).await?;
+    let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    http.create("shop", "CREATE TABLE t(n)").await?;
+    let baton = begin(&mut http, "shop").await?;
+    let commit = [execute("COMMIT"), json!({ "type": "close" })];
+    assert_eq!(kinds(&pipeline(&mut http, "shop", &baton, &commit).await?.json()), "ok ok");
+
+    cluster.client()?.transfer(None).await?;
+    for _ in 0..2 {
+        pipeline(&mut http, "shop", &baton, &commit).await?.refuses(400, "OUTCOME_UNKNOWN")?;
+    }
+    assert_eq!(http.rows("shop", "SELECT count(*) FROM t").await?, json!([[1]]));
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()> {
     let mut secure = Secure::start(Options::new(3)).await?;
