@@ -4,6 +4,7 @@
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
@@ -82,9 +83,11 @@ pub(super) fn write(dir: &Path, members: &[MemberInfo], databases: &[Extracted])
     let list = encode_members(members);
     let body = [numbers(&[index, list.len() as u64]), list].concat();
     let meta = [numbers(&[format, checksum(&body).into()]), body].concat();
-    // Without a term here, dqlite would found a new cluster.
+    // Without a term here, dqlite would found a new cluster. The time is above the term of each
+    // directory from before an earlier move, so a later import takes none of those for the newest.
+    let current_term = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs().max(term);
     let (version, voted_for) = (1, 0);
-    let vote = numbers(&[format, version, term, voted_for]);
+    let vote = numbers(&[format, version, current_term, voted_for]);
     for (name, bytes) in [(format!("{name}.meta"), meta), ("metadata1".to_owned(), vote)] {
         let mut file = File::create_new(dir.join(name))?;
         file.write_all(&bytes).and_then(|()| file.sync_all())?;

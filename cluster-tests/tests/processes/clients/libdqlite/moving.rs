@@ -101,6 +101,17 @@ async fn a_cluster_moves_in_and_out_with_equal_rows() -> Result<()> {
     ensure!(hosts[1].ask("query PRAGMA integrity_check").await? == "ok");
     let running = convert("import-dqlite", &[&hosts[0].dir], &dir.path().join("again"), &[]);
     ensure!(format!("{running:?}").contains("stop it first"), "{running:?}");
+
+    // A directory from before the first move has more entries, but is not the newest.
+    let rows = hosts[1].ask(ALL_ROWS).await?;
+    kill(&mut hosts).await?;
+    let old = hosts[0].dir.with_extension("import-dqlite");
+    let mut dirs: Vec<&Path> = hosts.iter().map(|host| host.dir.as_path()).collect();
+    dirs.push(&old);
+    convert("import-dqlite", &dirs, &dir.path().join("again"), &[])?;
+    replace_all(&hosts, &dir.path().join("again"), "second")?;
+    start(&mut hosts, Library::Quire).await?;
+    ensure!(hosts[2].insist(ALL_ROWS).await? == rows);
     Ok(())
 }
 
