@@ -57,11 +57,11 @@ pub const WRONG_ROW_COUNT: u64 = 1102;
 /// Code of a node that does not lead. The request was not executed.
 pub const NOT_LEADER: u64 = 10 | 40 << 8;
 /// Quire's own: the node lost leadership during the request, so it is unknown whether the request
-/// was executed. dqlite's clients pass this code on to their caller. Quire does not send
-/// [`LEADERSHIP_LOST`], because those clients would repeat the request and might execute it twice.
+/// was executed. dqlite's clients pass this code on to their caller. After [`LEADERSHIP_LOST`],
+/// go-dqlite would repeat the request and might execute it twice.
 pub const OUTCOME_UNKNOWN: u64 = 10 | 42 << 8;
 /// Code that dqlite and earlier builds of Quire send instead of [`OUTCOME_UNKNOWN`]. Our client
-/// understands this code, but our server no longer sends it.
+/// understands this code. Our server sends it only to dqlite's Python client, in a transaction.
 pub const LEADERSHIP_LOST: u64 = 10 | 41 << 8;
 /// Code that old dqlite servers send instead of [`NOT_LEADER`]. Quire never sends it.
 pub const NOT_LEADER_OLD: u64 = 10 | 32 << 8;
