@@ -263,6 +263,10 @@ impl Node {
         let history = losses::recall(&*disk, &log, env.executor).map_err(failed("terms"))?;
         identity.set_history(history.clone());
         identity.other_clusters().set_replaced(stored.replaced_clusters(), &stored.address);
+        // A host decides itself at which address its node is listed.
+        if config.hosted.is_none() {
+            identity.set_address(config.listed_address());
+        }
         let doubt = unsure::examine(&*disk, &config, &log, identity.promises());
         let doubt = doubt.map_err(failed("stamp"))?;
         if doubt.is_none() && !unsure::renew_stamp(&*disk) && has_directory {

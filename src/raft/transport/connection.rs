@@ -87,6 +87,8 @@ impl From<String> for PeerAddress {
 #[derive(Default)]
 pub struct Identity {
     node: u64,
+    /// Address with which the node has started. The membership may still list an earlier one.
+    address: OnceLock<String>,
     cluster: AtomicU64,
     members: Mutex<KnownMembers>,
     promises: Promises,
@@ -165,6 +167,14 @@ impl Identity {
     pub fn join(&self, cluster: u64) -> bool {
         let joined = self.cluster.compare_exchange(0, cluster, Ordering::AcqRel, Ordering::Acquire);
         joined.is_ok() || joined == Err(cluster)
+    }
+
+    pub(crate) fn set_address(&self, address: String) {
+        self.address.get_or_init(|| address);
+    }
+
+    pub(crate) fn address(&self) -> Option<&str> {
+        self.address.get().map(String::as_str)
     }
 
     /// Copies the members and their roles from the membership.

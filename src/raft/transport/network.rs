@@ -234,6 +234,18 @@ impl Network {
         self.shared.peers.lock().get(&target).map(|known| known.address.get())
     }
 
+    /// Returns the address at which `member` runs now. That is `listed`, unless the member has
+    /// moved, and the leader has not yet stored that in the membership.
+    pub(crate) fn present_address(&self, member: NodeId, listed: &str) -> String {
+        if member == self.identity().node() {
+            return self.identity().address().unwrap_or(listed).to_owned();
+        }
+        match self.shared.peers.lock().get(&member) {
+            Some(known) if known.listed == listed => known.address.get(),
+            _ => listed.to_owned(),
+        }
+    }
+
     /// Free disk space that `target` reported in its last acknowledgement. `None` if `target` has
     /// acknowledged nothing yet.
     pub fn room_bytes(&self, target: NodeId) -> Option<u64> {

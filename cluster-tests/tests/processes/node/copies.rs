@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::{Cluster, Options, copy_dir, program, wait_for};
+use cluster_tests::{Cluster, Options, copy_dir, leader_known_to, program, wait_for};
 use quire_client::{Client, Options as ClientOptions};
 
 const ROWS: i64 = 20;
@@ -327,4 +327,22 @@ async fn old_members_ask_the_recovered_node_before_they_vote() -> Result<()> {
         ensure!(!log.contains("this node leads"), "{log}");
     }
     health_says(&cluster, 3, "ok").await
+}
+
+/// A copy for staging named the address of its original as the leader's, until it had listed itself
+/// anew. A client of the copy followed that, and wrote to the original.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_sends_no_client_to_its_original() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    for _ in 0..3 {
+        cluster.stop(1)?;
+        replace_by_copy(&cluster, 1)?;
+        cluster.readdress(1)?;
+        cluster.restart(1)?;
+
+        let address = cluster.address(1);
+        let first_named = wait_for("a leader", async || Ok(leader_known_to(address).await)).await?;
+        assert_eq!(first_named, address);
+    }
+    Ok(())
 }
