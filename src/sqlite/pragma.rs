@@ -233,9 +233,10 @@ impl Setting {
     }
 }
 
-/// Returns the session's setting that `sql` sets. As in SQLite, an unknown word means off.
+/// Returns the session's setting that `sql` sets. As in SQLite, an unknown word means off, and
+/// EXPLAIN does not keep the PRAGMA from taking effect.
 pub(crate) fn setting(sql: &str) -> Option<Setting> {
-    let pragma = Pragma::parse(sql)?;
+    let pragma = Pragma::parse_after_explain(sql)?;
     let at = SESSION.iter().position(|(name, _)| pragma.is(name))?;
     Some(Setting { at, is_on: pragma.boolean()? })
 }

@@ -53,7 +53,8 @@ impl Session {
             return self.run_on_own(work, pending).await;
         }
 
-        let is_setting = work.verb == Verb::Pragma && pragma::is_setting(&work.sql);
+        let is_setting =
+            matches!(work.verb, Verb::Pragma | Verb::Explain) && pragma::is_setting(&work.sql);
         self.foreign_keys.has_worked |= !is_setting;
         let setting = if is_setting { pragma::setting(&work.sql) } else { None };
         let wanted = setting.filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on);

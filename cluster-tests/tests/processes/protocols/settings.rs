@@ -154,6 +154,7 @@ async fn a_state_that_ends_with_its_request_is_refused() -> Result<()> {
         "PRAGMA defer_foreign_keys=ON",
         "PRAGMA legacy_alter_table=1",
         "PRAGMA recursive_triggers=yes",
+        "EXPLAIN PRAGMA recursive_triggers=yes",
         "PRAGMA ignore_check_constraints=2",
         "PRAGMA query_only=true",
         "PRAGMA case_sensitive_like=ON",

@@ -58,7 +58,10 @@ impl<'a> Pragma<'a> {
     }
 
     /// Like [`Pragma::parse`], but EXPLAIN or EXPLAIN QUERY PLAN may precede the PRAGMA.
-    pub(super) fn parse_after_explain(text: &'a str) -> Option<Pragma<'a>> {
+    pub fn parse_after_explain(text: &'a str) -> Option<Pragma<'a>> {
+        if Verb::of(text) != Verb::Explain {
+            return Pragma::parse(text);
+        }
         let mut reader = Reader { rest: skip_blank(text) };
         for keyword in ["EXPLAIN", "QUERY", "PLAN"] {
             reader.skip(keyword);
