@@ -68,7 +68,11 @@ fn may_refuse_close(pipeline: &Pipeline) -> bool {
 }
 
 fn has_commit(pipeline: &Pipeline) -> bool {
-    pipeline.statements().any(|sql| sql::control(sql) == Some(Control::Commit))
+    pipeline.statements().any(is_commit)
+}
+
+fn is_commit(statement: &str) -> bool {
+    sql::control(statement) == Some(Control::Commit)
 }
 
 /// True when the request failed because its stream or its leader was lost.
@@ -105,12 +109,14 @@ pub(in crate::server) async fn cursor(
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
     let judge = || repeat::of_cursor(&cursor);
+    let steps = &cursor.batch.steps;
+    let commits = || steps.iter().filter_map(|step| step.stmt.sql.as_deref()).any(is_commit);
     let wanted = Wanted {
         baton: baton.as_ref(),
         only_closes: false,
         closes: false,
         judge: &judge,
-        commits: &|| false,
+        commits: &commits,
     };
     let answer = with_stream(&streams, &call, wanted, "text/plain", |run, out| {
         let cursor = cursor.clone();

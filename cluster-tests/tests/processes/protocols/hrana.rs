@@ -211,6 +211,8 @@ async fn a_former_leader_knows_that_a_commit_is_a_repeat() -> Result<()> {
     for _ in 0..2 {
         pipeline(&mut http, "shop", &baton, &commit).await?.refuses(400, "OUTCOME_UNKNOWN")?;
     }
+    let cursor = json!({ "baton": baton, "batch": { "steps": [{ "stmt": { "sql": "COMMIT" } }] } });
+    http.send("POST /db/shop/v3/cursor", cursor).await?.refuses(400, "OUTCOME_UNKNOWN")?;
     assert_eq!(http.rows("shop", "SELECT count(*) FROM t").await?, json!([[1]]));
     Ok(())
 }
