@@ -123,6 +123,18 @@ impl Date {
             [first, later @ ..] => ((*first).to_owned(), later),
             [] => return None,
         };
+        Date::from_digits(&digits, later)
+    }
+
+    /// Reads `240131` or `240131120000`. Such a number may as well be a counter.
+    pub(super) fn with_short_year(path: &str) -> Option<Date> {
+        let groups = digit_groups(numbered_components(path).next()?);
+        let digits = groups.first().filter(|digits| matches!(digits.len(), 6 | 10 | 12))?;
+        Date::from_digits(&format!("20{digits}"), &[]).filter(|_| Date::of(path).is_none())
+    }
+
+    /// `digits` begin with YYYYMMDD. `later` are the further parts of the number.
+    fn from_digits(digits: &str, later: &[&str]) -> Option<Date> {
         let (day, time) = digits.split_at_checked(8)?;
         let day: u64 = day.parse().ok()?;
         let is_day = day / 1_000_000 == 20

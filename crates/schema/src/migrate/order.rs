@@ -80,6 +80,7 @@ pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
 
     if !selection.is_numeric {
         check_years_last(folder);
+        check_short_years(folder);
     }
 }
 
@@ -142,6 +143,24 @@ fn check_years_last(folder: &mut Folder) {
             ));
         }
     }
+}
+
+/// Warns if names such as `240301_c.sql` and `240102120000_b.sql` are not in the order of their
+/// dates. We cannot sort them, because they may be no dates.
+fn check_short_years(folder: &mut Folder) {
+    let names = folder.files.iter().map(|file| file.name.as_str());
+    let dated: Vec<(&str, Date)> =
+        names.filter_map(|name| Some((name, Date::with_short_year(name)?))).collect();
+    let Some([(first, _), (second, _)]) = dated.windows(2).find(|pair| pair[0].1 > pair[1].1)
+    else {
+        return;
+    };
+    folder.warnings.push(format!(
+        "{} runs before {}, although it may have a later date: write years with four digits, or \
+         accept the order of the numbers with --numeric-order",
+        first.escape_debug(),
+        second.escape_debug()
+    ));
 }
 
 /// Sorts the files that have a key, within the places that they have. Returns true if one moved.

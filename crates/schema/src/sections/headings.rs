@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use super::{Suspect, is_comment, words};
 use crate::statement::{self, Use, is_listed};
-use quire_client::sql::{self, lexer};
+use quire_client::sql::{self, Verb, lexer};
 
 /// Words that may head a down section.
 const DOWN: &str = "down downs downgrade rollback undo revert reverse backward backwards";
@@ -157,12 +157,14 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
     let headings = headings(text);
     let has_up = begins_with_up(&headings);
     let undoing = last_undoing(text);
+    let deletion = last_own_deletion(text);
 
     let mut first = None;
     let mut earlier = BTreeSet::new();
     for heading in &headings {
         let is_undone = !heading.is_leading && undoing.is_some_and(|at| at > heading.start);
-        let is_likely = is_undone || heading.looks_like_marker();
+        let deletes_rows = !heading.is_leading && deletion.is_some_and(|at| at > heading.start);
+        let is_likely = is_undone || deletes_rows || heading.looks_like_marker();
         let has_opposite = heading.opposite().is_some_and(|words| earlier.contains(&words));
         let first_word = heading.words.first().map_or("", String::as_str);
 
@@ -196,7 +198,7 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
 
 /// Judges the comment at `start` by the SQL after it. Without any, there is no doubt.
 pub(super) fn suspect_at(text: &str, start: usize) -> Option<Suspect> {
-    let is_likely = last_undoing(text).is_some_and(|at| at > start);
+    let is_likely = last_undoing(text).max(last_own_deletion(text)).is_some_and(|at| at > start);
     let is_between = !sql::is_blank(&text[..start]) && !sql::is_blank(&text[start..]);
     is_between.then_some(Suspect { start, is_likely })
 }
@@ -240,6 +242,26 @@ fn last_undoing(text: &str) -> Option<usize> {
             }
             Some((Change::Drop, name)) if created.contains(&name) => last = Some(piece.start),
             _ => {}
+        }
+    }
+    last
+}
+
+/// Returns the position of the last DELETE from a table that the file has created or filled.
+fn last_own_deletion(text: &str) -> Option<usize> {
+    let mut own = BTreeSet::new();
+    let mut last = None;
+    for piece in sql::pieces(text) {
+        let is_delete = Verb::of(piece.text) == Verb::Delete;
+        for (how, table) in statement::tables(piece.text) {
+            let table = table.to_ascii_lowercase();
+            match how {
+                Use::Create | Use::Insert => {
+                    own.insert(table);
+                }
+                Use::Change if is_delete && own.contains(&table) => last = Some(piece.start),
+                _ => {}
+            }
         }
     }
     last

@@ -92,9 +92,10 @@ fn an_unknown_heading_is_in_doubt() {
         ("-- Apply\n$;\n-- Unapply\n!;", true),
         ("-- Up\n\n$; -- Down\n!;", true),
         ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
-        ("\n$;\n-- This SQL runs when the migration is rolled back\nDELETE FROM t;", false),
-        ("\n$;\n-- Teardown\nDELETE FROM t;", false),
-        ("\n$;\n-- name: down\nDELETE FROM t;", false),
+        ("\n$;\n-- This SQL runs when the migration is rolled back\nDELETE FROM t;", true),
+        ("\n$;\n-- Teardown\nDELETE FROM t;", true),
+        ("\nINSERT INTO role VALUES (1);\n-- name: down\nDELETE FROM Role;", true),
+        ("\n$;\n-- Teardown\nDELETE FROM other;", false),
         ("-- round up\n$;\n-- round down\nUPDATE t SET n = 1;", false),
         ("-- Upgrade\n$;\n-- Downgrade\nUPDATE t SET n = 1;", false),
     ] {

@@ -151,6 +151,33 @@ async fn a_temporary_table_ends_with_its_file() -> Result<()> {
     Ok(())
 }
 
+/// The second file had ended its own savepoint, so it rolled back to that of the first file.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_file_undoes_an_earlier_one() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_savepoints");
+    let first = "CREATE TABLE t(n); SAVEPOINT a; INSERT INTO t VALUES (1);";
+    for end in ["RELEASE a", "RELEASE b", "ROLLBACK TO b"] {
+        let second = &format!("SAVEPOINT b; SAVEPOINT a; {end};\nROLLBACK TO a;");
+        let dir = &folder(cluster, name, &[("1_a.sql", first), ("2_b.sql", second)])?;
+        refused(&cluster.quire(&["migrate", name, dir])?, "line 2 names no savepoint")?;
+    }
+    Ok(())
+}
+
+/// March ran before January, because its number is shorter.
+#[tokio::test(flavor = "multi_thread")]
+async fn short_years_in_two_widths_get_a_warning() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_short_years");
+    let files = [("240101_a.sql", FIRST), ("240102120000_b.sql", SECOND), ("240301_c.sql", THIRD)];
+    let dir = &folder(cluster, name, &files)?;
+    let output = cluster.quire(&["migrate", name, dir, "--dry-run"])?;
+    warned(&output, "240301_c.sql runs before 240102120000_b.sql")?;
+
+    ensure!(cluster.quire(&["migrate", name, dir, "--numeric-order"])?.stderr.is_empty());
+    assert_eq!(integer(cluster, name, TRACE).await?, 132);
+    Ok(())
+}
+
 /// March ran before the 15th of February, without a word.
 #[tokio::test(flavor = "multi_thread")]
 async fn dates_that_end_with_the_year_do_not_run_out_of_order() -> Result<()> {

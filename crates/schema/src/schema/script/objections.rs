@@ -198,16 +198,21 @@ impl Script<'_> {
     }
 }
 
-/// Returns the line of the first ROLLBACK TO whose savepoint `text` has not made.
+/// Returns the line of the first ROLLBACK TO that names no open savepoint of `text`.
 fn foreign_rollback(text: &str) -> Option<usize> {
-    let mut made = Vec::new();
+    let mut open = Vec::new();
     for piece in sql::pieces(text) {
-        match (sql::control(piece.text), Verb::of(piece.text)) {
-            (Some(Control::Savepoint), _) => made.push(sql::savepoint(piece.text)),
-            (Some(Control::Release), Verb::Rollback)
-                if !made.contains(&sql::savepoint(piece.text)) =>
-            {
-                return Some(piece.line);
+        match sql::control(piece.text) {
+            Some(Control::Savepoint) => open.push(sql::savepoint(piece.text)),
+            Some(Control::Release) => {
+                let name = sql::savepoint(piece.text);
+                let newest = open.iter().rposition(|it| *it == name);
+                // Both statements end all later savepoints. RELEASE ends the named one too.
+                match (Verb::of(piece.text), newest) {
+                    (Verb::Rollback, None) => return Some(piece.line),
+                    (Verb::Rollback, Some(at)) => open.truncate(at + 1),
+                    (_, at) => open.truncate(at.unwrap_or(0)),
+                }
             }
             _ => {}
         }
