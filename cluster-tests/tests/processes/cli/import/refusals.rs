@@ -98,6 +98,12 @@ async fn no_message_leads_to_a_replacement_by_a_part() -> Result<()> {
     let schema = cluster.scratch("partly-schema.sql");
     fs::write(&schema, "CREATE TABLE other(n);")?;
     refused(&cluster.quire(&["import", "partly", &schema])?, "(the rows of other)")?;
+
+    // A dump from before a migration lacks a column.
+    fs::write(&schema, "CREATE TABLE other(m); INSERT INTO other VALUES (2);")?;
+    let output = cluster.quire(&["import", "--replace", "--strict", "partly", &schema])?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(!output.status.success() && said.contains("(the column n of other)"), "{said}");
     assert_eq!(state(&cluster, "partly").await?, before);
 
     run(&cluster, &["sql", "partly", "--file", &part])?;

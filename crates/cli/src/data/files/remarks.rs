@@ -324,7 +324,7 @@ impl Remark {
                 "import the original by its path",
             ),
             Remark::LostTables => (
-                "--replace removes tables or rows that the file lacks",
+                "--replace removes tables, columns or rows that the file lacks",
                 "to keep them, import the file under another name",
             ),
             Remark::Erasures => ("erased keys may work again", ""),

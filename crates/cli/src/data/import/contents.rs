@@ -19,6 +19,11 @@ const TABLES: &str = r"SELECT name FROM pragma_table_list
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND name NOT LIKE '\_quire\_%' ESCAPE '\'
     AND name != 'quire_imports' ORDER BY name";
 
+/// Lists the stored columns of a table. A generated column holds nothing that could be lost.
+const STORED_COLUMNS: &str = "SELECT name FROM pragma_table_info(?, 'main')";
+const FIND_COLUMN: &str =
+    "SELECT 1 FROM pragma_table_xinfo(?, 'main') WHERE name = ? COLLATE NOCASE";
+
 /// Most tables with their first rows in a dry run, and most tables that a message names.
 const SHOWN_TABLES: usize = 10;
 
@@ -36,6 +41,10 @@ fn any_row(table: &str) -> String {
 /// Returns `None` if the table is missing or cannot be read.
 pub(super) fn has_rows(file: &Connection, table: &str) -> Option<bool> {
     file.prepare(&any_row(table)).and_then(|mut query| query.exists([])).ok()
+}
+
+fn has_column(file: &Connection, table: &str, column: &str) -> bool {
+    file.prepare(FIND_COLUMN).and_then(|mut query| query.exists([table, column])).unwrap_or(false)
 }
 
 /// Writes each table with its number of rows, and the first rows of the first tables.
@@ -77,9 +86,9 @@ pub(super) enum Present {
     Hidden(DriverError),
     /// It is damaged, or its schema gate is closed.
     Unread,
-    /// The file has each of its tables, and has rows in those that have some now.
+    /// The file has each of its tables and columns, and has rows in the tables that have some now.
     Covered,
-    /// The file lacks these tables, or all their rows.
+    /// The file lacks these tables or columns, or all rows of these tables.
     Larger(String),
 }
 
@@ -109,6 +118,14 @@ pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> R
                 Ok(found) if found.rows.is_empty() => {}
                 Ok(_) => lost.push(format!("the rows of {table}")),
                 Err(_) => lost.push(format!("any rows of {table}, which cannot be read")),
+            }
+        } else {
+            match database.query_as::<String>(STORED_COLUMNS, (table.as_str(),)).await {
+                Ok(mut columns) => {
+                    columns.retain(|column| !has_column(file, &table, column));
+                    lost.extend(columns.iter().map(|it| format!("the column {it} of {table}")));
+                }
+                Err(_) => lost.push(format!("any columns of {table}, which cannot be read")),
             }
         }
     }
