@@ -95,7 +95,17 @@ impl Databases {
     }
 
     pub(super) async fn change_catalog(&self, change: &Change) -> Result<Outcome, Failure> {
+        let _turn = self.catalog_change.lock().await;
         let term = self.leader.leading_term()?;
+
+        // The state machine would refuse a change that has lost a race with another one. But an
+        // archive reads only the log, and could take that entry for the end of its database.
+        if let Change::Rename { id, from: name, .. } | Change::Drop { id, name } = change
+            && self.shared.catalog.by_name(name).is_none_or(|store| store.id() != *id)
+        {
+            return Ok(Outcome::Missing);
+        }
+
         if self.shared.catalog.last_change().is_none() {
             self.shared.check_builds(|said| said.changes_catalog).await?;
         }

@@ -37,6 +37,8 @@ pub(crate) struct Databases {
     /// Databases that sessions use now or have used lately. Each database keeps connections open,
     /// so the unused databases are dropped when the map has too many entries.
     open: Mutex<BTreeMap<DatabaseId, Arc<Database>>>,
+    /// Locked until a change of the catalog is applied, so that the next change sees its result.
+    catalog_change: tokio::sync::Mutex<()>,
 }
 
 impl Databases {
@@ -58,6 +60,7 @@ impl Databases {
             space,
             requests: Arc::default(),
             open: Mutex::default(),
+            catalog_change: tokio::sync::Mutex::default(),
         })
     }
 

@@ -77,3 +77,20 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
     drop(sending);
     trio.stop_all().await;
 }
+
+/// Two changes of one database race, as the end of an import does with its cancellation. The loser
+/// stood in the log, where an archive took it for the end of a database that lived on.
+#[tokio::test(start_paused = true)]
+async fn a_change_that_has_lost_a_race_stays_out_of_the_log() {
+    let trio = Trio::start().await;
+    let member = trio.member(trio.leader().await).clone();
+    let [old, name, new] = ["old", "name", "new"].map(|it| DatabaseName::new(it).unwrap());
+    member.create_database(&old).await.unwrap();
+    member.rename_database(&old, &name).await.unwrap();
+    let before = member.catalog().last_change().unwrap().index;
+
+    let (renamed, dropped) =
+        tokio::join!(member.rename_database(&name, &new), member.drop_database(&name));
+    assert_ne!(renamed.is_ok(), dropped.is_ok());
+    assert_eq!(member.catalog().last_change().unwrap().index, before + 1);
+}
