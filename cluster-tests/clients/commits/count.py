@@ -59,7 +59,7 @@ SAYS_FAILED = re.compile(
 # Error of an insert that has run, and has found no stock.
 OWN_ERROR = re.compile("^IntegrityError CHECK")
 # The node's error for COMMIT or ROLLBACK, if it could not refuse a write after a failed COMMIT.
-SAYS_COMMITTED_ALONE = "the statements after that COMMIT were committed one by one"
+SAYS_COMMITTED_ALONE = "any successful writes after that COMMIT were committed one by one"
 # A driver may wait for the write slot of its own late COMMIT. So that COMMIT comes after this time.
 SLOT_SECONDS = 0.1
 

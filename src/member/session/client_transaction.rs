@@ -75,7 +75,7 @@ impl FailedCommit {
         if !self.has_written {
             return ended;
         }
-        format!("{ended}, but the statements after that COMMIT were committed one by one")
+        format!("{ended}, but any successful writes after that COMMIT were committed one by one")
     }
 }
 
