@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tokio::sync::{OwnedRwLockWriteGuard, watch};
 use tokio::time::{Instant, timeout};
@@ -190,39 +189,33 @@ impl Cluster {
 
     /// Does the work of [`Cluster::ensure_schema`]: calls `ensure`, records the result as the state
     /// of the gate, and notifies other nodes of a migration.
-    ///
-    /// The box has this crate compile the gate, instead of each program that awaits it.
-    fn pass_gate<'a>(
-        &'a self,
-        address: &'a str,
-        dir: &'a Path,
-        deadline: &'a mut Deadline,
-    ) -> BoxFuture<'a, Result<Status, Error>> {
-        Box::pin(async move {
-            let done = self.ensure(address, dir, deadline).await;
-            let (done, migrated) = match done {
-                Ok((status, own)) => (Ok(status), own),
-                Err(error) => (Err(error), None),
-            };
-            self.inner.gate.send_modify(|gate| match &done {
-                Ok(Status::Ready) => *gate = Gate::Ready,
-                Ok(Status::Waiting(behind)) => *gate = Gate::Waiting(*behind),
-                // A transient error does not end the state `Waiting`.
-                Err(error) if error.is_transient() && matches!(gate, Gate::Waiting(_)) => {}
-                Err(error) => *gate = Gate::of_error(error),
-            });
-            if let Some(own) = migrated
-                && timeout(NOTIFY_MAX.min(deadline.left() / 2), self.notify_nodes(&own))
-                    .await
-                    .is_err()
-            {
-                tracing::warn!(
-                    "notifying the other nodes of the migration timed out; they notice it later by \
+    async fn pass_gate(
+        &self,
+        address: &str,
+        dir: &Path,
+        deadline: &mut Deadline,
+    ) -> Result<Status, Error> {
+        let done = self.ensure(address, dir, deadline).await;
+        let (done, migrated) = match done {
+            Ok((status, own)) => (Ok(status), own),
+            Err(error) => (Err(error), None),
+        };
+        self.inner.gate.send_modify(|gate| match &done {
+            Ok(Status::Ready) => *gate = Gate::Ready,
+            Ok(Status::Waiting(behind)) => *gate = Gate::Waiting(*behind),
+            // A transient error does not end the state `Waiting`.
+            Err(error) if error.is_transient() && matches!(gate, Gate::Waiting(_)) => {}
+            Err(error) => *gate = Gate::of_error(error),
+        });
+        if let Some(own) = migrated
+            && timeout(NOTIFY_MAX.min(deadline.left() / 2), self.notify_nodes(&own)).await.is_err()
+        {
+            tracing::warn!(
+                "notifying the other nodes of the migration timed out; they notice it later by \
                  themselves"
-                );
-            }
-            done
-        })
+            );
+        }
+        done
     }
 
     /// Tries to pass the gate, with retries, and returns the status. If this node has or may have

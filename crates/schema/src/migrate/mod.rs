@@ -32,7 +32,6 @@ pub(crate) mod versions;
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use tokio::time::Instant;
 
 use crate::as_written;
@@ -91,19 +90,17 @@ pub struct Status {
 }
 
 /// Returns the state of each file, without blocking writers. `None` is a missing database.
-pub fn status(
+pub async fn status(
     folder: &Folder,
     database: Option<quire_client::Database>,
-) -> BoxFuture<'_, Result<Status, Error>> {
-    Box::pin(async move {
-        let Some(database) = database else {
-            let entries = Comparison::of(folder, Vec::new()).into_entries();
-            return Ok(Status { entries, warning: None });
-        };
-        let mut tx = database.begin().await.map_err(DatabaseError::from)?;
-        let status = read_status(&mut tx, folder).await;
-        end(Box::new(tx), status).await
-    })
+) -> Result<Status, Error> {
+    let Some(database) = database else {
+        let entries = Comparison::of(folder, Vec::new()).into_entries();
+        return Ok(Status { entries, warning: None });
+    };
+    let mut tx = database.begin().await.map_err(DatabaseError::from)?;
+    let status = read_status(&mut tx, folder).await;
+    end(Box::new(tx), status).await
 }
 
 async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<Status, Error> {
@@ -116,25 +113,23 @@ async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<Status, Error> 
 }
 
 impl Migration<'_> {
-    /// Applies all pending files or none. The box has this crate compile the code.
-    pub fn run<'a>(&'a self, database: &'a dyn Database) -> BoxFuture<'a, Result<Report, Error>> {
-        Box::pin(async move {
-            let mut deadline = Deadline::after(self.timeout);
-            let mut retries = Retries::default();
-            let mut outcome = "no file was applied";
-            loop {
-                let error = match self.attempt(database, &mut deadline).await {
-                    Ok(report) => return Ok(report),
-                    Err(error) => error,
-                };
-                if error.is_outcome_unknown() {
-                    outcome = "all pending files or none were applied (see `quire migrate status`)";
-                } else if !error.is_transient() {
-                    return Err(error.context(outcome));
-                }
-                retries.wait(&RealSleeper, deadline, error).await.within(outcome)?;
+    /// Applies all pending files or none.
+    pub async fn run(&self, database: &dyn Database) -> Result<Report, Error> {
+        let mut deadline = Deadline::after(self.timeout);
+        let mut retries = Retries::default();
+        let mut outcome = "no file was applied";
+        loop {
+            let error = match self.attempt(database, &mut deadline).await {
+                Ok(report) => return Ok(report),
+                Err(error) => error,
+            };
+            if error.is_outcome_unknown() {
+                outcome = "all pending files or none were applied (see `quire migrate status`)";
+            } else if !error.is_transient() {
+                return Err(error.context(outcome));
             }
-        })
+            retries.wait(&RealSleeper, deadline, error).await.within(outcome)?;
+        }
     }
 
     async fn attempt(

@@ -86,8 +86,6 @@ async fn guard(limit: Duration, work: impl Future<Output = Outcome>) -> Result<(
 }
 
 /// Returns all cases, in the order of their numbers.
-// Only programs that use the cases compile them.
-#[inline]
 pub fn cases() -> Vec<Case> {
     let tables = [
         aggregates::CASES,
