@@ -215,7 +215,9 @@ async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
 
 /// Purges the log up to index `folded`, which the last checkpoint covers, but keeps the newest
 /// `keep_bytes`. Also keeps the entries that a follower will need after its snapshot (`holds`), if
-/// they add at most `held_bytes`, and those that an archive lacks. No `held_bytes` mean a full disk.
+/// they add at most `held_bytes`. Entries that an archive lacks stay too, up to `ARCHIVE_LOG_TIMES`
+/// times `limits.log_keep_bytes`. A `held_bytes` of 0 means that the disk is nearly full. Then
+/// nothing extra is kept, and an archive may get a gap.
 async fn purge(member: &Member, holds: &PurgeHolds, folded: u64, keep_bytes: u64, held_bytes: u64) {
     let log = member.log();
     let held_bytes_max = keep_bytes + held_bytes;

@@ -227,8 +227,8 @@ impl Link {
         schema_cookie(&self.take_snapshot()?)
     }
 
-    /// True when the open transaction no longer reads the newest version. Such a transaction can
-    /// never write.
+    /// True when the open transaction no longer reads the newest version. It can commit a write
+    /// only after a replay has moved it to head. This is unrelated to overtaken rowids.
     pub fn is_overtaken(&self) -> bool {
         self.holds_version() && self.held() != Some(self.newest())
     }

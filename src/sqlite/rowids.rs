@@ -19,7 +19,7 @@ use super::Value;
 use super::footprint::{Footprint, TableId};
 use super::recent::RecentUse;
 
-/// Tables above this number keep a counter only while they have reserved numbers.
+/// Once this many tables have counters, a new one drops all counters without reserved numbers.
 const TABLES_MAX: usize = 1024;
 
 /// Limit of [`Counter::written`]. Beyond it, the last range grows to hold each further number.
@@ -251,7 +251,8 @@ impl Rowids {
 impl Reserved {
     /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's, or 0.
     pub(super) fn claim(&mut self, sequence: i64) -> bool {
-        // A replay that began again has written the numbers itself.
+        // A replay can start over, on another thread or with the present time. Its first attempt
+        // may have removed these numbers from `free`, but they are still ours.
         if self.is_claimed {
             return true;
         }

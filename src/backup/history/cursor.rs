@@ -209,7 +209,8 @@ pub(super) struct Cursor {
     stamp: Option<Stamp>,
     /// A large delta that lacks its last part.
     staged: Option<LargeDelta>,
-    /// The name from the last rename. A drop under another name was refused.
+    /// The name that the last rename asked for. After a [`Pause::Renamed`], the archiver corrects
+    /// it if that rename was refused. A drop under another name counts as refused.
     pub last_name: Option<DatabaseName>,
     /// True after it has skipped entries that no member has.
     pub has_skipped: bool,
@@ -402,7 +403,8 @@ impl Cursor {
         match change {
             Change::Rename { id, from, name, .. } if id == self.database => {
                 self.last_name = Some(name.clone());
-                // The archiver would note that the archive is complete until the rename.
+                // Do not report a rename if commits before it may be missing. The archiver would
+                // record its time, and so claim that the archive is complete until then.
                 if self.may_lack_commits {
                     return None;
                 }

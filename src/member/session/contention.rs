@@ -3,7 +3,8 @@
 //! that holds the slot from its start cannot conflict.
 //!
 //! *Invariant*: no session has more than [`CONFLICTS_MAX`] conflicts in a row, so none starves. A
-//! transaction that begins and commits within one request has none.
+//! transaction that begins and commits within one request has none. A full disk is an exception:
+//! such a transaction then begins without the slot, because it might only read.
 
 use std::sync::Arc;
 

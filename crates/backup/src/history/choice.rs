@@ -1,7 +1,7 @@
 //! Finds the version that an operator means. [`select`] takes these steps:
 //!
 //! 1. It keeps the lines that the operator's flags allow, which must be of one cluster.
-//! 2. It finds all readings of the target in them.
+//! 2. It finds all *readings* in those lines: the versions that `--as-of` could mean.
 //! 3. It drops the readings of databases that did not have the name then.
 //! 4. It looks for a reason why the only reading may be the wrong one.
 //!
