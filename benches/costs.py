@@ -6,6 +6,7 @@ Callgrind counts instructions and system calls. Wake-ups are counted in a run wi
 """
 
 import argparse
+import contextlib
 import os
 import shutil
 import subprocess
@@ -56,6 +57,13 @@ def wake_ups(pid: int) -> list[int]:
     return [sum(int(text.split("\nvoluntary_ctxt_switches:")[1].split()[0]) for text in texts)]
 
 
+def start_counted(directory: Path, running: contextlib.ExitStack, program: Path) -> stores.Quire:
+    """Starts three nodes under callgrind."""
+    os.environ.update({f"QUIRE_TIMEOUTS__{name}": value for name, value in PATIENT.items()})
+    callgrind = ["valgrind", "--quiet", "--tool=callgrind", "--collect-systime=yes", "--fair-sched=yes"]
+    return stores.Quire(directory, running, *callgrind, program.resolve())
+
+
 def instructions_and_calls(directory: Path, pid: int) -> list[int]:
     """Each dump has the counts since the one before."""
     subprocess.run(["callgrind_control", "--dump", str(pid)], check=True, capture_output=True, timeout=60)
@@ -72,10 +80,8 @@ def main() -> None:
     with stores.load_program() as load:
         with stores.scratch(args.disk) as place:
             woken = each_workload(load, stores.Quire(*place, args.quire.resolve()), wake_ups)
-        os.environ.update({f"QUIRE_TIMEOUTS__{name}": value for name, value in PATIENT.items()})
         with stores.scratch(args.disk) as (directory, running):
-            callgrind = ["valgrind", "--quiet", "--tool=callgrind", "--collect-systime=yes", "--fair-sched=yes"]
-            cluster = stores.Quire(directory, running, *callgrind, args.quire.resolve())
+            cluster = start_counted(directory, running, args.quire)
             counted = each_workload(load, cluster, lambda pid: instructions_and_calls(directory, pid))
             if args.profiles:
                 args.profiles.mkdir(parents=True, exist_ok=True)
