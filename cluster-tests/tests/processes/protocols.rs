@@ -21,6 +21,7 @@ pub mod requests;
 mod roles;
 mod rules;
 mod settings;
+mod slips;
 pub mod sockets;
 mod texts;
 mod transactions;

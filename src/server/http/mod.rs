@@ -171,7 +171,7 @@ impl Http {
         let context = &self.services.context;
         let clock = &context.member.env().clock;
         let began = clock.monotonic();
-        if let Err(problem) = router::skip_empty_parts(request.uri_mut()) {
+        if let Err(problem) = router::skip_empty_parts(request.uri_mut(), routes::routes) {
             return Ok(problem.into_response());
         }
 

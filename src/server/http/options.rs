@@ -1,5 +1,6 @@
 //! Options of a URL. Most that a route does not have are harmless, such as a cache buster, and are
-//! ignored. Others show that the client expects an effect, such as `?keep=7d` or `?dry_run`.
+//! ignored. Others show that the client expects an effect, such as `?keep=7d` or `?dry_run`. So does
+//! a body that the route would not read.
 //!
 //! *Invariant*: an unknown option is refused only if ignoring it would change or lose data.
 
@@ -17,7 +18,9 @@ const KEPT: Rule = (
     &["keep", "retention", "seconds", "bytes"],
     "send keep_seconds and keep_bytes as JSON in the body",
 );
-const ARCHIVED: Rule = (&["keep", "except"], "send keep_seconds and except as JSON in the body");
+const ARCHIVED: Rule =
+    (&["keep", "except"], "only PUT takes keep_seconds and except, as JSON in the body");
+const PART: Rule = (&["table", "where"], "it would act on the whole database");
 const POSITION: Rule = (
     &["after", "since", "from", "position", "oldest", "lasteventid"],
     "give the position as ?after=, or in the header Last-Event-ID",
@@ -65,6 +68,9 @@ pub(super) const OF_USER: Options = Options { known: &[], rules: &[TRIAL, USER] 
 pub(super) const OF_TOKEN: Options = Options { known: &[], rules: &[TRIAL, TOKEN] };
 pub(super) const OF_ARCHIVES: Options =
     Options { known: &["keep_history"], rules: &[TRIAL, DATABASE, ARCHIVED] };
+pub(super) const OF_ARCHIVE: Options =
+    Options { known: OF_ARCHIVES.known, rules: &[TRIAL, ARCHIVED] };
+pub(super) const OF_WHOLE_DATABASE: Options = Options { known: &[], rules: &[TRIAL, PART] };
 
 pub(super) const OF_CHANGE_RECORDING: Options = Options { known: &[], rules: &[TRIAL, KEPT] };
 pub(super) const OF_CHANGE_STREAM: Options =
@@ -119,6 +125,16 @@ pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
         }
     }
     Ok(found.unwrap_or(false))
+}
+
+/// For a route that takes no body: fails if `body` says anything. Some clients always send JSON.
+pub(super) fn check_no_body(body: &[u8]) -> Result<(), Problem> {
+    if matches!(body.trim_ascii(), b"" | b"{}" | b"null") {
+        return Ok(());
+    }
+    let why = "this request takes no body, and nothing was done: check its method and its path \
+               in /openapi.json";
+    Err(Problem::bad("BAD_REQUEST", why))
 }
 
 impl Options {

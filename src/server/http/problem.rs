@@ -72,6 +72,10 @@ impl Problem {
         Problem::unavailable(NOT_LEADER, "there is no leader now, and nothing was done: try again")
     }
 
+    pub(crate) fn local_write() -> Problem {
+        Problem::bad("SQLITE_READONLY", "@local only reads: leave it out of the URL")
+    }
+
     pub(crate) fn unknown(why: impl std::fmt::Display) -> Problem {
         let message = format!("it is unknown whether the request was executed: {why}");
         Problem::new(StatusCode::GATEWAY_TIMEOUT, OUTCOME_UNKNOWN, message)

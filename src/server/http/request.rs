@@ -419,6 +419,10 @@ impl RequestParts {
     }
 
     pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
+        // The client may mean one member's copy, but these methods change that of each member.
+        if matches!(self.head.method, Method::PUT | Method::DELETE) && self.is_local() {
+            return Err(Problem::local_write());
+        }
         DatabaseName::new(self.database_text()).map_err(|error| Problem::bad("BAD_REQUEST", error))
     }
 

@@ -164,13 +164,24 @@ async fn no_route(uri: Uri) -> Response {
 }
 
 /// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.
-pub(super) fn skip_empty_parts(uri: &mut Uri) -> Result<(), Problem> {
+pub(super) fn skip_empty_parts(uri: &mut Uri, routes: fn() -> Vec<Route>) -> Result<(), Problem> {
     let path = uri.path();
     if !path.contains("//") && (path == "/" || !path.ends_with('/')) {
         return Ok(());
     }
 
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+
+    // With an unset variable, `DELETE /db/$NAME/archive` would drop the database `archive`.
+    if let [kind, next, ..] = parts[..]
+        && path.trim_start_matches('/').starts_with(&format!("{kind}//"))
+    {
+        let with_name = format!("/{kind}/{{name}}/{next}/");
+        if routes().iter().any(|(route, _)| format!("{route}/").starts_with(&with_name)) {
+            return Err(Problem::bad("BAD_REQUEST", "the name in the path is empty"));
+        }
+    }
+
     let plain = format!("/{}?{}", parts.join("/"), uri.query().unwrap_or_default());
     let mut whole = uri.clone().into_parts();
     whole.path_and_query = plain.parse().ok();

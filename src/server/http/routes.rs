@@ -101,26 +101,42 @@ fn of_users() -> Rows {
 /// These follow `/db/{name}`.
 fn of_database() -> Rows {
     vec![
-        ("", vec![get(hrana::upgrade), put(admin::create_database), delete(admin::drop_database)]),
+        (
+            "",
+            vec![
+                get(hrana::upgrade),
+                put(admin::create_database),
+                delete(admin::drop_database).options(&options::OF_WHOLE_DATABASE),
+            ],
+        ),
         ("/query", vec![post(query::query).runs_sql().takes_key().options(&options::OF_SQL)]),
         (
             "/changes",
             vec![
                 get(changes::consume).options(&options::OF_CHANGE_STREAM),
                 put(changes::turn_on).options(&options::OF_CHANGE_RECORDING),
-                delete(changes::turn_off),
+                delete(changes::turn_off).options(&options::OF_WHOLE_DATABASE),
             ],
         ),
         ("/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
-        ("/file", vec![get(files::get_file), put(files::put_file)]),
-        ("/backup", vec![get(files::get_backup), put(files::put_backup)]),
+        (
+            "/file",
+            vec![get(files::get_file), put(files::put_file).options(&options::OF_WHOLE_DATABASE)],
+        ),
+        (
+            "/backup",
+            vec![
+                get(files::get_backup),
+                put(files::put_backup).options(&options::OF_WHOLE_DATABASE),
+            ],
+        ),
         ("/replicas", vec![put(replicas::admit_readers), delete(replicas::refuse_readers)]),
         (
             "/archive",
             vec![
                 get(archives::describe),
-                put(archives::turn_on),
-                post(archives::flush).options(&options::OF_SQL),
+                put(archives::turn_on).options(&options::OF_ARCHIVE),
+                post(archives::flush).options(&options::OF_ARCHIVE),
                 delete(archives::turn_off),
             ],
         ),

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use crate::server::http::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
 use crate::server::http::forward::{Link, Recipient, Unanswered};
 use crate::server::http::once::{self, Key, POSITION_HEADER, Position};
+use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{
     Answer, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
@@ -89,10 +90,15 @@ impl Attempts {
 impl HttpRequest {
     /// Answers with `here` if this node leads, and else with the leader's answer. Waits a few
     /// seconds for a leader. `here` must fail with [`NOT_LEADER`] only if it has done nothing.
+    ///
+    /// Refuses a change if the handler has not read its body.
     pub(crate) async fn at_leader<F: Future<Output = Answer>>(
         &self,
         here: impl Fn() -> F,
     ) -> Answer {
+        if !self.head.method.is_safe() && self.body.get().is_none() {
+            check_no_body(self.read_body().await?)?;
+        }
         self.at_leader_repeating(|| Repeat::Never, here).await
     }
 

@@ -202,6 +202,7 @@ pub(super) async fn rename_certificate(
     call: HttpRequest,
 ) -> Answer {
     #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
     struct Named {
         name: String,
     }

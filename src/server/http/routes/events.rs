@@ -22,6 +22,7 @@ use crate::server::client::records::SessionRecord;
 use crate::server::client::{Replica, SessionOptions};
 use crate::server::http::database::SessionDatabase;
 use crate::server::http::once::Key;
+use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{Answer, EVENTS, JSON, Problem, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
@@ -60,7 +61,7 @@ pub(super) async fn read_log(Variables(Id { id }): Variables<Id>, call: HttpRequ
 }
 
 pub(super) async fn create_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
-    serve(call, Permission::Write, move |query: &str, _: &[u8]| Call::create_log(&id, query)).await
+    change_without_body(call, move |query: &str, _: &[u8]| Call::create_log(&id, query)).await
 }
 
 pub(super) async fn append(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
@@ -89,7 +90,7 @@ pub(super) async fn remove_checkpoint(
     call: HttpRequest,
 ) -> Answer {
     let parse = move |query: &str, _: &[u8]| Call::remove_checkpoint(&id, query);
-    serve(call, Permission::Write, parse).await
+    change_without_body(call, parse).await
 }
 
 pub(super) async fn list_leases(call: HttpRequest) -> Answer {
@@ -111,13 +112,21 @@ pub(super) async fn release_lease(
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::release_lease(&id, body)).await
 }
 
+/// Like [`serve`], for a write that has all its arguments in the URL.
+async fn change_without_body(call: HttpRequest, parse: impl Parse) -> Answer {
+    call.client.require(Need::On(call.database()?.as_str(), Permission::Write)).await?;
+    call.take_permit()?;
+    check_no_body(call.read_body().await?)?;
+    serve(call, Permission::Write, parse).await
+}
+
 /// Admits a caller with `role`, reads the body, and has the right member answer.
 async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> Answer {
     let name = call.database()?;
     call.client.require(Need::On(name.as_str(), role)).await?;
     call.take_permit()?;
     if call.is_local() && role != Permission::Read {
-        return Err(Problem::bad("SQLITE_READONLY", "@local only reads: leave it out of the URL"));
+        return Err(Problem::local_write());
     }
 
     let key = Key::of(&call)?;
