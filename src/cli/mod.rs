@@ -29,6 +29,7 @@ use crate::node::NodeError;
 use crate::sqlite::functions;
 pub use quire_cli::ask;
 use quire_cli::cluster::members::ClusterCommand;
+use quire_cli::output::{escape, watched};
 use quire_cli::process::{CommandError, note};
 use quire_cli::{Command, NodeRules, args, credentials, logging};
 
@@ -94,7 +95,7 @@ fn print_completions(shell: Shell) {
     // `generate` panics if its output is closed, as by `| head`.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command(), "quire", &mut script);
-    let _ = std::io::stdout().write_all(&script);
+    let _ = escape::stdout().write_all(&script);
 }
 
 fn run(cli: Cli) -> Result<ExitCode, CommandError> {
@@ -136,7 +137,11 @@ fn check_accounts(file: &[u8]) -> anyhow::Result<()> {
 
 fn finish(outcome: Result<ExitCode, CommandError>) -> ExitCode {
     let (code, line) = match outcome {
-        Ok(code) => return code,
+        Ok(code) if code != ExitCode::SUCCESS => return code,
+        Ok(code) => match watched::check_written() {
+            Ok(()) => return code,
+            Err(error) => (1, error.to_string()),
+        },
         Err(CommandError::Operation(error)) => (1, format!("{error:#}")),
         Err(CommandError::Usage(line)) => (2, line),
     };

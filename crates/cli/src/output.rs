@@ -3,3 +3,4 @@
 pub mod escape;
 pub mod literal;
 pub mod table;
+pub mod watched;

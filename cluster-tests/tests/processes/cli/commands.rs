@@ -107,3 +107,16 @@ fn a_file_at_the_address_is_kept() {
     assert!(!quire(dir.path(), &arguments).status.success());
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
 }
+
+/// The output went to a full disk, and the command exited with 0. A new token was lost in that way.
+#[test]
+fn lost_output_is_a_failure() {
+    for arguments in [["completions", "bash"], ["config", "print"]] {
+        let full = std::fs::File::create("/dev/full").unwrap();
+        let mut command = Command::new(program().unwrap());
+        let output = command.env_clear().args(arguments).stdout(full).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains("cannot write its output: No space left"), "{arguments:?}: {said}");
+        assert_eq!(output.status.code(), Some(1));
+    }
+}

@@ -42,7 +42,7 @@ pub fn printable(text: &[u8]) -> String {
 
 /// Returns the output for results.
 pub fn stdout() -> Box<dyn Write> {
-    protect(Box::new(io::stdout()), io::stdout().is_terminal())
+    protect(Box::new(super::watched::WatchedStdout), io::stdout().is_terminal())
 }
 
 /// A terminal gets escapes, and a program gets the exact bytes.
