@@ -101,6 +101,14 @@ fn resembles_up(line: &str) -> bool {
     is_up && is_comment(line.trim_start())
 }
 
+/// Returns the position of the first line from `start` on that seems to begin an up section.
+pub(super) fn up_section_from(text: &str, start: usize) -> Option<usize> {
+    // A down section may begin with an up marker that was copied and not changed.
+    let mut later_lines = text[start..].lines().skip(1);
+    let line = later_lines.find(|line| resembles_up(line) && !is_commented_out(line))?;
+    Some(lexer::offset(text, line)).filter(|at| !sql::is_blank(&text[*at..]))
+}
+
 /// What the markers of a file say. Positions are in bytes.
 #[derive(Default)]
 pub(super) struct Marked {
@@ -123,8 +131,10 @@ impl Marked {
     pub(super) fn unclear(&self, text: &str) -> Option<usize> {
         // Without its marker, an up section would be skipped with the down section before it.
         let missed_up = || {
-            let down = self.down.first().filter(|_| self.ups.is_empty())?;
-            let line = text[down.clone()].lines().find(|line| resembles_up(line))?;
+            let sections = self.down.iter().map(|down| &text[down.clone()]);
+            let mut lacking_up =
+                sections.filter(|down| self.ups.is_empty() || has_second_down(down));
+            let line = lacking_up.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
             Some(lexer::offset(text, line))
         };
         self.loose.or_else(missed_up).filter(|start| !sql::is_blank(&text[*start..]))

@@ -80,6 +80,15 @@ impl Sections {
                     );
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
+                // All SQL up to the end of the file would be skipped.
+                if let Some(up) = markers::up_section_from(text, cut) {
+                    let text = format!(
+                        "its down section from line {line} would include the up section in line \
+                         {}: write `-- migrate:up` or `-- migrate:down` above each section instead",
+                        line_at(text, up)
+                    );
+                    sections.doubt = Some(Doubt { text, is_likely: true });
+                }
                 // With a mistyped line, the real down section would run.
                 if !sections.has_down {
                     let text =

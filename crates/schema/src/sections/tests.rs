@@ -118,9 +118,23 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- migrate:up\n$;\n-- migrate:down drops both\n$;\n-- migrate:down\n!;",
         "\n\n-- +goose Down\n$;\n-- +goose Down\n!;",
         "-- migrate:down\n!;\n-- migrate up\n$;",
+        "-- migrate:up\n$; -- migrate:down\n-- migrate up\n$;\n-- migrate:down\n!;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
     ] {
         let doubt = read(text).doubt.expect(text);
         assert!(doubt.text.starts_with("line 3 may be a marker") && doubt.is_likely, "{text}");
     }
+}
+
+/// A user named the line of a down section, as advised, and a later up section was skipped with it.
+#[test]
+fn a_named_down_section_hides_no_up_section() {
+    let text = format!("-- Up\n{UP};\n-- Down\n{DOWN};\n-- Up\n{UP};");
+    let doubt = Sections::of("1.sql", &text, DownSection::FromLine(3)).doubt.unwrap();
+    assert!(doubt.text.contains("the up section in line 5") && doubt.is_likely);
+
+    let copied_marker = format!("-- +goose Up\n{UP};\n-- +goose Up\n{DOWN};");
+    let sections = Sections::of("1.sql", &copied_marker, DownSection::FromLine(3));
+    assert!(sections.doubt.is_none());
+    assert_eq!(statements(&sections), [UP]);
 }
