@@ -20,6 +20,7 @@ Errors, warnings and notes go to stderr.
 `quire completions` makes the Tab key complete commands and flags. For bash, zsh and fish:
 
 ```sh
+mkdir -p ~/.local/share/bash-completion/completions
 quire completions bash > ~/.local/share/bash-completion/completions/quire
 quire completions zsh > \"${fpath[1]}/_quire\"
 quire completions fish > ~/.config/fish/completions/quire.fish

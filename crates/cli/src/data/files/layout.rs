@@ -386,6 +386,9 @@ impl<'a> Sample<'a> {
             return Ok(false);
         }
         let (line, shown) = (row.line, self.show(at));
-        bail!("line {line} ({shown}) may be a header or data: use --header or --no-header")
+        bail!(
+            "line {line} ({shown}) may be a header or data: use --header or --no-header; fields \
+             without the name of a column are taken by position, unless you add --columns"
+        )
     }
 }
