@@ -1,7 +1,7 @@
 //! Answers about this node, its cluster and its sessions. They need no open database.
 
 use crate::member::losses;
-use quire_base::{NodeId, address, millis};
+use quire_base::{address, millis};
 use quire_client::wire::response::{NEVER_MS, NodeInfo, Status, StatusMember, UNKNOWN};
 use quire_client::wire::{Response, Text, code};
 
@@ -23,18 +23,15 @@ impl DqliteConnection {
         Ok(())
     }
 
-    /// Returns the address at which a client finds a member. A copy of a cluster begins with the
-    /// addresses of its original, and a client that followed those would write to the original.
-    fn address_to_dial(&self, member: NodeId, listed: &str) -> Text {
-        let present = self.client.member().network().present_address(member, listed);
-        Text::from(address::for_clients(&present))
-    }
-
     pub(super) async fn leader(&mut self) -> Response {
         self.client.member().outwait_election().await;
-        let (id, address) = self.client.member().leadership().leader.unwrap_or_default();
+        let (id, listed) = self.client.member().leadership().leader.unwrap_or_default();
         self.named_itself = id == self.client.member().id();
-        let address = self.address_to_dial(id, &address);
+
+        // A copy of a cluster begins with the addresses of its original. A client that followed
+        // the listed address would write to the original.
+        let address = self.client.member().network().present_address(id, &listed);
+        let address = Text::from(address::for_clients(&address));
         if self.legacy { Response::NodeLegacy { address } } else { Response::Node { id, address } }
     }
 
@@ -47,7 +44,7 @@ impl DqliteConnection {
         let nodes = self.client.member().core().view().members.into_iter();
         let nodes = nodes.map(|member| NodeInfo {
             id: member.id,
-            address: self.address_to_dial(member.id, &member.address),
+            address: Text::from(address::for_clients(&member.address)),
             role: (format == 1).then(|| member.role.code()),
         });
         Response::Nodes { nodes: nodes.collect() }
