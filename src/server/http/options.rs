@@ -21,6 +21,11 @@ const KEPT: Rule = (
 const ARCHIVED: Rule =
     (&["keep", "except"], "only PUT takes keep_seconds and except, as JSON in the body");
 const PART: Rule = (&["table", "where"], "it would act on the whole database");
+const TARGET: Rule = (&["into", "to", "target"], "it would act on the database in its path");
+const PAST: Rule =
+    (&["asof"], "only `quire sql --as-of` and `quire restore --as-of` reach the past");
+const SWITCH: Rule =
+    (&["enable", "disable", "off"], "PUT turns a setting on, and DELETE turns it off");
 const POSITION: Rule = (
     &["after", "since", "from", "position", "oldest", "lasteventid"],
     "give the position as ?after=, or in the header Last-Event-ID",
@@ -30,7 +35,7 @@ const USER: Rule = (
     "send roles, password and remove_password as JSON in the body",
 );
 const TOKEN: Rule = (
-    &["role", "database", "db", "valid", "expire", "ttl"],
+    &["role", "database", "db", "valid", "expire", "expiration", "ttl", "authorization", "scope"],
     "send database, role and valid_for_seconds as JSON in the body",
 );
 const KEY: Rule = (&["idempotencykey"], "send the header Idempotency-Key to /db/NAME/query");
@@ -60,19 +65,22 @@ pub(super) struct Options {
     rules: &'static [Rule],
 }
 
-pub(super) const OF_READ: Options = Options { known: &[], rules: &[] };
-pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL] };
-pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY] };
-pub(super) const OF_SQL_ON_MAIN: Options = Options { known: &[], rules: &[TRIAL, KEY, DATABASE] };
+pub(super) const OF_READ: Options = Options { known: &[], rules: &[PAST] };
+pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL, SWITCH] };
+pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY, PAST] };
+pub(super) const OF_SQL_ON_MAIN: Options =
+    Options { known: &[], rules: &[TRIAL, KEY, PAST, DATABASE] };
 pub(super) const OF_USER: Options = Options { known: &[], rules: &[TRIAL, USER] };
 pub(super) const OF_TOKEN: Options = Options { known: &[], rules: &[TRIAL, TOKEN] };
 pub(super) const OF_ARCHIVES: Options =
     Options { known: &["keep_history"], rules: &[TRIAL, DATABASE, ARCHIVED] };
 pub(super) const OF_ARCHIVE: Options =
     Options { known: OF_ARCHIVES.known, rules: &[TRIAL, ARCHIVED] };
-pub(super) const OF_WHOLE_DATABASE: Options = Options { known: &[], rules: &[TRIAL, PART] };
+pub(super) const OF_WHOLE_DATABASE: Options =
+    Options { known: &[], rules: &[TRIAL, PART, TARGET, PAST] };
 
-pub(super) const OF_CHANGE_RECORDING: Options = Options { known: &[], rules: &[TRIAL, KEPT] };
+pub(super) const OF_CHANGE_RECORDING: Options =
+    Options { known: &[], rules: &[TRIAL, SWITCH, KEPT] };
 pub(super) const OF_CHANGE_STREAM: Options =
     Options { known: &["after", "lastEventId"], rules: &[POSITION] };
 

@@ -1,5 +1,5 @@
 //! A request by HTTP has a slip, and so asks for something else than its author meant. Each of these
-//! was answered with 200, and most have dropped a database.
+//! was answered with 200, and some have dropped a database.
 
 use anyhow::{Context, Result};
 use cluster_tests::Cluster;
@@ -22,6 +22,12 @@ async fn a_request_with_a_slip_changes_nothing() -> Result<()> {
             ("DELETE /db/archive/checkpoints/mail", r#"{"part":"a"}"#, "BAD_REQUEST"),
             ("DELETE /db/archive?table=t", "", "BAD_REQUEST"),
             ("POST /db/archive/archive?keep=7d", "", "BAD_REQUEST"),
+            ("PUT /db/archive/backup?replace&into=copy", "", "BAD_REQUEST"),
+            ("GET /db/archive/file?as_of=1", "", "BAD_REQUEST"),
+            ("POST /db/archive/query?as-of=1", "SELECT 1", "BAD_REQUEST"),
+            ("POST /users/ann/tokens?authorization=read-only", "", "BAD_REQUEST"),
+            ("POST /users/ann/tokens?expiration=1d", "", "BAD_REQUEST"),
+            ("PUT /db/archive/replicas?enabled=false", "", "BAD_REQUEST"),
             ("DELETE /db//archive", "", "BAD_REQUEST"),
             ("PUT /db//concurrent", "", "BAD_REQUEST"),
             ("DELETE /users//tokens", "", "BAD_REQUEST"),
