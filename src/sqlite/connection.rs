@@ -442,7 +442,27 @@ impl Connection {
         note_blocking();
         let ran = self.step_numbered(sql, params, surplus, sink);
         self.follow_transaction();
-        ran.map_err(|error| self.explain(error))
+
+        let ran = ran.map_err(|error| self.explain(error));
+        if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_FULL) {
+            self.shrink_temporary_databases();
+        }
+        ran
+    }
+
+    /// Frees the disk space that a failed write has left in temporary databases. SQLite rolls such a
+    /// file back only at its next use, and until then the full disk would stop all other writers.
+    fn shrink_temporary_databases(&self) {
+        if !self.has_client_state() {
+            return;
+        }
+        // The index 0 is `main`.
+        for name in (1..).map_while(|index| self.raw.db_name(index).ok()) {
+            let read = format!("PRAGMA {}.schema_version", tokens::quoted(&name));
+            if let Err(error) = self.unjudged(|| self.raw.query_row(&read, [], |_| Ok(()))) {
+                tracing::debug!(%error, "cannot roll a temporary database back");
+            }
+        }
     }
 
     /// If no transaction is open, drops the transcript and the notes about rowids of the last one.

@@ -127,6 +127,7 @@ async fn temporary_files_count_for_the_disk_budget() -> Result<()> {
     failed(&said, "database or disk is full")?;
     assert_eq!(said.failure().map(|(code, _)| code), Some(13));
     // The failed statement gives its space back, although its session stays open.
+    wait_for("free space", async || Ok((free_bytes().await? > 15e6).then_some(()))).await?;
     wait_for("a write", async || Ok(other.run("INSERT INTO t VALUES(1)").await.ok())).await?;
     Ok(())
 }
