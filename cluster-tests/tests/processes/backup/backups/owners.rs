@@ -137,6 +137,11 @@ async fn the_backup_of_a_dropped_database_is_not_passed_over() -> Result<()> {
 
     let dropped = files(&to, "shop").remove(0);
     fails(&cluster, &["restore", "--replace", "shop", &to], &dropped)?;
+    // The client's migrations make the empty database larger than the dropped one.
+    run(&cluster, &["sql", "shop", "CREATE TABLE more(n); CREATE INDEX by_n ON t(n)"])?;
+    run(&cluster, &["backup", "shop", &to])?;
+    fails(&cluster, &["restore", "--replace", "shop", &to], &dropped)?;
+
     run(&cluster, &["restore", "--replace", "shop", &dropped])?;
     run(&cluster, &["backup", "shop", &to])?;
     warned(

@@ -171,13 +171,9 @@ fn check_namesakes(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
         return Ok(());
     }
 
-    // A database that a client has created again has less than the dropped one, so that case
-    // needs the operator's word.
-    let extent = |it: &Candidate| (it.header.bytes(), it.header.version);
-    let has_less = extent(last) < extent(namesake);
-    let is_restored = namesakes.iter().any(|it| it.header.digest == last.header.digest);
-    let is_surely_another = namesake.header.database_id.is_some();
-    if is_surely_another && has_less && !is_restored {
+    // Sizes and digests prove nothing. A client may have created all the tables again, and the first
+    // backup of the dropped database may be just as empty. An old header leaves only a suspicion.
+    if namesake.header.database_id.is_some() {
         bail!(
             "two databases have had this name, and the earlier one may have been dropped by \
              mistake: name the file {both}"
