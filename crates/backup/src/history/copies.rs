@@ -32,6 +32,13 @@ fn token_of(run: u64) -> u64 {
     run & ((1 << RANDOM_BITS) - 1)
 }
 
+impl Line {
+    /// True when the leader with this token has written a file of the line.
+    pub fn has_file_of(&self, token: u64) -> bool {
+        self.pieces.iter().any(|it| token_of(it.file.name.run) == token)
+    }
+}
+
 /// Returns the leader that wrote the end of `line`, and an index below which it had all entries.
 fn last_writer(line: &Line) -> Option<(u64, u64)> {
     let (tip, end) = line.tip.as_ref().zip(line.end)?;

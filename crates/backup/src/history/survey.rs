@@ -53,6 +53,11 @@ impl Survey {
         }
     }
 
+    /// True when the place has a file with the facts of `cluster`, even a damaged one.
+    pub fn has_file_of_facts(&self, cluster: &str) -> bool {
+        self.facts.contains_key(cluster) || self.unread_facts.contains_key(cluster)
+    }
+
     /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
     pub async fn read_copy(&self, archive: &Place, copy: &Arc<Facts>) -> Result<Survey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);

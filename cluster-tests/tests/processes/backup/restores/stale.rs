@@ -433,3 +433,24 @@ async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
+
+/// A copy of the place has left out its JSON files. Only they knew of `books`, which had no archive.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&old, "books", [7]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+    let root = Path::new(&place).join("_archive");
+    for name in file_names(&root)?.iter().filter(|it| it.ends_with("facts.json")) {
+        fs::remove_file(root.join(name))?;
+    }
+
+    let new = start_another().await?;
+    says(&new, &format!("archive verify --all {place}"), 1, &["facts.json is missing"])?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &format!("{all} --allow-stale --dry-run"), 0, &["cannot be named"])?;
+    says(&new, &all, 1, &["the list of databases: its file", "1 databases are restored"])?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 use hyper::Method;
-use rusqlite::{Connection, OpenFlags};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
@@ -18,6 +17,7 @@ use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::absolute;
+use super::settings::Archived;
 use crate::api::{Api, text};
 use crate::backup::statuses::{Archives, SYSTEM, Status};
 use crate::process::{note, say};
@@ -104,12 +104,21 @@ impl Check<'_> {
 
     /// Checks that the cluster can be restored as a whole: that its users and settings are there,
     /// and each database that they say is archived with them. `lines` are those of the cluster.
-    async fn cluster(&mut self, cluster: &str, lines: &[&Line], place: &str) {
+    async fn cluster(&mut self, survey: &Survey, id: &str, lines: &[&Line], place: &str) {
+        let cluster = format!("the cluster {id}");
         let Some(system) = lines.iter().rfind(|line| line.database() == SYSTEM) else {
             return self.fault(format_args!("the users and settings of {cluster} are missing"));
         };
         // The check of that line has named the cause of an error.
-        let Ok(archives) = archives_in(system, self.keys).await else { return };
+        let Ok(settings) = last_settings(system, self.keys).await else { return };
+        if settings.implies_facts(system) && !survey.has_file_of_facts(id) {
+            self.fault(format_args!("the file _archive/{id}-*-facts.json is missing"));
+        }
+
+        let mut archives = BTreeMap::<String, BTreeMap<DatabaseId, String>>::new();
+        for archive in settings.archives {
+            archives.entry(archive.destination).or_default().insert(archive.id, archive.database);
+        }
 
         // In a copy of the place, the destination has another name.
         let present: BTreeSet<DatabaseId> = lines.iter().filter_map(|line| id_of(line)).collect();
@@ -275,24 +284,11 @@ async fn list_again(place: &Place, line: &Line) -> Option<Line> {
     lines.into_iter().find(|it| it.name == line.name)
 }
 
-/// Returns the archives that the last version of `_quire` has, by destination and id.
-async fn archives_in(
-    system: &Line,
-    keys: &Identities,
-) -> Result<BTreeMap<String, BTreeMap<DatabaseId, String>>> {
+/// Reads the last version of `_quire`.
+async fn last_settings(system: &Line, keys: &Identities) -> Result<Archived> {
     let directory = std::env::temp_dir();
     let rebuilt = history::rebuild(system, system.last_version(), keys, &directory).await?;
-    let connection =
-        Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    let mut statement = connection.prepare("SELECT destination, id, database FROM archives")?;
-
-    let mut archives = BTreeMap::<String, BTreeMap<DatabaseId, String>>::new();
-    let mut rows = statement.query([])?;
-    while let Some(row) = rows.next()? {
-        let id = row.get::<_, i64>(1)?.cast_unsigned();
-        archives.entry(row.get(0)?).or_default().insert(id, row.get(2)?);
-    }
-    Ok(archives)
+    Archived::read(rebuilt.file.path())
 }
 
 fn warn_of_missing_facts(cluster: &str) {
@@ -406,7 +402,7 @@ async fn check_place(
     }
 
     let place = Place::parse(text).await?;
-    let survey = history::Survey::read(&place, None).await?;
+    let mut survey = history::Survey::read(&place, None).await?;
     for error in survey.unread_facts.values().chain(survey.unread_directories.values()) {
         check.fault(format_args!("{error:#}"));
     }
@@ -423,20 +419,19 @@ async fn check_place(
         check.last_replacement(&survey, cluster).await;
     }
 
-    let mut lines = survey.lines;
-    for line in &mut lines {
+    for line in &mut survey.lines {
         check.line(&place, line).await;
     }
 
     let mut clusters = BTreeMap::<&str, Vec<&Line>>::new();
-    for line in &lines {
+    for line in &survey.lines {
         clusters.entry(line.cluster()).or_default().push(line);
     }
     for (cluster, lines) in clusters {
         if !survey.facts.contains_key(cluster) {
             warn_of_missing_facts(cluster);
         }
-        check.cluster(&format!("the cluster {cluster}"), &lines, text).await;
+        check.cluster(&survey, cluster, &lines, text).await;
         if Some(cluster) != confirmed
             && let Some(line) = lines.iter().max_by_key(|line| line.latest_ms())
         {

@@ -31,6 +31,11 @@ use crate::process::{note, shell_word, unless_interrupted};
 
 const SETTINGS: &str = "the users and settings";
 
+const LIST: &str = "the list of databases";
+
+const LIST_IS_LOST: &str = "its file `_archive/*-facts.json` is missing, so databases and commits \
+    may be missing too (--allow-stale accepts that)";
+
 const NEWER: &str = "it is newer than all that this place knows of its cluster";
 
 /// Lines of absent databases that get a note each.
@@ -162,6 +167,13 @@ impl Restore<'_> {
 
         // The users may end the caller's access, so all questions come before them.
         self.add_missing(survey, &plan, archived.as_ref().ok(), &mut failures).await;
+        if let (Ok(archived), Some(choice)) = (&archived, &system)
+            && archived.implies_facts(choice.line)
+            && !survey.has_file_of_facts(&plan.cluster)
+            && !scope.allows_stale
+        {
+            failures.add(LIST, LIST_IS_LOST);
+        }
 
         if let (Some(settings), Some(choice)) = (settings, &system) {
             self.note_end(choice);
@@ -346,7 +358,7 @@ impl Restore<'_> {
         // The file that cannot be read may be the newest, or that of another copy of the cluster.
         let unread = survey.unread_facts.get(&plan.cluster);
         if let Some(error) = unread {
-            failures.add("the list of databases", format!("{error:#}"));
+            failures.add(LIST, format!("{error:#}"));
         }
 
         // The list of databases may be missing, or older than the settings, as in a copy of a place

@@ -7,6 +7,7 @@ use anyhow::Result;
 use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 
+use quire_backup::history::Line;
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::users::Accounts;
@@ -22,10 +23,12 @@ const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS archives(id, destination, database, keep_ms);
     CREATE TABLE IF NOT EXISTS archive_rules(pattern, destination, keep_ms);
     CREATE TABLE IF NOT EXISTS replica_readers(database);
+    CREATE TABLE IF NOT EXISTS leaders(token);
     CREATE TABLE IF NOT EXISTS encryption(recipients)";
 
 const READ: &str = "SELECT json_object(
     'readers', json((SELECT json_group_array(database) FROM replica_readers)),
+    'leaders', json((SELECT json_group_array(token) FROM leaders)),
     'archives', json((SELECT json_group_array(json_object(
             'id', id, 'database', database, 'destination', destination,
             'keep_seconds', keep_ms / 1000))
@@ -59,6 +62,8 @@ pub(crate) struct Archived {
     pub recipients: Vec<String>,
     /// The databases of which readers may keep replicas.
     pub(super) readers: Vec<String>,
+    /// The tokens of the leaders. Those of Quire 0.15 have none.
+    leaders: Vec<u64>,
     /// Ordered by id.
     pub archives: Vec<Archive>,
     pub(super) rule: Option<Rule>,
@@ -92,6 +97,12 @@ impl Archived {
         let mut archived: Archived = serde_json::from_str(&read(READ)?)?;
         archived.recipients = read(READ_KEYS)?.split_whitespace().map(str::to_owned).collect();
         Ok(archived)
+    }
+
+    /// True when a leader that keeps the cluster's facts has written to `system`, the line of these
+    /// settings. If the place has no facts all the same, they are lost.
+    pub(crate) fn implies_facts(&self, system: &Line) -> bool {
+        self.leaders.iter().any(|token| system.has_file_of(*token))
     }
 
     /// Returns the places of the archives and schedules.
