@@ -114,6 +114,7 @@ async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
         ("1_a.sql", "2_down.sql"),
         ("V1__a.sql", "V2__undo.sql"),
         ("V1__a.sql", "R__a.rollback.sql"),
+        ("R__seed.sql", "R__seed_rollback.sql"),
         ("1/01_a.sql", "2/rollback_a.sql"),
     ] {
         let dir = &folder(cluster, name, &[(first, FIRST), (lone, DOWN)])?;

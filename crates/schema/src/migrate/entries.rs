@@ -69,15 +69,18 @@ impl Kinds {
         }
     }
 
+    /// True for `R__seed_undo.sql` if the folder also has `R__seed.sql`.
+    pub(super) fn has_up_file(&self, path: &str) -> bool {
+        ends_with(path, PAIRED_DOWN) && self.up_names.contains(&name_without(path, PAIRED_DOWN))
+    }
+
     /// A last word such as in `2_scale_down.sql` counts only if it is the only word, if the
     /// folder names files by their direction, or if `2_scale.sql` exists.
     fn is_down(&self, path: &str) -> bool {
         let name = number::file_name(path);
         let is_flyway_undo = name.strip_prefix('U').and_then(Number::of).is_some();
         let is_last_word_enough = self.has_directions || words(path).count() == 1;
-        let is_paired = ends_with(path, PAIRED_DOWN)
-            && self.up_names.contains(&name_without(path, PAIRED_DOWN));
-        is_paired
+        self.has_up_file(path)
             || has_down_part(path)
             || is_flyway_undo && name.contains("__")
             || ends_with(path, DOWN) && is_last_word_enough

@@ -77,7 +77,9 @@ impl Folder {
         for path in paths {
             let down = match downs.get(&path) {
                 Some(down) => *down,
-                None if entries::may_be_down(&path) => DownSection::ByName,
+                None if entries::may_be_down(&path) || kinds.has_up_file(&path) => {
+                    DownSection::ByName
+                }
                 None => DownSection::ByComments,
             };
             let kind = match kinds.kind(&path) {

@@ -66,6 +66,14 @@ impl Heading<'_> {
         self.is_template() || self.words.len() <= SHORT_WORDS_MAX && self.words.iter().any(is_down)
     }
 
+    /// True for a short comment such as `Manual rollback`. Unlike "down" or "undo", that word seldom
+    /// describes a step of a migration.
+    fn mentions_rollback(&self) -> bool {
+        let has_word = self.words.iter().any(|word| word == "rollback")
+            || self.words.windows(2).any(|two| two == ["roll", "back"]);
+        has_word && self.words.len() <= SHORT_WORDS_MAX
+    }
+
     fn is_template(&self) -> bool {
         TEMPLATES.iter().any(|phrase| self.text.contains(phrase))
     }
@@ -173,6 +181,7 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
         let may_follow_up_sql = has_opposite
             || heading.is(MORE_DOWN)
             || heading.is_template()
+            || heading.mentions_rollback()
             || heading.has_down_as_value();
         let reads_as_heading = heading.is(DOWN)
             || heading.looks_like_marker()
@@ -196,6 +205,13 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
     first
 }
 
+/// Returns the first comment that is only a word such as `Down`, and stands between statements.
+/// `Downgrade` does not count, because it may be about a customer's plan.
+pub(super) fn bare_suspect(text: &str) -> Option<Suspect> {
+    let is_bare = |it: &Heading<'_>| !it.is_leading && it.is("down downs rollback undo revert");
+    suspect_at(text, headings(text).into_iter().find(is_bare)?.start)
+}
+
 /// Judges the comment at `start` by the SQL after it. Without any, there is no doubt.
 pub(super) fn suspect_at(text: &str, start: usize) -> Option<Suspect> {
     let is_likely = last_undoing(text).max(last_own_deletion(text)).is_some_and(|at| at > start);
@@ -205,9 +221,11 @@ pub(super) fn suspect_at(text: &str, start: usize) -> Option<Suspect> {
 
 /// True when the first phrase of a comment says no more than "down", as in `To roll back: ...`.
 fn says_only_down(comment: &str) -> bool {
-    const FILLERS: &str = "above back begin below change changes here how it migrate migration \
-                           migrations part run script section sql start statements step steps the \
-                           this to";
+    const FILLERS: &str = "above back begin below case change changes code command commands here \
+                           how if in instructions it logic manual manually migrate migration \
+                           migrations necessary needed only operations optional part plan \
+                           procedure queries query run script scripts section sql start statement \
+                           statements step steps the this to";
     let mut text = comment.to_ascii_lowercase();
     text = text.replace("roll back", "rollback").replace("roll-back", "rollback");
     for end in [" -", " for ", " of "] {

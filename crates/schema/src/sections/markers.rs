@@ -165,7 +165,10 @@ impl Marked {
         // The up marker was copied and not changed, or the down marker lacks the tool's name.
         let repeated = self.ups.get(1).and_then(|start| headings::suspect_at(text, *start));
         let is_likely = |suspect: &Suspect| suspect.is_likely;
-        repeated.filter(is_likely).or_else(|| headings::suspect(text).filter(is_likely))
+        repeated
+            .filter(is_likely)
+            .or_else(|| headings::suspect(text).filter(is_likely))
+            .or_else(|| headings::bare_suspect(text))
     }
 }
 

@@ -51,7 +51,7 @@ fn the_marker_of_each_tool_skips_its_section() {
 fn an_ordinary_comment_skips_nothing() {
     for text in [
         "-- +goose Up\n$;\n-- Downgrade\n$;\n-- +goose Down\n!;",
-        "-- +goose Up\n$;\n-- Down\n$;",
+        "-- +goose Up\n$;\n-- Downgrade\n$;",
         "-- +goose Up\n$;\n-- Rounds each price\n-- down to the cent.\n$;\n-- +goose Down\n!;",
         "-- +goose Up\n-- +goose StatementBegin\n$\n-- +goose StatementEnd\n$;",
         "-- migrate:up\n$\n-- migrate:down\n!;\n-- migrate:up\n$\n-- migrate:down\n!;",
@@ -96,6 +96,10 @@ fn an_unknown_heading_is_in_doubt() {
         ("\n$;\n-- Teardown\nDELETE FROM t;", true),
         ("\nINSERT INTO role VALUES (1);\n-- name: down\nDELETE FROM Role;", true),
         ("\n$;\n-- Teardown\nDELETE FROM other;", false),
+        ("-- +goose Up\nALTER TABLE a RENAME TO b;\n-- Down\nALTER TABLE b RENAME TO a;", false),
+        ("\n$;\n-- Emergency rollback\nUPDATE t SET n = 1;", false),
+        ("\n$;\n-- Use this to roll back\nUPDATE t SET n = 1;", false),
+        ("\n$;\n-- Undo instructions\nUPDATE t SET n = 1;", false),
         ("-- round up\n$;\n-- round down\nUPDATE t SET n = 1;", false),
         ("-- Upgrade\n$;\n-- Downgrade\nUPDATE t SET n = 1;", false),
     ] {
