@@ -28,6 +28,9 @@ async fn a_line_that_may_be_data_is_not_skipped_silently() -> Result<()> {
     let desk = Desk::new("notes").await?;
     let left_out = "note: lines were left out (1, first in line 5: \"Source: office\")";
     desk.check(T, "import --strict --skip-last 2", sheet, Ok((CLEAN, left_out))).await?;
+    let wrapped = "name,qty\ntea,1\nsalt,2\n\"Source: office,\nin May\",\n";
+    desk.check(T, "import --skip-last 1", wrapped, Err("--skip-last 2 leaves out")).await?;
+    desk.check(T, "import --skip-last 2", wrapped, Ok((CLEAN, "Source"))).await?;
     let units = "name,qty\n,kg\ntea,1\nsalt,2\n";
     desk.check(T, "import --strict --skip-first 1", units, Ok((CLEAN, "\"kg\""))).await
 }
@@ -176,6 +179,8 @@ async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
         .or("--date-format %FT%T.%f%z", "'2026-01-02T09:00:00.250+00:00'"),
         Doubt::new(NEW, "d\n1:2:2026\n", "unused-form", "'1:2:2026'")
             .by("import --date-format %d/%m/%Y"),
+        Doubt::new(NEW, "day,app\n3.1.26,1.2.10\n", "version-as-date", "'2026-01-03','2010-02-01'")
+            .by("import --date-format %d.%m.%y --first-year 2000"),
     ];
     check_all("forms", &doubts).await
 }
@@ -247,4 +252,36 @@ async fn the_blobs_of_mysql_stay_blobs() -> Result<()> {
     let rows: Vec<String> = cluster.client()?.database("hex-blobs").query_as(select, ()).await?;
     assert_eq!(rows, ["X'48656C6C6F' X'00112233445566778899' 5 'A'"]);
     Ok(())
+}
+
+/// mydumper puts texts in double quotes. Their escapes were stored as they stood.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_escapes_of_mysql_count_in_double_quotes_too() -> Result<()> {
+    const DUMP: &str = r#"-- MySQL dump 10.13
+        CREATE TABLE `t`(a text);
+        INSERT INTO `t` VALUES ("x\ny"),("C:\\"),("it\'s");
+        INSERT INTO `t` VALUES ("a \"b\";"),('\"');"#;
+    let cluster = CLUSTER.get().await?;
+    let path = cluster.scratch("double-quotes.sql");
+    fs::write(&path, DUMP)?;
+    refused(&cluster.quire(&["import", "double-quotes", &path])?, "use --escapes")?;
+    run(&cluster, &["import", "--strict", "--escapes", "double-quotes", &path])?;
+
+    let database = cluster.client()?.database("double-quotes");
+    let rows: Vec<String> = database.query_as("SELECT a FROM t", ()).await?;
+    assert_eq!(rows, ["x\ny", "C:\\", "it's", "a \"b\";", "\""]);
+    Ok(())
+}
+
+/// The counts of the grades `A`, `A+` and `A-` all went into the column `A`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_may_mean_another_column_gets_a_warning() -> Result<()> {
+    let grades = r#"{"k":1,"A":5} {"k":2,"A-":7}"#;
+    let doubts = [
+        Doubt::new("CREATE TABLE t(k, A)", grades, "other-name", "1,5 2,7")
+            .or("--ignore=A-", "1,5 2,NULL"),
+        Doubt::new("CREATE TABLE t(k, [C#] INTEGER)", "k,C++\nx,8\n", "other-name", "'x',8"),
+        Doubt::new("CREATE TABLE t(k, q11_1 INTEGER)", "k,q1.11\nx,8\n", "other-name", "'x',8"),
+    ];
+    check_all("other-names", &doubts).await
 }

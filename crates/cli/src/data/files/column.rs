@@ -126,6 +126,31 @@ impl Finder {
     }
 }
 
+/// True when [`Finder`] takes two names for one, although their punctuation may tell them apart:
+/// `A+` and `A`, or `q1.11` and `q11.1`.
+pub(super) fn may_differ(name: &str, other: &str) -> bool {
+    letters(name) == letters(other)
+        && (telling_marks(name) != telling_marks(other) || !numbers(name).eq(numbers(other)))
+}
+
+/// Returns the punctuation that does more than to join or enclose words.
+fn telling_marks(name: &str) -> String {
+    let name = name.trim();
+    let name = name.strip_prefix('<').and_then(|it| it.strip_suffix('>')).unwrap_or(name);
+    // Some programs write their header as a comment.
+    let name = name.trim_start_matches('#');
+
+    let mut marks: String = name.chars().filter(|c| "<>=+#".contains(*c)).collect();
+    if name.starts_with('-') || name.ends_with('-') {
+        marks.push('-');
+    }
+    marks
+}
+
+fn numbers(name: &str) -> impl Iterator<Item = &str> {
+    name.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty())
+}
+
 fn signs(name: &str) -> String {
     name.chars().filter(|c| "<>=+-".contains(*c)).collect()
 }

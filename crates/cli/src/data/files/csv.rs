@@ -106,16 +106,21 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         });
     }
 
+    let doubtful_names = header.doubtful_names(&fields, &columns);
     let rows = move |input: &mut dyn BufRead, emit: Emit<'_>| {
         let mut targets = targets.clone();
         let mut row = Vec::new();
-        file.scan(input, &mut |record, remarks| {
+        let mut remarks = file.scan(input, &mut |record, remarks| {
             row.clear();
             for (at, target) in targets.iter_mut().enumerate() {
                 row.push(target.read(at, record, &file.options, remarks)?);
             }
             emit(record.line, &mut row)
-        })
+        })?;
+        for (at, name) in &doubtful_names {
+            remarks.add(Remark::OtherName, Some(*at), file.first.line, name);
+        }
+        Ok(remarks)
     };
     Ok(Plan { columns, detected, rows: Box::new(rows) })
 }

@@ -39,14 +39,16 @@ pub(super) fn has_only_escapes(text: &str) -> bool {
     true
 }
 
+/// True for a string with a backslash. MySQL's strings have single or double quotes.
+pub(crate) fn is_escaped_string(token: &str) -> bool {
+    token.starts_with(['\'', '"']) && token.contains('\\')
+}
+
 /// Replaces the escapes in the strings of one statement from [`mysql_quotes`].
 pub fn decode_strings(statement: &str) -> Result<String> {
     let mut decoded = String::with_capacity(statement.len());
     let mut copied = 0;
-    for token in lexer::tokens(statement) {
-        if !token.starts_with('\'') || !token.contains('\\') {
-            continue;
-        }
+    for token in lexer::tokens(statement).filter(|token| is_escaped_string(token)) {
         let start = lexer::offset(statement, token);
         decoded.push_str(&statement[copied..start]);
         decoded.push_str(&decode_string(token)?);
@@ -76,7 +78,7 @@ fn decode_string(token: &str) -> Result<String> {
     }
 
     // SQL cannot hold a NUL.
-    if text.contains('\0') && text.ends_with('\'') {
+    if text.contains('\0') && text.ends_with(&token[..1]) {
         let bytes = hexadecimal(lexer::unquote(&text).as_bytes());
         return Ok(format!("(CAST(x'{bytes}' AS TEXT))"));
     }
@@ -89,7 +91,7 @@ pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
     enum Within {
         Code,
         Quotes(char),
-        Escape,
+        Escape(char),
         LineComment,
         BlockComment,
     }
@@ -99,14 +101,14 @@ pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
     Rewritten::new(input, move |c, out| {
         let before = std::mem::replace(&mut previous, c);
         within = match (within, before, c) {
-            (Within::Quotes('\''), _, '\\') => {
+            (Within::Quotes(quote @ ('\'' | '"')), _, '\\') => {
                 // The next character decides what this backslash becomes.
-                within = Within::Escape;
+                within = Within::Escape(quote);
                 return;
             }
-            (Within::Escape, ..) => {
-                out.push(if c == '\'' { '\'' } else { '\\' });
-                Within::Quotes('\'')
+            (Within::Escape(quote), ..) => {
+                out.push(if c == quote { quote } else { '\\' });
+                Within::Quotes(quote)
             }
             (Within::Code, _, '\'' | '"' | '`') => Within::Quotes(c),
             (Within::Code, '-', '-') => Within::LineComment,

@@ -200,6 +200,9 @@ impl Watch {
         {
             let text = text.trim();
             remark = dates.see(line, text, remark)?;
+            if remark.is_some_and(Remark::is_of_date) && dates.may_be_version(text) {
+                remarks.add(Remark::VersionAsDate, Some(self.at), line, text);
+            }
             let is_settled = remark.is_some_and(|it| it.is_of_date() || it == Remark::OtherDate);
             if !is_settled && !text.is_empty() && !spelling::is_iso_date(text) {
                 remarks.add(Remark::NoDate, Some(self.at), line, text);
@@ -249,6 +252,8 @@ struct Dates {
     column: String,
     /// True when the user has said that this column has dates.
     is_named: bool,
+    /// True when the column's type or name suggests dates.
+    is_likely: bool,
     forms: Vec<String>,
     accepts_zones: bool,
     accepts_misfits: bool,
@@ -262,12 +267,21 @@ impl Dates {
         Dates {
             column: column.name.clone(),
             is_named: options.names_dates(&column.name),
+            is_likely: column.is_date,
             forms: dates::forms(column, options).map(str::to_owned).collect(),
             accepts_zones: options.accept.contains(&Remark::Zone),
             accepts_misfits: options.accept.contains(&Remark::OtherDate),
             fitting: HashMap::new(),
             misfits: HashMap::new(),
         }
+    }
+
+    /// True for `1.2.10`, unless the column is known to have dates.
+    fn may_be_version(&self, text: &str) -> bool {
+        let is_small_number =
+            |part: &str| matches!(part.as_bytes(), [b'1'..=b'9'] | [b'1'..=b'9', b'0'..=b'9']);
+        let has_short_part = text.split('.').any(|part| part.len() == 1);
+        !self.is_named && !self.is_likely && has_short_part && text.split('.').all(is_small_number)
     }
 
     /// Returns the remark for the value.

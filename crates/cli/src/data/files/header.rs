@@ -98,6 +98,16 @@ impl<'a> Header<'a> {
         Ok((fields, columns))
     }
 
+    /// Returns each name of the header that may not mean its column, with that column's position.
+    pub(super) fn doubtful_names(
+        &self,
+        fields: &[usize],
+        columns: &[Column],
+    ) -> Vec<(usize, String)> {
+        let names = fields.iter().map(|at| self.given[*at].clone()).enumerate();
+        names.filter(|(at, name)| column::may_differ(name, &columns[*at].name)).collect()
+    }
+
     /// Describes a field that has no column in the table.
     fn unknown(&self, at: usize, has_all_columns: bool) -> String {
         let CsvFile { options, first, .. } = self.file;

@@ -59,6 +59,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let mut seen = Vec::<Seen>::new();
     let mut keys = HashMap::<String, usize>::new();
     let mut names = Vec::<String>::new();
+    let mut doubtful_keys = Vec::new();
     let mut rows = 0;
     let other_keys = scan(&mut *open()?, options, &mut |line, object| {
         rows += 1;
@@ -77,6 +78,9 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
                         "the file has too many keys for a table: leave some out with --ignore"
                     );
                     let at = place(column_of(key, table, &finder, options)?, &mut columns);
+                    if column::may_differ(key, &columns[at].name) {
+                        doubtful_keys.push((at, line, key.clone()));
+                    }
                     keys.insert(key.clone(), at);
                     names.push(key.clone());
                     seen.resize_with(columns.len(), Seen::default);
@@ -142,6 +146,9 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         let all_keys = lost_keys.iter().map(|(_, key)| key.as_str()).collect::<Vec<_>>().join(", ");
         for (line, _) in &lost_keys {
             remarks.add(Remark::OtherKeys, None, *line, &all_keys);
+        }
+        for (at, line, key) in &doubtful_keys {
+            remarks.add(Remark::OtherName, Some(*at), *line, key);
         }
 
         let mut watches = watches.clone();

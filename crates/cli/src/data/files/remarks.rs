@@ -50,6 +50,7 @@ pub enum Remark {
     UnevenRows,
     LongRows,
     SkippedData,
+    OtherName,
 
     NotNumber,
     NotBoolean,
@@ -82,6 +83,7 @@ pub enum Remark {
     Zone,
     TwoForms,
     UnusedForm,
+    VersionAsDate,
 
     Nested,
     Lists,
@@ -139,6 +141,10 @@ impl Remark {
             Remark::Encoding => (
                 "the file has UTF-8 characters, which --encoding turns into others",
                 "leave out --encoding, and correct the lines that are then refused",
+            ),
+            Remark::OtherName => (
+                "the values came from a name with other signs or numbers",
+                "add a column of that name, or leave its values out with --ignore={text}",
             ),
             Remark::NoHeader => {
                 ("the first row was stored, but may be a header", "use --header or --no-header")
@@ -268,6 +274,10 @@ impl Remark {
             Remark::TwoForms => (
                 "dates fit two forms, and were read by the first",
                 "name the column of each form, and give this one only one: --date-format {column}=FORM",
+            ),
+            Remark::VersionAsDate => (
+                "values were rewritten as dates, but may be versions",
+                "give the form only to the columns of dates: --date-format COLUMN=FORM",
             ),
             Remark::UnusedForm => (
                 "--date-format fits no value of the file",

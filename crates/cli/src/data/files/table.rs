@@ -109,6 +109,22 @@ impl CsvFile {
         all
     }
 
+    /// Fails if the lines of `--skip-last` begin within `last`, the last row that was read.
+    fn check_not_split(&self, last: &Record) -> Result<()> {
+        // A line end that stands for an escape is no line of the file.
+        let line_ends: usize = last.texts().map(|text| text.matches('\n').count()).sum();
+        let further_lines = last.line + 1..=last.line + line_ends as u64;
+        if further_lines.contains(&self.end_line) && !self.options.escapes {
+            bail!(
+                "--skip-last counts lines, and would split the row that begins in line {}: \
+                 --skip-last {} leaves out that whole row",
+                last.line,
+                self.options.skip_last + (self.end_line - last.line)
+            );
+        }
+        Ok(())
+    }
+
     /// Calls `visit` with each row of data.
     pub(super) fn scan(&self, input: &mut dyn BufRead, visit: Visit<'_>) -> Result<Remarks> {
         let CsvFile { layout, options, first, .. } = self;
@@ -180,6 +196,7 @@ impl CsvFile {
             visit(&record, &mut remarks)?;
         }
 
+        self.check_not_split(&record)?;
         for line in gap.map_or(0..0, |gap| gap..record.line + 1) {
             remarks.add(Remark::EmptyRow, None, line, "");
         }

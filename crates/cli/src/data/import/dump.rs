@@ -147,8 +147,7 @@ fn has_backticks(statement: &str) -> bool {
 }
 
 fn has_backslash_in_string(statement: &str) -> bool {
-    statement.contains('\\')
-        && lexer::tokens(statement).any(|token| token.starts_with('\'') && token.contains('\\'))
+    statement.contains('\\') && lexer::tokens(statement).any(dialects::is_escaped_string)
 }
 
 /// Runs the statements of `dump` on a new database at `target`. Returns the warnings.
