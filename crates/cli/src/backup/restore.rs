@@ -429,18 +429,13 @@ struct Original<'a> {
     name: &'a str,
 }
 
-/// True when the running cluster's database of that name is the original, or has come from an
-/// earlier restore. Otherwise a client may have created it again, empty.
-async fn stands_for(args: &RestoreArgs, client: &Client, original: Original<'_>) -> bool {
+/// True when the running cluster's database of that name is the original. Any other may be empty,
+/// even one that an import has made.
+async fn is_still_there(args: &RestoreArgs, client: &Client, original: Original<'_>) -> bool {
     let Ok(digest) = client.digest(original.name, false).await else { return false };
     let api = args.cluster.api();
-    if digest.database == original.id
+    digest.database == original.id
         && Identity::read(&api).await.is_ok_and(|own| own.continues(original.cluster))
-    {
-        return true;
-    }
-    let answer = api.get(&format!("/cluster/name?database_id={}", digest.database)).await;
-    answer.is_ok_and(|it| it["is_imported"] == true)
 }
 
 /// The archives in a place list all databases of their cluster. Notes each one that will not be
@@ -462,7 +457,7 @@ async fn add_without_backup(
         }
 
         let original = Original { cluster: &chosen.cluster, id: known.id, name };
-        if stands_for(args, client, original).await {
+        if is_still_there(args, client, original).await {
             note(format_args!("warning: {name} stays as it is, because it has no backup"));
         } else if facts.archived.contains_key(&known.id) {
             chosen.failures.add(name, "it has no backup, but an archive: use `--as-of latest`");

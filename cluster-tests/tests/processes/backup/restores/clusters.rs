@@ -238,13 +238,15 @@ async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
     Ok(())
 }
 
-/// A cluster with two places needs a restore from each. A client is faster than the second one.
+/// A cluster with two places needs a restore from each. A client is faster than the second one,
+/// or a script that imports the schema.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
     let other = old.scratch("other");
     create(&old, "books", [7]).await?;
     run(&old, &format!("archive on books {other}"))?;
+    run(&old, &format!("backup shop {place}"))?;
     settle(&old).await?;
     old.kill(1)?;
 
@@ -253,8 +255,17 @@ async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<
     let all = |place| format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all(&place), 1, &["books: this place has no file of it"])?;
 
+    let schema = new.scratch("schema.sql");
+    fs::write(&schema, format!("{TABLE};"))?;
+    run(&new, &format!("import --replace books {schema}"))?;
+    run(&new, "database drop shop")?;
+    says(&new, &all(&place), 1, &["books: this place has no file of it"])?;
+    let backups = format!("restore --all {place} --replace");
+    says(&new, &backups, 1, &["books: this place has no file of it"])?;
+
     run(&new, "database drop books")?;
-    says(&new, &all(&other), 0, &["shop stays as it is"])?;
+    says(&new, &all(&other), 1, &["shop: ", "unless you have restored it from there"])?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
     assert_eq!(rows(&new, "books").await?, [7]);
     Ok(())
 }
@@ -278,5 +289,28 @@ async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
     create(&cluster, "books", []).await?;
     says(&cluster, &all, 1, &["books: this place has no file of it"])?;
     assert_eq!(rows(&cluster, "shop").await?, [1]);
+    Ok(())
+}
+
+/// The successor of a lost cluster has lost its archives. The files of the first one passed for them.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+    let mut new = start_another().await?;
+    run(&new, &format!("restore --all {place} --as-of latest"))?;
+    settle(&new).await?;
+    let id = id_of(&new)?;
+    new.kill(1)?;
+    for file in files(&place)?.iter().filter(|it| it.to_string_lossy().contains(&id)) {
+        fs::remove_file(file)?;
+    }
+
+    let third = start_another().await?;
+    let loss = format!("the cluster {id} archives shop here, but it has no files");
+    for which in ["shop", "--all"] {
+        says(&third, &format!("archive verify {which} {place}"), 1, &[&loss])?;
+    }
     Ok(())
 }

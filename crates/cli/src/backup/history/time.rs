@@ -36,7 +36,8 @@ pub(crate) fn parse_as_of(text: &str) -> Result<AsOf> {
 
     match as_of {
         AsOf::Time(ms) => {
-            if let Some(age) = text.trim().strip_suffix("ago") {
+            let mut ends = ["ago", "Ago", "AGO"].into_iter();
+            if let Some(age) = ends.find_map(|ago| text.trim().strip_suffix(ago)) {
                 warn_of_months(age);
             }
             note(format_args!("\"{}\" is read as {}", text.trim(), describe(ms, now, &local)?));

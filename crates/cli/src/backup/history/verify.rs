@@ -104,15 +104,16 @@ impl Check<'_> {
 
     /// Checks that the cluster can be restored as a whole: that its users and settings are there,
     /// and each database that they say is archived with them. `lines` are those of the cluster.
-    async fn cluster(&mut self, survey: &Survey, id: &str, lines: &[&Line], place: &str) {
-        let cluster = format!("the cluster {id}");
+    async fn cluster(&mut self, survey: &Survey, cluster: &str, lines: &[&Line], place: &str) {
         let Some(system) = lines.iter().rfind(|line| line.database() == SYSTEM) else {
-            return self.fault(format_args!("the users and settings of {cluster} are missing"));
+            return self.fault(format_args!(
+                "the users and settings of the cluster {cluster} are missing"
+            ));
         };
         // The check of that line has named the cause of an error.
         let Ok(settings) = last_settings(system, self.keys).await else { return };
-        if settings.implies_facts(system) && !survey.has_file_of_facts(id) {
-            self.fault(format_args!("the file _archive/{id}-*-facts.json is missing"));
+        if settings.implies_facts(system) && !survey.has_file_of_facts(cluster) {
+            self.fault(format_args!("the file _archive/{cluster}-*-facts.json is missing"));
         }
 
         let mut archives = BTreeMap::<String, BTreeMap<DatabaseId, String>>::new();
@@ -129,7 +130,7 @@ impl Check<'_> {
                 || find_same(&absolute(place), vec![destination.clone()]).await == [true];
             let missing = databases.iter().filter(|(id, _)| is_here && !present.contains(id));
             for (_, name) in missing {
-                self.fault(format_args!("{cluster} archives {name} here, but it has no files"));
+                self.lacks_files(cluster, name);
             }
         }
     }
@@ -225,10 +226,12 @@ impl Check<'_> {
 
     /// Checks the facts of the clusters that have lines in the `survey` of one database. If the
     /// `running` one is among them, the others do not matter.
-    fn facts(&mut self, survey: &Survey, running: Option<&str>) {
+    fn facts(&mut self, survey: &Survey, name: &str, running: Option<&str>) {
         let mut clusters: BTreeSet<&str> = survey.lines.iter().map(Line::cluster).collect();
         if let Some(running) = running.filter(|it| clusters.contains(*it)) {
             clusters.retain(|it| *it == running);
+        } else if !clusters.is_empty() {
+            self.clusters_without_lines(survey, Some(name));
         }
         for cluster in clusters {
             if let Some(error) = survey.unread_facts.get(cluster) {
@@ -239,6 +242,25 @@ impl Check<'_> {
                 warn_of_missing_facts(cluster);
             }
         }
+    }
+
+    /// Checks the clusters of which `survey` has facts but no line. `only` is the name of the
+    /// database, if the survey is of one.
+    fn clusters_without_lines(&mut self, survey: &Survey, only: Option<&str>) {
+        for (cluster, facts) in &survey.facts {
+            if survey.lines.iter().any(|line| line.cluster() == cluster) {
+                continue;
+            }
+            let archived = facts.archived.keys().filter_map(|id| facts.database(*id));
+            let names = archived.filter(|it| it.until_ms.is_none()).map(|it| it.name.as_str());
+            for name in names.filter(|name| only.is_none_or(|only| only == *name)) {
+                self.lacks_files(cluster, name);
+            }
+        }
+    }
+
+    fn lacks_files(&mut self, cluster: &str, name: &str) {
+        self.fault(format_args!("the cluster {cluster} archives {name} here, but it has no files"));
     }
 
     /// Checks that the archive has not ended before its database.
@@ -341,7 +363,7 @@ pub(super) async fn one(
         check.writes(api, name, text).await;
         let place = Place::parse(text).await?;
         let survey = Survey::read(&place, Some(name)).await?.require_directories()?;
-        check.facts(&survey, cluster.as_deref());
+        check.facts(&survey, name, cluster.as_deref());
         found.extend(survey.lines.into_iter().map(|line| (place.clone(), line)));
     }
     let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
@@ -410,6 +432,7 @@ async fn check_place(
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
     let has_concern = live.iter().any(|it| it.database == SYSTEM && it.concern.is_some());
     check.usability(&survey, confirmed.filter(|_| !has_concern));
+    check.clusters_without_lines(&survey, None);
     check.backups(&place).await?;
     for (cluster, facts) in survey.facts.iter().filter(|(it, _)| Some(it.as_str()) != confirmed) {
         let has_files = |id| survey.lines.iter().any(|it| it.cluster() == cluster && it.id() == id);

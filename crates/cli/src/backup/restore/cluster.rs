@@ -17,8 +17,8 @@ use quire_client::Client;
 
 use super::live::{Live, Origin};
 use super::{
-    Failures, Original, RestoreArgs, check_free, is_interruption, past, plain, preview,
-    put_gate_last, stands_for,
+    Failures, Original, RestoreArgs, check_free, is_interruption, is_still_there, past, plain,
+    preview, put_gate_last,
 };
 use crate::api::Api;
 use crate::backup::history::past::{LISTINGS_MAX, Source};
@@ -396,12 +396,13 @@ impl Restore<'_> {
                 Some(archive) => {
                     let place = shell_word(&archive.destination);
                     let why = format!(
-                        "{why}. It was archived to {place}: see `quire history {name} {place}`"
+                        "{why}. It was archived to {place}: see `quire history {name} {place}`, \
+                         unless you have restored it from there"
                     );
                     // A cluster with several places needs a restore from each.
                     let original = Original { cluster: &plan.cluster, id, name };
                     let may_stay = is_several && !self.args.replace;
-                    if may_stay && stands_for(self.args, &self.client, original).await {
+                    if may_stay && is_still_there(self.args, &self.client, original).await {
                         note(format_args!("warning: {name} stays as it is: {why}"));
                     } else {
                         failures.add(name, why);
