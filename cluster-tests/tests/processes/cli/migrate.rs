@@ -171,6 +171,7 @@ async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
         ("02_c.sql", THIRD, "2_b.sql has the same number as 02_c.sql"),
         ("seed.sql", THIRD, "seed.sql begins with no number"),
         ("3_c.sql.txt", THIRD, "3_c.sql.txt is no file that ends in .sql"),
+        (".Down_Sections", "2_b.sql none", "rename it to down-sections"),
         ("3_c.go", "", "3_c.go has a number"),
         ("3_c.down.sql", DOWN, "3_c.down.sql: its name is that of a down file"),
         (

@@ -145,6 +145,16 @@ impl Takeover {
             ));
         }
 
+        let edited = start.recorded().filter(|place| self.edited.contains(place));
+        let edited: Vec<String> = edited.map(|place| name(place).to_string()).collect();
+        if !edited.is_empty() {
+            warning = Some(format!(
+                "the baseline covers files that were edited after they ran, so the database may \
+                 lack those edits: {}",
+                edited.join(", ")
+            ));
+        }
+
         // The user may have completed a failed file by hand, as we advise.
         if let Some(place) = start.recorded().find(|place| self.has_failed(*place)) {
             warning = Some(format!("the baseline covers {}, which had failed", name(place)));

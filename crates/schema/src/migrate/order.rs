@@ -21,8 +21,8 @@ const JOURNAL: &str = "meta/_journal.json";
 pub(crate) struct Journal {
     /// Position of each file.
     positions: BTreeMap<String, usize>,
-    /// File for each time of creation, by which drizzle's history knows it.
-    files: BTreeMap<i64, String>,
+    /// Files for each time of creation, by which drizzle's history knows them.
+    files: BTreeMap<i64, Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -51,7 +51,7 @@ impl Journal {
         for (position, entry) in stored.entries.into_iter().enumerate() {
             let file = format!("{}.sql", entry.tag);
             journal.positions.insert(file.clone(), position);
-            journal.files.insert(entry.when, file);
+            journal.files.entry(entry.when).or_default().push(file);
         }
         Ok(journal)
     }
@@ -60,8 +60,12 @@ impl Journal {
         self.positions.get(file).copied()
     }
 
+    /// Returns `None` also if several files have this time.
     pub(super) fn file_created_at(&self, millis: i64) -> Option<&str> {
-        self.files.get(&millis).map(String::as_str)
+        match self.files.get(&millis)?.as_slice() {
+            [file] => Some(file),
+            _ => None,
+        }
     }
 }
 
@@ -81,6 +85,7 @@ pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
     if !selection.is_numeric {
         check_years_last(folder);
         check_short_years(folder);
+        check_order_as_text(folder);
     }
 }
 
@@ -157,6 +162,26 @@ fn check_short_years(folder: &mut Folder) {
     };
     folder.warnings.push(format!(
         "{} runs before {}, although it may have a later date: write years with four digits, or \
+         accept the order of the numbers with --numeric-order",
+        first.escape_debug(),
+        second.escape_debug()
+    ));
+}
+
+/// Prisma and Diesel order their directories as texts, so they run `10_b` before `2_c`. A database
+/// that got the files one by one has still had the order of the numbers.
+fn check_order_as_text(folder: &mut Folder) {
+    let directories = folder.files.iter().filter_map(|file| {
+        file.name.strip_suffix("/migration.sql").or(file.name.strip_suffix("/up.sql"))
+    });
+    let directories: Vec<&str> = directories.collect();
+    // Diesel ignores the dashes of a date.
+    let is_swapped = |pair: &&[&str]| pair[0].replace('-', "") > pair[1].replace('-', "");
+    let Some([first, second]) = directories.windows(2).find(is_swapped) else {
+        return;
+    };
+    folder.warnings.push(format!(
+        "{} runs before {}, but Prisma and Diesel may run it later: give the numbers one width, or \
          accept the order of the numbers with --numeric-order",
         first.escape_debug(),
         second.escape_debug()

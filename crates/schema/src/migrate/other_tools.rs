@@ -64,7 +64,7 @@ struct Shape {
 }
 
 /// The first shape that fits a table counts.
-const SHAPES: [Shape; 13] = [
+const SHAPES: [Shape; 14] = [
     Shape {
         tool: "quire migrate",
         name: "quire_migrations",
@@ -124,6 +124,16 @@ const SHAPES: [Shape; 13] = [
     Shape {
         tool: "Prisma",
         name: "",
+        columns: "migration_name finished_at rolled_back_at checksum",
+        key: Key::Version,
+        proof: Proof::Prisma,
+        query: "SELECT migration_name, iif(finished_at IS NULL, 'failed', 'applied'), checksum \
+                FROM {} WHERE rolled_back_at IS NULL ORDER BY migration_name",
+    },
+    // A project's own script may keep that table without the checksums.
+    Shape {
+        tool: "Prisma",
+        name: "",
         columns: "migration_name finished_at rolled_back_at",
         key: Key::Version,
         proof: Proof::Name,
@@ -135,7 +145,7 @@ const SHAPES: [Shape; 13] = [
         name: "migrat",
         columns: "id hash created_at",
         key: Key::Drizzle,
-        proof: Proof::Nothing,
+        proof: Proof::Drizzle,
         query: "SELECT created_at, 'applied', hash FROM {} ORDER BY created_at",
     },
     Shape {

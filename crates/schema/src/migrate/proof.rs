@@ -1,6 +1,6 @@
 //! Tells whether a row of a history is about our file, or about another one with the same number.
 
-use sha2::{Digest, Sha384};
+use sha2::{Digest, Sha256, Sha384};
 
 use super::other_tools::Row;
 use crate::schema::digest;
@@ -14,6 +14,8 @@ pub(super) enum Proof {
     Name,
     Flyway,
     Sqlx,
+    Prisma,
+    Drizzle,
     Quire,
 }
 
@@ -21,19 +23,31 @@ impl Proof {
     /// True when `row` shows that the tool has applied something else than the file `path`.
     pub(super) fn refutes(self, row: &Row, path: &str, text: &str) -> bool {
         match self {
-            Proof::Nothing => false,
-            Proof::Name => description(&row.version) != description(path),
+            Proof::Nothing | Proof::Drizzle => false,
+            Proof::Name | Proof::Prisma => description(&row.version) != description(path),
             _ if row.checksum.is_empty() => false,
             Proof::Flyway => row.checksum != flyway_checksum(text),
             Proof::Quire => row.checksum != digest::of_tidy(text),
-            Proof::Sqlx => {
-                // Git may have given the other machine other line ends.
-                let unix = text.replace("\r\n", "\n");
-                let forms = [text, &unix, &unix.replace('\n', "\r\n")];
-                !forms.iter().any(|form| hex(&Sha384::digest(form.as_bytes())) == row.checksum)
-            }
+            Proof::Sqlx => !has_checksum::<Sha384>(text, &row.checksum),
         }
     }
+
+    /// True when the file has changed since Prisma or drizzle applied it. Both let a project do that,
+    /// so it is still the same migration.
+    pub(super) fn shows_edit(self, row: &Row, text: &str) -> bool {
+        // Early releases of Prisma left out some zeros of the checksum.
+        let is_sha256 = row.checksum.len() == 64;
+        matches!(self, Proof::Prisma | Proof::Drizzle)
+            && is_sha256
+            && !has_checksum::<Sha256>(text, &row.checksum)
+    }
+}
+
+/// Tries both kinds of line ends, because Git may have given the other machine the other kind.
+fn has_checksum<D: Digest>(text: &str, checksum: &str) -> bool {
+    let unix = text.replace("\r\n", "\n");
+    let forms = [text, &unix, &unix.replace('\n', "\r\n")];
+    forms.iter().any(|form| hex(&D::digest(form.as_bytes())) == checksum)
 }
 
 /// Flyway's checksum leaves out the line ends.

@@ -49,6 +49,8 @@ pub(crate) struct Takeover {
     applied_by_table: Vec<(String, BTreeSet<usize>)>,
     /// Positions of the applied files for which a history has another name or checksum.
     different: BTreeSet<usize>,
+    /// Positions of the applied files that were edited since, as their tool allows.
+    pub(super) edited: BTreeSet<usize>,
     /// A version that has failed, with the position of its file.
     failed: Option<(String, Option<usize>)>,
     /// The newest version of a history, if no file has it.
@@ -113,10 +115,12 @@ impl Takeover {
                     }
                     unknown = None;
 
-                    if let Some(text) = files.texts[place].filter(|_| outcome == Outcome::Applied)
-                        && history.proof.refutes(row, files.versions.path(place), text)
-                    {
+                    let text = files.texts[place].filter(|_| outcome == Outcome::Applied);
+                    let Some(text) = text else { continue };
+                    if history.proof.refutes(row, files.versions.path(place), text) {
                         self.different.insert(place);
+                    } else if history.proof.shows_edit(row, text) {
+                        self.edited.insert(place);
                     }
                 }
             }

@@ -45,11 +45,15 @@ pub(crate) fn read(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
     Ok(listed)
 }
 
-/// Refuses the name that some editors give the file, because it would be ignored.
+/// Refuses a name such as `down_sections` or `Down-Sections.txt`, because the file would be ignored.
 fn check_name(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
-    let wrong = dir.join(format!("{FILE}.txt"));
-    if wrong.exists() {
-        return Err(Error::File(format!("{}: rename it to {FILE}", wrong.display())));
+    // The reader of the migrations reports a folder that cannot be listed.
+    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
+        let letters = name.trim_end_matches(".txt").replace(['-', '_', '.', ' '], "");
+        if matches!(letters.as_str(), "downsections" | "downsection") {
+            return Err(Error::File(format!("{}: rename it to {FILE}", entry.path().display())));
+        }
     }
     Ok(BTreeMap::new())
 }

@@ -395,3 +395,52 @@ async fn no_file_switches_foreign_keys_on_against_the_flag() -> Result<()> {
     assert_eq!(integer(cluster, name, "SELECT count(*) FROM c").await?, 1);
     Ok(())
 }
+
+/// A statement that was added to an applied file was recorded as applied without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_baseline_over_an_edited_file_warns() -> Result<()> {
+    const OF_FIRST: &str = "5d4bd4c647fd0ec7987b4c0f9817570a384ff578636f5f5304658aa3d6a026b0";
+    let cluster = &*CLUSTER.get().await?;
+    let other = "f".repeat(64);
+    let drizzle = format!("{DRIZZLE} ('{OF_FIRST}', 1708710681721), ('{other}', 1709144284383)");
+    let prisma = format!(
+        "{PRISMA}, ('20240102120000_b', 5, NULL);
+         ALTER TABLE _prisma_migrations ADD checksum DEFAULT '{OF_FIRST}'"
+    );
+
+    for (name, history, names, baseline, edited) in [
+        ("m_edited_drizzle", drizzle, PLAIN, "2", "0002_b.sql"),
+        ("m_edited_prisma", prisma, PRISMA_NAMES, "20240102120000", "20240102120000_b/"),
+    ] {
+        run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {history}")])?;
+        let dir = &folder(cluster, name, &files(names))?;
+        let output = cluster.quire(&["migrate", name, dir, "--baseline", baseline])?;
+        warned(&output, &format!("may lack those edits: {edited}"))?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
+    Ok(())
+}
+
+/// After a merge, two entries of the journal have one time. The advice would have skipped the second.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_checksum_tells_apart_two_files_of_one_time() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_one_time");
+    let history = format!(
+        "{TWO_APPLIED} {DRIZZLE} ('x', 1708710681721),
+         ('f8b39cce999632330f815620d891cad339e6fcd2dd63616aad8981236753bfed', 1709144284383)"
+    );
+    run(cluster, &["sql", "--create", name, &history])?;
+    let journal = JOURNAL.replace("1709144284999", "1709144284383");
+    let mut files = files(PLAIN);
+    files.push(("meta/_journal.json", &journal));
+    let dir = &folder(cluster, name, &files)?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "has applied the files up to 0002_b.sql")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_that_prisma_would_not_take_warns() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_text_order");
+    let files = files("1_a/migration.sql 2_b/migration.sql 10_c/migration.sql");
+    let dir = &folder(cluster, name, &files)?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "2_b runs before 10_c")
+}
