@@ -285,3 +285,24 @@ async fn a_name_that_may_mean_another_column_gets_a_warning() -> Result<()> {
     ];
     check_all("other-names", &doubts).await
 }
+
+/// A `-wal` beside a link was passed over, and that of an older database replaced the file's rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_wal_that_sqlite_would_mistake_is_named() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let [open, target, link] =
+        ["open.db", "target.db", "link.db"].map(|it| cluster.scratch(&format!("mistaken-{it}")));
+    let connection = rusqlite::Connection::open(&open)?;
+    connection
+        .execute_batch("CREATE TABLE t(n); PRAGMA journal_mode = WAL; INSERT INTO t VALUES(1)")?;
+
+    fs::copy(&open, &target)?;
+    std::os::unix::fs::symlink(&target, &link)?;
+    fs::copy(format!("{open}-wal"), format!("{link}-wal"))?;
+    let output = cluster.quire(&["import", "--strict", "mistaken", &link])?;
+    refused_at_last(&output, "--strict allows no warning")?;
+
+    let plain = super::file(&cluster, "mistaken-plain.db", "CREATE TABLE t(n)")?;
+    fs::copy(format!("{open}-wal"), format!("{plain}-wal"))?;
+    refused(&cluster.quire(&["import", "mistaken", &plain])?, "is of another database")
+}

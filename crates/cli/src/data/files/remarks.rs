@@ -330,8 +330,8 @@ impl Remark {
             ),
             Remark::Wal => (
                 "the file is in WAL mode, and the commits in its -wal file are missing from a pipe, \
-                 a compressed copy or a hard link",
-                "import the original by its path",
+                 a compressed copy or a link",
+                "import the original by its path, with the -wal file beside it",
             ),
             Remark::LostTables => (
                 "--replace removes tables, columns or rows that the file lacks",

@@ -4,7 +4,7 @@
 //! `--replace` for a file that lacks tables of the present database.
 
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
@@ -132,6 +132,13 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
         if input.is_in_wal_mode() && may_have_wal_elsewhere(&path)? {
             findings.push(Finding::new(Remark::Wal, "if it has one under its other name"));
         }
+        let wal = wal_of(&path)?;
+        ensure!(
+            input.is_in_wal_mode() || !has_content(&wal),
+            "{name} is not in WAL mode, so {} is of another database, and SQLite would mix the \
+             two: move that file away",
+            wal.display()
+        );
         drop(input);
         let source = Source::open(&path, &name, copy, functions)?;
         return Ok(Opened { source, is_dump, findings });
@@ -167,7 +174,15 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
 
 /// SQLite names the `-wal` after the path by which a program has opened the file.
 fn may_have_wal_elsewhere(path: &Path) -> Result<bool> {
-    let wal = beside(&path.canonicalize()?, "-wal");
-    let has_own_wal = wal.metadata().is_ok_and(|wal| wal.len() > 0);
-    Ok(path.metadata()?.nlink() > 1 && !has_own_wal)
+    let has_other_name = path.metadata()?.nlink() > 1 || has_content(&beside(path, "-wal"));
+    Ok(has_other_name && !has_content(&wal_of(path)?))
+}
+
+/// Returns the `-wal` file that SQLite reads. That of a symbolic link is beside its target.
+fn wal_of(path: &Path) -> Result<PathBuf> {
+    Ok(beside(&path.canonicalize()?, "-wal"))
+}
+
+fn has_content(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.len() > 0)
 }
