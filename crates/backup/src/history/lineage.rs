@@ -128,6 +128,12 @@ impl Line {
         self.facts.as_ref()?.archived.get(&self.id()).copied()
     }
 
+    /// Returns a time by which its cluster had noted a later version than `version`.
+    pub(super) fn passed_by_ms(&self, version: u64) -> Option<u64> {
+        let has_passed = self.noted_version()?.min(self.last_version()) > version;
+        has_passed.then_some(self.facts.as_ref()?.written_ms)
+    }
+
     /// Returns why the end of this line is known not to be the last state of its database.
     #[doc(hidden)]
     pub fn why_stale(&self) -> Option<String> {
@@ -179,7 +185,7 @@ impl Line {
         if self.cluster() != earlier.cluster() {
             // A line with writes that the recovery has lost is a history of its own.
             let has_all_writes = if self.id() == earlier.id() {
-                self.first_version() >= earlier.last_version()
+                self.first_version() >= earlier.last_version() && !self.lacks_end_of(earlier)
             } else {
                 earlier.is_dropped()
             };
@@ -195,6 +201,24 @@ impl Line {
             Some((own, other)) => (own.index, self.id()) > (other.index, earlier.id()),
             None => self.id() > earlier.id(),
         }
+    }
+
+    /// True when this line's cluster was recovered from a log that ends before `earlier` does. The
+    /// versions may not show that, because new writes take the numbers of the lost ones.
+    fn lacks_end_of(&self, earlier: &Line) -> bool {
+        let first_leader = self.facts.as_ref().and_then(|it| it.leaders.first());
+        let Some((leader, end)) = first_leader.zip(earlier.end) else { return false };
+        // The recovery's own entry follows the last one that it has kept.
+        let first_lost = leader.first_index.saturating_sub(1);
+        if end.index != first_lost {
+            return end.index > first_lost;
+        }
+
+        // That index is the end of the old log, or else the stamp of a commit that was lost.
+        let is_log_longer = earlier.facts.as_ref().is_some_and(|it| it.next_index > first_lost);
+        let are_facts_behind = earlier.noted_version().is_none_or(|it| it < end.version);
+        let ends_with_commit = earlier.tip.as_ref().is_some_and(|it| it.name.from < it.name.to);
+        is_log_longer || (are_facts_behind && ends_with_commit)
     }
 
     pub fn cluster_name(&self) -> Option<&str> {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
 
-use quire_base::DatabaseId;
+use quire_base::{DatabaseId, DatabaseName};
 
 use super::choice::{AsOf, explain, list_spans};
 use super::directory::Line;
@@ -375,11 +375,13 @@ impl<'a> Plan<'a> {
 
         self.targets.remove(database);
         let flags: Vec<String> = readings.iter().map(|it| it.option().flags).collect();
-        let why = format!(
-            "{as_of} fits several histories{}: restore it alone, with {}",
-            explain(readings),
-            flags.join(" or ")
-        );
+        // The users and settings cannot be restored alone.
+        let advice = if database == DatabaseName::system().as_str() {
+            "name another time, or latest".to_owned()
+        } else {
+            format!("restore it alone, with {}", flags.join(" or "))
+        };
+        let why = format!("{as_of} fits several histories{}: {advice}", explain(readings));
         self.add_missing(line.id(), database, why);
         Vec::new()
     }

@@ -18,6 +18,9 @@ use crate::encryption::Identities;
 /// Time that goes back by this much shows a clock that was set back, and not two members' clocks.
 pub(super) const STEP_MIN_MS: u64 = 1000;
 
+/// A busy leader may read the clock for its facts this long before it reads their versions.
+const FACTS_LEAD_MAX_MS: u64 = 10_000;
+
 /// One version of one line.
 pub struct Choice<'a> {
     pub line: &'a Line,
@@ -162,7 +165,12 @@ pub(super) async fn rival_by_clock<'a>(
             return Ok(Some(rival));
         }
     }
-    Ok(None)
+
+    // A database without a commit since the step does not show it. But the cluster's facts then know
+    // of a commit that seems to be later than they are.
+    let passed_ms = own.passed_by_ms(choice.version).filter(|_| !own.is_fork());
+    let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(FACTS_LEAD_MAX_MS)));
+    Ok(is_early.then(|| Choice::last(own)))
 }
 
 /// Returns the versions of `line` that fit `as_of`, and can be reached from a backup.

@@ -347,3 +347,49 @@ async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
     fs::remove_dir_all(&first)?;
     says(&new, &format!("restore shop {place} --as-of latest"), 0, &["shop began empty"]).map(drop)
 }
+
+/// A recovery loses the removal of a user. The new leader's own writes take that version's number.
+#[tokio::test(flavor = "multi_thread")]
+async fn new_writes_do_not_hide_what_a_recovery_has_lost() -> Result<()> {
+    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let old = id_of(&cluster)?;
+    run(&cluster, "user add ada --role read")?;
+    settle(&cluster).await?;
+    let survivor = PathBuf::from(cluster.scratch("survivor"));
+    cluster.pause(1)?;
+    copy_dir(cluster.dir(1), &survivor)?;
+    cluster.resume(1)?;
+    run(&cluster, "user remove ada")?;
+    settle(&cluster).await?;
+    cluster.stop(1)?;
+    fs::remove_dir_all(cluster.dir(1))?;
+    fs::rename(survivor, cluster.dir(1))?;
+    recover(&mut cluster).await?;
+    cluster.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &all, 1, &["several clusters", "nothing was changed"])?;
+    run(&new, &format!("{all} --from-cluster {old}"))?;
+    ensure!(!run(&new, "user list")?.contains("ada"));
+    Ok(())
+}
+
+/// `shop` has its last commit while the clock is ahead, so its own files show no step back.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrected_clock_is_noticed_for_an_idle_database() -> Result<()> {
+    let clock = Clock::new()?;
+    let (mut cluster, place) = start_with_shop(clock.options(), &[1]).await?;
+    clock.set(&cluster, Some("day-ahead"))?;
+    insert(&cluster, "shop", [2]).await?;
+    settle(&cluster).await?;
+    clock.set(&cluster, None)?;
+    // This command waits until the place has new facts.
+    run(&cluster, "cluster name production")?;
+    let time = moment().await;
+    cluster.kill(1)?;
+
+    let new = start_another().await?;
+    let restore = format!("restore shop {place} --as-of {time}");
+    says(&new, &restore, 1, &["clock was set back", "--as-of 2", "--as-of 3"]).map(drop)
+}

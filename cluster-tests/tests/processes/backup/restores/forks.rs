@@ -52,15 +52,14 @@ async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
     Ok(())
 }
 
-/// Copies production while it runs, and makes `change` in the copy. Production then adds the row 2
-/// to `shop`, and both are lost.
-async fn fork_by_snapshot(
+/// Copies production while it runs, and makes `change` in the copy, which then ends.
+async fn change_snapshot(
+    production: &mut Cluster,
     change: impl AsyncFnOnce(&Cluster) -> Result<()>,
-) -> Result<(Cluster, String)> {
-    let (mut production, place) = start_production().await?;
+) -> Result<()> {
     let mut staging = Cluster::launch(Options::new(1))?;
     staging.kill(1)?;
-    settle(&production).await?;
+    settle(production).await?;
     production.pause(1)?;
     let _ = fs::remove_dir_all(staging.dir(1));
     copy_dir(production.dir(1), staging.dir(1))?;
@@ -68,8 +67,16 @@ async fn fork_by_snapshot(
     change(&staging).await?;
     settle(&staging).await?;
     staging.kill(1)?;
+    production.resume(1)
+}
 
-    production.resume(1)?;
+/// Makes `change` in a snapshot of production. Production then adds the row 2
+/// to `shop`, and both are lost.
+async fn fork_by_snapshot(
+    change: impl AsyncFnOnce(&Cluster) -> Result<()>,
+) -> Result<(Cluster, String)> {
+    let (mut production, place) = start_production().await?;
+    change_snapshot(&mut production, change).await?;
     insert(&production, "shop", [2]).await?;
     run(&production, "history shop")?;
     wait_for("the facts of both copies", async || {
@@ -173,5 +180,28 @@ async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
     let said = says(&new, &format!("restore conf {place} --as-of latest"), 1, &["two copies"])?;
     run(&new, &format!("restore conf {place} {}", option(&said, "all copies have")?))?;
     assert_eq!(rows(&new, "conf").await?, [1]);
+    Ok(())
+}
+
+/// Production has no commit after the snapshot, so only the archives of the settings show the fork.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn the_drop_by_the_copy_of_an_idle_cluster_is_no_success() -> Result<()> {
+    let (mut production, place) = start_production().await?;
+    change_snapshot(&mut production, async |it| run(it, "database drop pii").map(drop)).await?;
+    let verify = format!("archive verify --all {place}");
+    wait_for("a fault", async || Ok(says(&production, &verify, 1, &["has a fork"]).ok())).await?;
+    production.kill(1)?;
+
+    let new = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    let refusal = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
+    // A pause can cost production its term, and the new one tells the copies apart.
+    if let Ok(flag) = option(&refusal, "pii dropped") {
+        return says(&new, &format!("{all} {flag}"), 0, &["passed over"]).map(drop);
+    }
+    let flag = options(&refusal)[0].0;
+    says(&new, &format!("{all} {flag}"), 1, &["does not show all that each copy"])?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

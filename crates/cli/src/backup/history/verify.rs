@@ -430,7 +430,9 @@ async fn check_place(
     }
     ensure!(!survey.lines.is_empty(), "{text} has no archive");
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
-    let has_concern = live.iter().any(|it| it.database == SYSTEM && it.concern.is_some());
+    let system = live.iter().find(|it| it.database == SYSTEM);
+    let has_concern =
+        system.is_some_and(|it| it.concern.is_some() || has_recent_fork(&survey, confirmed, it));
     check.usability(&survey, confirmed.filter(|_| !has_concern));
     check.clusters_without_lines(&survey, None);
     check.backups(&place).await?;
@@ -462,6 +464,16 @@ async fn check_place(
         }
     }
     Ok(())
+}
+
+/// True when two copies of the `running` cluster have archived their settings within the kept time.
+/// An idle leader does not know that yet.
+fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &Status) -> bool {
+    let own = survey.lines.iter().filter(|it| Some(it.cluster()) == running);
+    let sides = own.filter(|it| it.database() == SYSTEM && it.is_fork());
+    let mut ends: Vec<u64> = sides.map(Line::latest_ms).collect();
+    ends.sort_unstable();
+    matches!(ends[..], [.., other, newest] if (newest - other) / 1000 < system.keep_seconds)
 }
 
 /// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.

@@ -36,6 +36,9 @@ const LIST: &str = "the list of databases";
 const LIST_IS_LOST: &str = "its file `_archive/*-facts.json` is missing, so databases and commits \
     may be missing too (--allow-stale accepts that)";
 
+const UNSEPARATED: &str = "this place fits several histories, and does not show all that each copy \
+    of the cluster has written or dropped: check each database with `quire history`";
+
 const NEWER: &str = "it is newer than all that this place knows of its cluster";
 
 /// Lines of absent databases that get a note each.
@@ -167,6 +170,9 @@ impl Restore<'_> {
 
         // The users may end the caller's access, so all questions come before them.
         self.add_missing(survey, &plan, archived.as_ref().ok(), &mut failures).await;
+        if self.fork.is_none() && system.as_ref().is_some_and(|it| it.line.is_fork()) {
+            failures.add("the chosen side of the fork", UNSEPARATED);
+        }
         if let (Ok(archived), Some(choice)) = (&archived, &system)
             && archived.implies_facts(choice.line)
             && !survey.has_file_of_facts(&plan.cluster)
