@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::order::Journal;
 use super::other_tools::{self, History, Key, Outcome, Row};
-use super::proof::{flyway_checksum, hex};
+use super::proof::{Proof, flyway_checksum, hex};
 use super::versions::Versions;
 use crate::database::Tx;
 use crate::error::Error;
@@ -271,6 +271,10 @@ impl Files<'_> {
     fn places(&self, history: &History) -> Vec<Option<usize>> {
         let rows = history.rows.iter();
         match history.key {
+            Key::Version if history.proof == Proof::Prisma => {
+                let by_hash = self.hashes();
+                rows.map(|row| self.prisma_place(row, &by_hash)).collect()
+            }
             Key::Version => rows.map(|row| self.versions.find(&row.version)).collect(),
             Key::Guess => rows.map(|row| self.versions.find_name(&row.version)).collect(),
             Key::Drizzle => {
@@ -288,6 +292,13 @@ impl Files<'_> {
             by_hash.entry(hex(&Sha256::digest(text.as_bytes()))).or_default().push(place);
         }
         by_hash
+    }
+
+    /// A merge may give an applied migration a later time. It keeps its words and its checksum.
+    fn prisma_place(&self, row: &Row, by_hash: &BTreeMap<String, Vec<usize>>) -> Option<usize> {
+        let has_words = |place: &usize| !Proof::Name.refutes(row, self.versions.path(*place), "");
+        let renumbered = || by_hash.get(&row.checksum)?.iter().copied().rfind(has_words);
+        self.versions.find(&row.version).or_else(renumbered)
     }
 
     /// The journal comes first, because drizzle lets a project edit an applied file.

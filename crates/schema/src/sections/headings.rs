@@ -15,7 +15,7 @@ use quire_client::sql::{self, Verb, lexer};
 const DOWN: &str = "down downs downgrade rollback undo revert reverse backward backwards";
 
 /// Words that may head a down section, but never make one certain.
-const MORE_DOWN: &str = "teardown unapply uninstall";
+const MORE_DOWN: &str = "backout teardown unapply uninstall";
 
 /// Words that make two comments a pair, if the comments differ in nothing else.
 const OPPOSITES: [(&str, &str); 5] = [

@@ -444,3 +444,17 @@ async fn an_order_that_prisma_would_not_take_warns() -> Result<()> {
     let dir = &folder(cluster, name, &files)?;
     warned(&cluster.quire(&["migrate", name, dir])?, "2_b runs before 10_c")
 }
+
+/// A merge has given an applied migration a later time. The advised baseline let it run again.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renumbered_file_of_prisma_counts_as_applied() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_renumbered");
+    let history = format!(
+        "{TWO_APPLIED} {PRISMA}, ('20230101000000_b', 5, NULL);
+         ALTER TABLE _prisma_migrations
+         ADD checksum DEFAULT 'f8b39cce999632330f815620d891cad339e6fcd2dd63616aad8981236753bfed'"
+    );
+    run(cluster, &["sql", "--create", name, &history])?;
+    let dir = &folder(cluster, name, &files(PRISMA_NAMES))?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "applied the files up to 20240102120000_b")
+}
