@@ -179,8 +179,10 @@ async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
         .or("--date-format %FT%T.%f%z", "'2026-01-02T09:00:00.250+00:00'"),
         Doubt::new(NEW, "d\n1:2:2026\n", "unused-form", "'1:2:2026'")
             .by("import --date-format %d/%m/%Y"),
-        Doubt::new(NEW, "day,app\n3.1.26,1.2.10\n", "version-as-date", "'2026-01-03','2010-02-01'")
+        Doubt::new(NEW, "day,app\n3.1.26,1.2.10\n", "code-as-date", "'2026-01-03','2010-02-01'")
             .by("import --date-format %d.%m.%y --first-year 2000"),
+        Doubt::new(NEW, "sort_code\n20-11-45\n", "code-as-date", "'2045-11-20'")
+            .by("import --date-format %d-%m-%y --first-year 2000"),
     ];
     check_all("forms", &doubts).await
 }
@@ -237,20 +239,28 @@ async fn a_dump_loses_nothing_silently() -> Result<()> {
     Ok(())
 }
 
-/// `mysqldump --hex-blob` writes bytes as SQLite writes integers.
+/// `mysqldump --hex-blob` writes bytes as SQLite writes integers. Without it, they are strings.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_blobs_of_mysql_stay_blobs() -> Result<()> {
     const DUMP: &str = "-- MySQL dump 10.13
         CREATE TABLE `t`(a blob, b varbinary(16), c bit(8), d text);
-        INSERT INTO `t` VALUES (0x48656C6C6F,0x00112233445566778899,0x05,0x41);";
+        INSERT INTO `t` VALUES (0x48656C6C6F,0x00112233445566778899,0x05,0x41);
+        INSERT INTO `t` VALUES ('a\\0c','123','\x01','B'),('',NULL,'\\0','C');";
     let cluster = CLUSTER.get().await?;
     let path = cluster.scratch("hex-blobs.sql");
     fs::write(&path, DUMP)?;
-    run(&cluster, &["import", "--strict", "hex-blobs", &path])?;
+    run(&cluster, &["import", "--strict", "--escapes", "hex-blobs", &path])?;
 
     let select = "SELECT concat_ws(' ', quote(a), quote(b), quote(c), quote(d)) FROM t";
     let rows: Vec<String> = cluster.client()?.database("hex-blobs").query_as(select, ()).await?;
-    assert_eq!(rows, ["X'48656C6C6F' X'00112233445566778899' 5 'A'"]);
+    assert_eq!(
+        rows,
+        [
+            "X'48656C6C6F' X'00112233445566778899' 5 'A'",
+            "X'610063' X'313233' 1 'B'",
+            "X'' NULL 0 'C'"
+        ]
+    );
     Ok(())
 }
 
@@ -282,6 +292,7 @@ async fn a_name_that_may_mean_another_column_gets_a_warning() -> Result<()> {
             .or("--ignore=A-", "1,5 2,NULL"),
         Doubt::new("CREATE TABLE t(k, [C#] INTEGER)", "k,C++\nx,8\n", "other-name", "'x',8"),
         Doubt::new("CREATE TABLE t(k, q11_1 INTEGER)", "k,q1.11\nx,8\n", "other-name", "'x',8"),
+        Doubt::new("CREATE TABLE t(k, [p<.5] INTEGER)", "k,p<5\nx,8\n", "other-name", "'x',8"),
     ];
     check_all("other-names", &doubts).await
 }

@@ -140,9 +140,17 @@ fn telling_marks(name: &str) -> String {
     // Some programs write their header as a comment.
     let name = name.trim_start_matches('#');
 
-    let mut marks: String = name.chars().filter(|c| "<>=+#".contains(*c)).collect();
+    let mut marks: String = name.chars().filter(|c| "<>=+#!".contains(*c)).collect();
     if name.starts_with('-') || name.ends_with('-') {
         marks.push('-');
+    }
+    // A sign or a point may begin a number, as in `below -5` and `p<.5`.
+    for three in name.as_bytes().windows(3) {
+        if let [before, mark @ (b'-' | b'.'), b'0'..=b'9'] = *three
+            && !before.is_ascii_alphanumeric()
+        {
+            marks.push(mark.into());
+        }
     }
     marks
 }

@@ -200,8 +200,8 @@ impl Watch {
         {
             let text = text.trim();
             remark = dates.see(line, text, remark)?;
-            if remark.is_some_and(Remark::is_of_date) && dates.may_be_version(text) {
-                remarks.add(Remark::VersionAsDate, Some(self.at), line, text);
+            if remark.is_some_and(Remark::is_of_date) && dates.may_be_code(text) {
+                remarks.add(Remark::CodeAsDate, Some(self.at), line, text);
             }
             let is_settled = remark.is_some_and(|it| it.is_of_date() || it == Remark::OtherDate);
             if !is_settled && !text.is_empty() && !spelling::is_iso_date(text) {
@@ -254,6 +254,7 @@ struct Dates {
     is_named: bool,
     /// True when the column's type or name suggests dates.
     is_likely: bool,
+    is_named_code: bool,
     forms: Vec<String>,
     accepts_zones: bool,
     accepts_misfits: bool,
@@ -264,10 +265,12 @@ struct Dates {
 
 impl Dates {
     fn new(column: &Column, options: &Options) -> Dates {
+        let name = column.name.to_ascii_lowercase();
         Dates {
             column: column.name.clone(),
             is_named: options.names_dates(&column.name),
             is_likely: column.is_date,
+            is_named_code: ["code", "number", "version"].iter().any(|end| name.ends_with(end)),
             forms: dates::forms(column, options).map(str::to_owned).collect(),
             accepts_zones: options.accept.contains(&Remark::Zone),
             accepts_misfits: options.accept.contains(&Remark::OtherDate),
@@ -276,12 +279,13 @@ impl Dates {
         }
     }
 
-    /// True for `1.2.10`, unless the column is known to have dates.
-    fn may_be_version(&self, text: &str) -> bool {
+    /// True for `1.2.10`, and for `20-11-45` in `sort_code`, unless the column is known to have dates.
+    fn may_be_code(&self, text: &str) -> bool {
         let is_small_number =
             |part: &str| matches!(part.as_bytes(), [b'1'..=b'9'] | [b'1'..=b'9', b'0'..=b'9']);
         let has_short_part = text.split('.').any(|part| part.len() == 1);
-        !self.is_named && !self.is_likely && has_short_part && text.split('.').all(is_small_number)
+        let is_version = has_short_part && text.split('.').all(is_small_number);
+        !self.is_named && !self.is_likely && (is_version || self.is_named_code)
     }
 
     /// Returns the remark for the value.

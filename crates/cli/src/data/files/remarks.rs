@@ -83,7 +83,7 @@ pub enum Remark {
     Zone,
     TwoForms,
     UnusedForm,
-    VersionAsDate,
+    CodeAsDate,
 
     Nested,
     Lists,
@@ -275,8 +275,8 @@ impl Remark {
                 "dates fit two forms, and were read by the first",
                 "name the column of each form, and give this one only one: --date-format {column}=FORM",
             ),
-            Remark::VersionAsDate => (
-                "values were rewritten as dates, but may be versions",
+            Remark::CodeAsDate => (
+                "values were rewritten as dates, but may be codes or versions",
                 "give the form only to the columns of dates: --date-format COLUMN=FORM",
             ),
             Remark::UnusedForm => (

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use anyhow::Result;
 use rusqlite::Connection;
 
+use quire_base::codec::hexadecimal;
 use quire_base::sql::lexer::{self, is_any};
 use quire_base::sql::{Piece, Verb};
 
@@ -41,7 +42,7 @@ impl Literals {
             self.head.clear();
             return Ok(text.into());
         }
-        if !has_unusual_value(text) {
+        if !self.is_mysql && !has_unusual_value(text) {
             return Ok(text.into());
         }
 
@@ -60,22 +61,25 @@ impl Literals {
         let mut line = piece.line;
         let mut counted = 0;
         each_value(text, tokens, &mut |at, value| {
-            let Some(column) = self.columns.get(at).filter(|_| is_unusual(value.as_bytes())) else {
-                return;
-            };
+            let Some(column) = self.columns.get(at) else { return };
             let start = lexer::offset(text, value);
+            if self.is_mysql
+                && let Some(sql) = translate_bytes(value, column)
+            {
+                rewritten.push_str(&text[copied..start]);
+                rewritten.push_str(&sql);
+                copied = start + value.len();
+                return;
+            }
+            if !is_unusual(value.as_bytes()) {
+                return;
+            }
             line += text[counted..start].matches('\n').count();
             counted = start;
 
             let remark = match hexadecimal_digits(value) {
                 None => remark_on(value, column, self.is_mysql),
                 Some(_) if column.kind == Kind::Number || is_bit(column) => None,
-                Some(digits) if self.is_mysql => {
-                    rewritten.push_str(&text[copied..start]);
-                    rewritten.push_str(&bytes(digits, column));
-                    copied = start + value.len();
-                    None
-                }
                 Some(_) => Some(Remark::HexNumber),
             };
             if let Some(remark) = remark {
@@ -182,6 +186,30 @@ fn hexadecimal_digits(value: &str) -> Option<&str> {
 /// MySQL writes the number in such a column like bytes.
 fn is_bit(column: &Column) -> bool {
     lexer::tokens(&column.declared).next().is_some_and(|word| is_any(word, &["BIT"]))
+}
+
+/// Returns the SQL of SQLite for a value that means bytes or bits in MySQL, if it needs other SQL.
+fn translate_bytes(value: &str, column: &Column) -> Option<String> {
+    if let Some(digits) = hexadecimal_digits(value) {
+        return (column.kind != Kind::Number && !is_bit(column)).then(|| bytes(digits, column));
+    }
+
+    let first_word = lexer::tokens(&column.declared).next()?;
+    if column.kind == Kind::Blob || is_any(first_word, &["BINARY", "VARBINARY"]) {
+        return Some(bytes(&digits_of_string(value)?, column));
+    }
+    // Some programs write one bit as a digit.
+    let has_bits = is_bit(column) && !matches!(value.trim_matches(['\'', '"']), "" | "0" | "1");
+    if has_bits { Some(format!("0x{}", digits_of_string(value)?)) } else { None }
+}
+
+/// Returns the bytes of a string as hexadecimal digits. One with a NUL has been decoded as a cast.
+fn digits_of_string(value: &str) -> Option<String> {
+    if let Some(cast) = value.strip_prefix("(CAST(x'") {
+        return cast.strip_suffix("' AS TEXT))").map(str::to_owned);
+    }
+    let is_string = value.starts_with(['\'', '"']) && lexer::tokens(value).count() == 1;
+    is_string.then(|| hexadecimal(lexer::unquote(value).as_bytes()))
 }
 
 /// Returns the SQL of SQLite for MySQL's `0x..`.
