@@ -239,7 +239,8 @@ fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -
     }
 
     // Production may have lost its files, and only those of staging are left.
-    let other = line.namesakes.first().filter(|_| !wanted.is_own_meant)?;
+    let unrelated = line.namesakes.iter().find(|it| !it.descends_from(line.cluster()));
+    let other = unrelated.filter(|_| !wanted.is_own_meant)?;
     Some(format!(
         "{as_of} fits only {}. But {} had a database {database} too, of which this place has no file",
         show_cluster(line.cluster(), line.facts.as_deref()),
@@ -295,8 +296,22 @@ fn doubt_about_name(
 /// Says why the end of the line is not the database's last state.
 fn doubt_about_end(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Option<String> {
     let Wanted { database, as_of, .. } = *wanted;
-    let why = choice.line.why_stale().filter(|_| as_of == AsOf::Latest)?;
+    let why = choice.line.why_stale().or_else(|| why_outlived(choice.line, wanted));
+    let why = why.filter(|_| as_of == AsOf::Latest)?;
     Some(format!("{as_of} fits only an outdated state of {database}, because {why}"))
+}
+
+/// Names a recovered cluster in which the database has gone on, if the place lacks its files.
+fn why_outlived(line: &Line, wanted: &Wanted<'_>) -> Option<String> {
+    // A recovered cluster keeps its name, so only the id says that the old one is meant.
+    if !wanted.lines.is_empty() || wanted.from_cluster == Some(line.cluster()) {
+        return None;
+    }
+    let is_living = |known: &Known| known.name == wanted.database && known.until_ms.is_none();
+    let mut successors = line.namesakes.iter().filter(|it| it.descends_from(line.cluster()));
+    let successor = successors.find(|it| it.databases.iter().any(is_living))?;
+    let title = show_cluster(&successor.cluster, Some(successor));
+    Some(format!("this place has no file of it from {title}"))
 }
 
 /// Finds the one version that `wanted` means. `all` are the lines of a survey. A time means the

@@ -118,6 +118,8 @@ pub struct Line {
     pub(super) facts: Option<Arc<Facts>>,
     /// After a fork of the cluster: its first version that not all copies have.
     pub(super) disputed_from: Option<u64>,
+    /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
+    pub(super) recovered_until: Option<u64>,
     /// In a survey of one name: the other clusters that had such a database, but have no line of it.
     pub(super) namesakes: Vec<Arc<Facts>>,
 }
@@ -409,6 +411,7 @@ impl Directory {
             end: None,
             facts: None,
             disputed_from: None,
+            recovered_until: None,
             namesakes: Vec::new(),
         }
     }

@@ -185,7 +185,7 @@ impl Line {
         if self.cluster() != earlier.cluster() {
             // A line with writes that the recovery has lost is a history of its own.
             let has_all_writes = if self.id() == earlier.id() {
-                self.first_version() >= earlier.last_version() && !self.lacks_end_of(earlier)
+                self.first_version() >= earlier.last_version() && !earlier.outlasts_recovery()
             } else {
                 earlier.is_dropped()
             };
@@ -203,21 +203,18 @@ impl Line {
         }
     }
 
-    /// True when this line's cluster was recovered from a log that ends before `earlier` does. The
-    /// versions may not show that, because new writes take the numbers of the lost ones.
-    fn lacks_end_of(&self, earlier: &Line) -> bool {
-        let first_leader = self.facts.as_ref().and_then(|it| it.leaders.first());
-        let Some((leader, end)) = first_leader.zip(earlier.end) else { return false };
-        // The recovery's own entry follows the last one that it has kept.
-        let first_lost = leader.first_index.saturating_sub(1);
+    /// True when its cluster was recovered from a log that ends before this line does. The versions
+    /// may not show that, because new writes take the numbers of the lost ones.
+    fn outlasts_recovery(&self) -> bool {
+        let Some((first_lost, end)) = self.recovered_until.zip(self.end) else { return false };
         if end.index != first_lost {
             return end.index > first_lost;
         }
 
         // That index is the end of the old log, or else the stamp of a commit that was lost.
-        let is_log_longer = earlier.facts.as_ref().is_some_and(|it| it.next_index > first_lost);
-        let are_facts_behind = earlier.noted_version().is_none_or(|it| it < end.version);
-        let ends_with_commit = earlier.tip.as_ref().is_some_and(|it| it.name.from < it.name.to);
+        let is_log_longer = self.facts.as_ref().is_some_and(|it| it.next_index > first_lost);
+        let are_facts_behind = self.noted_version().is_none_or(|it| it < end.version);
+        let ends_with_commit = self.tip.as_ref().is_some_and(|it| it.name.from < it.name.to);
         is_log_longer || (are_facts_behind && ends_with_commit)
     }
 

@@ -2,6 +2,7 @@
 //!
 //! *Invariant*: nothing is chosen here. A clock that was set back gives a time several readings.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
@@ -33,6 +34,8 @@ pub struct Choice<'a> {
     pub(super) is_past_end: bool,
     /// For a wanted time: the next time that the archive has after it.
     pub(super) until_ms: Option<u64>,
+    /// For a wanted time: from the last time that the archive has before it, up to the wanted one.
+    unseen_ms: Option<RangeInclusive<u64>>,
 }
 
 impl<'a> Choice<'a> {
@@ -45,6 +48,7 @@ impl<'a> Choice<'a> {
             file: Some(&piece.file),
             is_past_end: false,
             until_ms: None,
+            unseen_ms: None,
         }
     }
 
@@ -57,6 +61,7 @@ impl<'a> Choice<'a> {
             file: None,
             is_past_end: false,
             until_ms: None,
+            unseen_ms: None,
         }
     }
 
@@ -121,10 +126,46 @@ async fn periods(
     Ok(found)
 }
 
+/// Returns another version that the time of `choice` may mean, because a clock was set back. The
+/// archive does not say whether that clock was wrong before the step or after it.
+pub(super) async fn rival_by_clock<'a>(
+    choice: &Choice<'a>,
+    lines: &[&'a Line],
+    keys: &Identities,
+) -> Result<Option<Choice<'a>>> {
+    match later_rival(choice, lines, keys).await? {
+        Some(rival) => Ok(Some(rival)),
+        None => earlier_rival(choice, keys).await,
+    }
+}
+
+/// A clock that was behind has stamped commits too early. If the time goes back before `choice`, and
+/// has not caught up there, those commits may be from after the wanted time. Returns the version
+/// before them.
+async fn earlier_rival<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Option<Choice<'a>>> {
+    let Some(unseen_ms) = &choice.unseen_ms else { return Ok(None) };
+    let since_ms = *unseen_ms.start();
+    let may_have_step = |piece: &&Piece| {
+        let name = &piece.file.name;
+        name.from < choice.version && (name.earliest_ms..name.latest_ms).contains(&since_ms)
+    };
+    let goes_back = |it: &Period| {
+        it.version < choice.version && it.until_ms < it.from.ms && unseen_ms.contains(&it.from.ms)
+    };
+
+    for piece in choice.line.segments().filter(may_have_step) {
+        if let Some(step) = periods(piece, keys, goes_back).await?.first() {
+            let rival = Choice::new(choice.line, piece, step.version);
+            return Ok(Some(Choice { until_ms: Some(step.until_ms), ..rival }));
+        }
+    }
+    Ok(None)
+}
+
 /// A clock that was ahead has stamped commits too late. If the time goes back after `choice`, those
 /// commits may be from before the wanted time. Returns the version at which it goes back. `lines`
 /// are those that may have followed.
-pub(super) async fn rival_by_clock<'a>(
+async fn later_rival<'a>(
     choice: &Choice<'a>,
     lines: &[&'a Line],
     keys: &Identities,
@@ -227,7 +268,11 @@ async fn in_segments<'a>(line: &'a Line, ms: u64, keys: &Identities) -> Result<V
                 "the commits up to version {version} have no time, because their leader ran an \
                  earlier version of quire: name a version"
             );
-            found.push(Choice { until_ms: Some(until_ms), ..Choice::new(line, piece, version) });
+            found.push(Choice {
+                until_ms: Some(until_ms),
+                unseen_ms: Some(from.ms..=ms),
+                ..Choice::new(line, piece, version)
+            });
         }
     }
     Ok(found)
@@ -266,7 +311,11 @@ pub(super) async fn readings<'a>(
         let is_found =
             found.iter().any(|it| it.line.name == line.name && it.version == line.last_version());
         if (is_unchanged || is_open) && !is_found {
-            found.push(Choice { is_past_end: !is_unchanged, ..Choice::last(line) });
+            found.push(Choice {
+                is_past_end: !is_unchanged,
+                unseen_ms: Some(line.end_ms()..=ms),
+                ..Choice::last(line)
+            });
         }
     }
     Ok(found)

@@ -120,6 +120,7 @@ impl Survey {
             }
         }
 
+        survey.add_recoveries();
         if let Some(name) = database {
             survey.add_namesakes(name);
         }
@@ -132,7 +133,17 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Tells each line which unrelated clusters had a database `name` that the place lacks.
+    /// Tells each line how much of its cluster's log a recovery has kept.
+    fn add_recoveries(&mut self) {
+        for line in &mut self.lines {
+            let successors = self.facts.values().filter(|it| it.descends_from(line.cluster()));
+            let first_leaders = successors.filter_map(|it| it.leaders.first());
+            // The recovery's own entry stands between the kept ones and those of the first leader.
+            line.recovered_until = first_leaders.map(|it| it.first_index.saturating_sub(1)).min();
+        }
+    }
+
+    /// Tells each line which unrelated or later clusters had a database `name` that the place lacks.
     fn add_namesakes(&mut self, name: &str) {
         let mut without_lines: Vec<&Arc<Facts>> = self.facts.values().collect();
         without_lines.retain(|facts| {
@@ -141,10 +152,9 @@ impl Survey {
         });
 
         for line in &mut self.lines {
-            let is_unrelated = |facts: &&Arc<Facts>| {
-                !line.descends_from(&facts.cluster) && !facts.descends_from(line.cluster())
-            };
-            line.namesakes = without_lines.iter().copied().filter(is_unrelated).cloned().collect();
+            let is_no_ancestor = |facts: &&Arc<Facts>| !line.descends_from(&facts.cluster);
+            line.namesakes =
+                without_lines.iter().copied().filter(is_no_ancestor).cloned().collect();
         }
     }
 

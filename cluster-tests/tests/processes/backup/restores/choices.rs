@@ -364,12 +364,14 @@ async fn new_writes_do_not_hide_what_a_recovery_has_lost() -> Result<()> {
     cluster.stop(1)?;
     fs::remove_dir_all(cluster.dir(1))?;
     fs::rename(survivor, cluster.dir(1))?;
-    recover(&mut cluster).await?;
-    cluster.kill(1)?;
 
+    // The second recovery loses nothing, and must not hide the loss of the first.
     let new = start_another().await?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
-    says(&new, &all, 1, &["several clusters", "nothing was changed"])?;
+    for _ in 0..2 {
+        recover(&mut cluster).await?;
+        says(&new, &all, 1, &["several clusters", "nothing was changed"])?;
+    }
     run(&new, &format!("{all} --from-cluster {old}"))?;
     ensure!(!run(&new, "user list")?.contains("ada"));
     Ok(())
@@ -392,4 +394,40 @@ async fn a_corrected_clock_is_noticed_for_an_idle_database() -> Result<()> {
     let new = start_another().await?;
     let restore = format!("restore shop {place} --as-of {time}");
     says(&new, &restore, 1, &["clock was set back", "--as-of 2", "--as-of 3"]).map(drop)
+}
+
+/// The mistake is made while the clock is behind, so it seems to be older than the noted time.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_by_a_slow_clock_does_not_pass_for_an_earlier_one() -> Result<()> {
+    let clock = Clock::new()?;
+    let (cluster, _) = start_with_shop(clock.options(), &[1]).await?;
+    settle(&cluster).await?;
+    let time = moment().await;
+    clock.set(&cluster, Some("day-behind"))?;
+    insert(&cluster, "shop", [2]).await?;
+    settle(&cluster).await?;
+    clock.set(&cluster, None)?;
+
+    let restore = format!("restore shop --as-of {time} --into before");
+    says(&cluster, &restore, 1, &["clock was set back", "--as-of 2", "--as-of 3"]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_line_from_before_a_recovery_does_not_stand_for_a_lost_one() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    recover(&mut old).await?;
+    insert(&old, "shop", [2]).await?;
+    settle(&old).await?;
+    let id = id_of(&old)?;
+    old.kill(1)?;
+    for file in files(&place)?.iter().filter(|it| it.to_string_lossy().contains(&id)) {
+        fs::remove_file(file)?;
+    }
+
+    let new = start_another().await?;
+    let said = says(&new, &format!("restore shop {place} --as-of latest"), 1, &["outdated", &id])?;
+    run(&new, &format!("restore shop {place} {}", option(&said, "shop of")?))?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
 }
