@@ -33,13 +33,20 @@ def timed(cluster: stores.Quire, *words: object) -> float:
     return time.monotonic() - began
 
 
-def compare_rates(load: str, plain: stores.Quire, archived: stores.Quire, rounds: int) -> None:
+def archive_peers(cluster: stores.Quire) -> Path:
+    archive = cluster.directory / "archive"
+    cluster.run("database create peers")
+    timed(cluster, "archive", "on", "peers", archive)
+    return archive
+
+
+def compare_rates(load: str, archived: stores.Quire, other: stores.Quire, label: str, rounds: int) -> None:
     for clients in (1, 64):
         ratios = []
         for turn in range(rounds):
-            rates = {it: rate(load, it, f"insert:{clients}", 1.5) for it in (plain, archived)[:: (-1) ** turn]}
-            ratios.append(rates[archived] / rates[plain])
-        print(f"| inserts, {clients} at a time, against no archive | {statistics.median(ratios):.2f}x |", flush=True)
+            rates = {it: rate(load, it, f"insert:{clients}", 1.5) for it in (other, archived)[:: (-1) ** turn]}
+            ratios.append(rates[archived] / rates[other])
+        print(f"| inserts, {clients} at a time, against {label} | {statistics.median(ratios):.2f}x |", flush=True)
 
 
 def measure_lag(load: str, cluster: stores.Quire, archive: Path) -> None:
@@ -90,9 +97,22 @@ def compare_restores(load: str, cluster: stores.Quire, archive: Path) -> None:
     print(f"| restore after a million commits | {seconds[1]:.0f} s, {seconds[1] / seconds[0]:.2f}x of a backup's |")
 
 
+def compare_with_earlier(load: str, args: argparse.Namespace) -> None:
+    with stores.scratch(args.disk) as first, stores.scratch(args.disk) as second:
+        current = stores.Quire(*first, args.quire.resolve())
+        earlier = stores.Quire(*second, args.earlier.resolve())
+        archive_peers(current)
+        archive_peers(earlier)
+        compare_rates(load, current, earlier, "the earlier program", args.rounds)
+    print("| **the earlier program** | |")
+    with stores.scratch(args.disk) as place:
+        compare_restores(load, stores.Quire(*place, args.earlier.resolve()), place[0] / "archive")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quire", type=Path, help="the program to measure")
+    parser.add_argument("--earlier", type=Path, help="an earlier release to compare with")
     parser.add_argument("--rounds", type=int, default=15)
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     args = parser.parse_args()
@@ -100,14 +120,14 @@ def main() -> None:
     with stores.load_program() as load:
         with stores.scratch(args.disk) as first, stores.scratch(args.disk) as second:
             plain, archived = (stores.Quire(*place, args.quire.resolve()) for place in (first, second))
-            archive = archived.directory / "archive"
-            archived.run("database create peers")
-            timed(archived, "archive", "on", "peers", archive)
-            compare_rates(load, plain, archived, args.rounds)
+            archive = archive_peers(archived)
+            compare_rates(load, archived, plain, "no archive", args.rounds)
             measure_lag(load, archived, archive)
             count_idle_calls(archived, archive)
         with stores.scratch(args.disk) as place:
             compare_restores(load, stores.Quire(*place, args.quire.resolve()), place[0] / "archive")
+        if args.earlier:
+            compare_with_earlier(load, args)
 
 
 if __name__ == "__main__":
