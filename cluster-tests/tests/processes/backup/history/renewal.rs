@@ -210,7 +210,9 @@ async fn an_idle_archive_makes_at_most_ten_requests_an_hour() -> Result<()> {
     };
 
     run(&cluster, &["archive", "on", "shop", PLACE])?;
-    count_for(3 * SECOND).await;
+    // The facts get the first backup's version up to five seconds later.
+    let is_idle = async || Ok((count_for(6 * SECOND).await == 0).then_some(()));
+    wait_for("an idle archive", is_idle).await?;
     assert_eq!(count_for(5 * SECOND).await, 0, "requests between two looks");
 
     // Now there is a look every 2 s. Nothing is renewed or removed at one look in four, at least.
