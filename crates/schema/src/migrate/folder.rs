@@ -64,6 +64,7 @@ impl Folder {
             placeholders: selection.placeholders.clone(),
             ..Folder::default()
         };
+        folder.check_skipped(dir, selection)?;
         let paths = folder.select(dir, selection)?;
         let (beside, paths): (Vec<_>, Vec<_>) =
             paths.into_iter().partition(|path| settings::is_settings(path));
@@ -179,6 +180,35 @@ impl Folder {
         }
     }
 
+    /// Refuses a pattern that leaves out nothing, because the file that it means would run.
+    fn check_skipped(&self, dir: &Path, selection: &Selection) -> Result<(), Error> {
+        if selection.skip.is_empty() {
+            return Ok(());
+        }
+        let mut paths: Vec<String> = self.journal.files().map(str::to_owned).collect();
+        for path in entries::list(dir)? {
+            // This fails for a file, and for a directory that is skipped because it cannot be read.
+            paths.extend(entries::sql_files_below(dir, &path).unwrap_or_default());
+            paths.push(path);
+        }
+
+        for pattern in &selection.skip {
+            // A pattern such as `*.go` may serve many folders, and no such file could run.
+            let is_other_language = pattern.strip_prefix("*.").is_some_and(|extension| {
+                extension.chars().all(char::is_alphanumeric)
+                    && !extension.eq_ignore_ascii_case("sql")
+            });
+            if !is_other_language && !paths.iter().any(|path| entries::matches(pattern, path)) {
+                return Err(Error::File(format!(
+                    "--skip {} matches nothing: give one whole name within the folder, with at most \
+                     one *",
+                    pattern.escape_debug()
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the paths that `selection` includes, and notes the others as skipped.
     fn select(&mut self, dir: &Path, selection: &Selection) -> Result<Vec<String>, Error> {
         let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
@@ -277,6 +307,7 @@ impl Folder {
             let number = Number::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
             if number.is_none() {
                 self.warn_of_own_number(&path);
+                self.warn_of_lone_undo(&path);
                 self.skipped.push(path);
             } else if kind == Kind::Down {
                 // It is refused when it is about to run. A database may have applied it before a
@@ -299,6 +330,20 @@ impl Folder {
                 "{name} has a number of its own, but does not run: if it is SQL that migrates up, \
                  write `{name} none` into {}",
                 overrides::FILE
+            ));
+        }
+    }
+
+    /// To Flyway, `U2__b.sql` undoes `V2__b.sql`. Without that file, it may be a migration itself.
+    fn warn_of_lone_undo(&mut self, path: &str) {
+        let Some(rest) = number::file_name(path).strip_prefix('U') else { return };
+        let up = format!("V{rest}");
+        let number = Number::of(&up);
+        if number::is_flyway(&up) && self.files.iter().all(|file| file.number != number) {
+            self.warnings.push(format!(
+                "{} does not run, and undoes no file: if it migrates up, rename it to {}",
+                path.escape_debug(),
+                up.escape_debug()
             ));
         }
     }

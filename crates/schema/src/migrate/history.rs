@@ -78,7 +78,9 @@ impl Entry {
             State::Missing if folder.skipped.iter().any(|it| self.file.starts_with(it)) => {
                 "was applied, but is left out now: pass --recursive and --skip as before".to_owned()
             }
-            State::Missing => "was applied, but is missing in the folder: put it back".to_owned(),
+            State::Missing => "was applied, but is missing in the folder: put it back; if it was \
+                               renamed, undo that, because it would run again under a new number"
+                .to_owned(),
             State::OutOfOrder => format!(
                 "is new, but comes before an applied file: give it a higher number{}",
                 folder.order_hint()

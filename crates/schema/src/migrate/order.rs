@@ -56,6 +56,10 @@ impl Journal {
         Ok(journal)
     }
 
+    pub(super) fn files(&self) -> impl Iterator<Item = &str> {
+        self.positions.keys().map(String::as_str)
+    }
+
     pub(super) fn position(&self, file: &str) -> Option<usize> {
         self.positions.get(file).copied()
     }

@@ -234,3 +234,19 @@ async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
     }
     Ok(())
 }
+
+/// Each of these patterns was ignored, and the file ran.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_wrong_skip");
+    let files = [("1_a.sql", FIRST), ("2_demo.sql", SECOND), ("U3__c.sql", DOWN)];
+    let dir = &folder(cluster, name, &files)?;
+    let with_folder = format!("{dir}/2_demo.sql");
+    for pattern in ["2_demo", "*demo*", "2_demo.sql,3.sql", &with_folder] {
+        refused(&cluster.quire(&["migrate", name, dir, "--skip", pattern])?, "matches nothing")?;
+    }
+    let output = cluster.quire(&["migrate", name, dir, "--skip", "*demo.sql", "--skip", "*.go"])?;
+    warned(&output, "U3__c.sql does not run, and undoes no file")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 1);
+    Ok(())
+}
