@@ -317,3 +317,14 @@ async fn a_wal_that_sqlite_would_mistake_is_named() -> Result<()> {
     fs::copy(format!("{open}-wal"), format!("{plain}-wal"))?;
     refused(&cluster.quire(&["import", "mistaken", &plain])?, "is of another database")
 }
+
+/// `--ignore T` left out the temperature, and the time `t` with it.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_ignored_name_takes_no_other_column_along() -> Result<()> {
+    let desk = Desk::new("ignored-twins").await?;
+    for text in ["id,t,T\n1,5,273\n", r#"{"id":1,"t":5,"T":273}"#] {
+        desk.check(NEW, "import --ignore T", text, Err("differ only in letter case")).await?;
+        desk.check(NEW, "import --ignore T --ignore t", text, Ok(("1", ""))).await?;
+    }
+    Ok(())
+}

@@ -65,7 +65,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         rows += 1;
         for (key, raw) in object {
             if options.ignores(key) {
-                if !names.iter().any(|name| name.trim().eq_ignore_ascii_case(key.trim())) {
+                if !names.contains(key) && names.len() < 2 * COLUMNS_MAX + options.ignore.len() {
                     names.push(key.clone());
                 }
                 continue;

@@ -234,6 +234,18 @@ impl Options {
                 excerpt(ignored),
                 names.iter().map(|name| excerpt(name)).collect::<Vec<_>>().join(", ")
             );
+
+            // A file may have both `t` and `T`, and the user may want one of them.
+            let mut spellings: Vec<&str> = names.iter().map(|name| name.trim()).collect();
+            spellings.retain(|name| ignored.eq_ignore_ascii_case(name));
+            spellings.dedup();
+            let is_named = |name: &&str| self.ignore.iter().any(|it| it == name);
+            ensure!(
+                spellings.len() < 2 || spellings.iter().all(is_named),
+                "--ignore {} matches columns that differ only in letter case: give --ignore for \
+                 each of them, or rename one, as --columns can for CSV",
+                excerpt(ignored)
+            );
         }
         Ok(())
     }
