@@ -11,7 +11,7 @@ mod live;
 mod past;
 mod plain;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
@@ -411,6 +411,9 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_ref() };
     let mut chosen = choice::choose(&source, found, asked)?;
     chosen.failures.0.append(&mut unlisted.0);
+    if let Place::Local(path) = &source {
+        add_emptied(path, &mut chosen.failures)?;
+    }
     check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
 
     // The backups do not depend on the archives, so a fault there must not keep them away.
@@ -419,6 +422,21 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
         add_without_backup(args, client, &mut chosen, &survey).await;
     }
     Ok(chosen)
+}
+
+/// Notes the databases of which only an empty directory is left, or a link to a missing one.
+fn add_emptied(backups: &Path, failures: &mut Failures) -> Result<()> {
+    for entry in backups.read_dir()? {
+        let entry = entry?;
+        let Ok(name) = DatabaseName::new(&entry.file_name().to_string_lossy()) else { continue };
+        let path = entry.path();
+        let is_empty = path.read_dir().is_ok_and(|mut files| files.next().is_none());
+        if is_empty || path.is_symlink() && !path.exists() {
+            let path = path.display();
+            failures.add(name, format!("{path} has no backup: remove it if you expect none"));
+        }
+    }
+    Ok(())
 }
 
 /// A database of the cluster that is being restored.

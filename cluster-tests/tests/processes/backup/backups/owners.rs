@@ -280,3 +280,20 @@ async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> 
     assert_eq!(files(&to, "store").len(), 1);
     Ok(())
 }
+
+/// A cleanup by age has emptied one directory, and another is on a volume that is not mounted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_whose_backups_are_gone_is_named() -> Result<()> {
+    let cluster = start_with_shop(1).await?;
+    let to = cluster.scratch("backups");
+    run(&cluster, &["backup", "shop", &to])?;
+    run(&cluster, &["sql", "shop", "UPDATE t SET n = 2"])?;
+    fs::create_dir(format!("{to}/books"))?;
+    std::os::unix::fs::symlink(cluster.scratch("volume"), format!("{to}/stock"))?;
+
+    for name in ["books", "stock"] {
+        fails(&cluster, &["restore", "--all", "--replace", &to], &format!("{name} has no backup"))?;
+    }
+    assert_eq!(integer(&cluster, "shop", N).await?, 1);
+    Ok(())
+}
