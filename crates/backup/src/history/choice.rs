@@ -284,7 +284,19 @@ fn doubt_about_name(
             }
         }
         AsOf::Latest => {}
-        AsOf::Time(_) | AsOf::Version(_) => return None,
+        AsOf::Time(_) => return None,
+        AsOf::Version(version) => {
+            let is_later = |other: &&&Line| {
+                other.id() != line.id() && other.database() == database && other.follows(line)
+            };
+            let may_have_had = |other: &&Line| other.last_version() >= version || other.is_off();
+            return lines.iter().filter(is_later).any(may_have_had).then(|| {
+                format!(
+                    "{as_of} fits only an earlier database {database}, because the archive of the \
+                     later one lacks that version"
+                )
+            });
+        }
     }
     is_name_taken(choice, all, database).then(|| {
         format!(

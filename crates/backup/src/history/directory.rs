@@ -120,6 +120,8 @@ pub struct Line {
     pub(super) disputed_from: Option<u64>,
     /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
     pub(super) recovered_until: Option<u64>,
+    /// If its cluster has come from a recovery: the start of its first segment.
+    pub(super) begin: Option<Position>,
     /// In a survey of one name: the other clusters that had such a database, but have no line of it.
     pub(super) namesakes: Vec<Arc<Facts>>,
 }
@@ -412,6 +414,7 @@ impl Directory {
             facts: None,
             disputed_from: None,
             recovered_until: None,
+            begin: None,
             namesakes: Vec::new(),
         }
     }

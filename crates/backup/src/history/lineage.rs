@@ -185,7 +185,9 @@ impl Line {
         if self.cluster() != earlier.cluster() {
             // A line with writes that the recovery has lost is a history of its own.
             let has_all_writes = if self.id() == earlier.id() {
-                self.first_version() >= earlier.last_version() && !earlier.outlasts_recovery()
+                self.first_version() >= earlier.last_version()
+                    && !earlier.outlasts_recovery()
+                    && !self.contradicts_end_of(earlier)
             } else {
                 earlier.is_dropped()
             };
@@ -207,15 +209,15 @@ impl Line {
     /// may not show that, because new writes take the numbers of the lost ones.
     fn outlasts_recovery(&self) -> bool {
         let Some((first_lost, end)) = self.recovered_until.zip(self.end) else { return false };
-        if end.index != first_lost {
-            return end.index > first_lost;
-        }
-
-        // That index is the end of the old log, or else the stamp of a commit that was lost.
+        // An equal index is the end of the old log, or else the stamp of a commit that was lost.
         let is_log_longer = self.facts.as_ref().is_some_and(|it| it.next_index > first_lost);
-        let are_facts_behind = self.noted_version().is_none_or(|it| it < end.version);
-        let ends_with_commit = self.tip.as_ref().is_some_and(|it| it.name.from < it.name.to);
-        is_log_longer || (are_facts_behind && ends_with_commit)
+        end.index > first_lost || (end.index == first_lost && is_log_longer)
+    }
+
+    /// True when this line begins with the last version of `earlier`, but with other content.
+    fn contradicts_end_of(&self, earlier: &Line) -> bool {
+        let joint = self.begin.zip(earlier.end);
+        joint.is_some_and(|(begin, end)| begin.version == end.version && begin.digest != end.digest)
     }
 
     pub fn cluster_name(&self) -> Option<&str> {

@@ -120,7 +120,7 @@ impl Survey {
             }
         }
 
-        survey.add_recoveries();
+        survey.add_recoveries().await;
         if let Some(name) = database {
             survey.add_namesakes(name);
         }
@@ -133,13 +133,20 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Tells each line how much of its cluster's log a recovery has kept.
-    fn add_recoveries(&mut self) {
+    /// Tells each line how much of its cluster's log a recovery has kept, and with what a line
+    /// after a recovery begins.
+    async fn add_recoveries(&mut self) {
         for line in &mut self.lines {
             let successors = self.facts.values().filter(|it| it.descends_from(line.cluster()));
             let first_leaders = successors.filter_map(|it| it.leaders.first());
             // The recovery's own entry stands between the kept ones and those of the first leader.
             line.recovered_until = first_leaders.map(|it| it.first_index.saturating_sub(1)).min();
+
+            let is_successor = line.facts.as_ref().is_some_and(|it| !it.recovered_from.is_empty());
+            let first = line.segments().next().filter(|_| is_successor).map(|it| it.file.clone());
+            if let Some(file) = first {
+                line.begin = read_head(&file.place, file.bytes).await.ok().map(|head| head.begin);
+            }
         }
     }
 

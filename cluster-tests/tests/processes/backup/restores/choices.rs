@@ -431,3 +431,38 @@ async fn the_line_from_before_a_recovery_does_not_stand_for_a_lost_one() -> Resu
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
+
+/// Versions begin again after a replacement, and the new database passes one without an archive.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_version_in_a_gap_is_not_taken_from_a_replaced_database() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
+    run(&cluster, "restore shop --as-of 1 --replace")?;
+    settle(&cluster).await?;
+    run(&cluster, "archive off shop")?;
+    insert(&cluster, "shop", [7, 8, 9]).await?;
+    run(&cluster, &format!("archive on shop {place}"))?;
+
+    says(&cluster, "restore shop --as-of 3 --replace", 1, &["only an earlier database shop"])?;
+    assert_eq!(rows(&cluster, "shop").await?, [7, 8, 9]);
+    Ok(())
+}
+
+/// A merged segment has a commit, and the index of the log's end. That passed for a lost commit.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_just_after_a_merge_has_lost_nothing() -> Result<()> {
+    let (mut cluster, place) = start_with_shop(Options::new(1), &[]).await?;
+    settle(&cluster).await?;
+    insert(&cluster, "shop", [1]).await?;
+    let mut http = http(&cluster);
+    wait_for("a merge", async || {
+        let before = files(&place)?.len();
+        http.ok("POST /db/shop/archive", "").await?;
+        Ok((files(&place)?.len() < before).then_some(()))
+    })
+    .await?;
+
+    recover(&mut cluster).await?;
+    run(&cluster, "restore shop --as-of latest --into copy")?;
+    assert_eq!(rows(&cluster, "copy").await?, [1]);
+    Ok(())
+}
