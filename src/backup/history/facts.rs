@@ -49,6 +49,8 @@ struct Wanted {
     keep_ms: Option<u64>,
     /// It grows when an archive is turned on, which may be in an emptied place.
     since: u64,
+    /// Time of the last gap. A place that has lost other files may have lost the newest facts too.
+    gap_ms: Option<u64>,
 }
 
 /// What the last write of a place has found.
@@ -225,12 +227,14 @@ impl Term {
         }
 
         let mut places: BTreeMap<String, Wanted> = BTreeMap::new();
-        let left = || Wanted { facts: self.facts.clone(), keep_ms: None, since: 0 };
+        let left = || Wanted { facts: self.facts.clone(), keep_ms: None, since: 0, gap_ms: None };
         for archive in all {
             let wanted = places.entry(archive.destination.clone()).or_insert_with(left);
             let state = states.get(&(archive.id, archive.destination.clone()));
             let version = state.and_then(|it| noted_version(member, archive.id, &it.borrow()));
             wanted.add(archive, version.unwrap_or(0));
+            let gap_ms = state.and_then(|it| it.borrow().gaps.last().copied());
+            wanted.gap_ms = wanted.gap_ms.max(gap_ms);
         }
         // A place that was left gets one last file, which says so.
         for (destination, publisher) in &self.publishers {

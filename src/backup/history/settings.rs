@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::facts::wait_until_written;
-use super::waiting::{LOOK, flush_all, listed, named, refuse, running, while_leading};
+use super::waiting::{LOOK, check_all, flush_all, listed, named, refuse, running, while_leading};
 use super::watch::ANSWER_MAX;
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
 use crate::member::archives::{self, ALL, Archive, Edit, Rules, Settings, Target};
@@ -174,13 +174,25 @@ impl Setting {
     }
 
     /// Fails unless the members can use the destination, and see each other's files there. Gives it
-    /// its mark. Returns the edit that a missing mark calls for.
-    async fn prepare(&self, member: &Arc<Member>) -> Result<Option<Edit>, Failure> {
+    /// its mark, and checks those of `archives` that are on there. Returns the edit that a missing
+    /// mark calls for.
+    async fn prepare(
+        &self,
+        member: &Arc<Member>,
+        mut archives: Vec<&Archive>,
+    ) -> Result<Option<Edit>, Failure> {
         test_destination(member, &self.destination).await?;
         test_sharing(member, &self.destination).await?;
         let marked = async { mark(&Place::parse(&self.destination).await?).await };
         let is_new = marked.await.or_else(|error| refuse(format!("{error:#}")))?;
-        Ok(is_new.then(|| Edit::BeginAgain { destination: self.destination.clone() }))
+        if is_new {
+            return Ok(Some(Edit::BeginAgain { destination: self.destination.clone() }));
+        }
+
+        // The operator is told next that these have a backup, and their last look may be an hour old.
+        archives.retain(|it| it.destination == self.destination);
+        check_all(member, &archives).await?;
+        Ok(None)
     }
 }
 
@@ -228,14 +240,17 @@ pub(crate) async fn turn_on(
     let has_name = |it: &&Archive| it.database == name.as_str();
     let is_on = is_on_at(&all, id, &setting.destination)?;
 
-    let shortened_ms = setting.shortened_ms(all.iter().filter(has_name));
+    let off = archives::list_off(member).await?;
+    let resumed = off.iter().filter(|it| it.id == id);
+    let shortened_ms = setting.shortened_ms(all.iter().filter(has_name).chain(resumed));
     if wish.keeps_history
         && let Some(kept_ms) = shortened_ms
     {
         return Ok(Outcome::unchanged(kept_ms));
     }
     let only_shortens = is_on && shortened_ms.is_some();
-    let restart = if only_shortens { None } else { setting.prepare(member).await? };
+    let needed = all.iter().filter(|it| it.id == id || it.is_system()).collect();
+    let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
 
     let rules = archives::rules(member).await?;
     let of_rule = rules.targets().find(|it| it.destination == setting.destination);
@@ -308,14 +323,22 @@ pub(crate) async fn turn_all_on(
     let kept_ms = kept_for_all(&archives::rules(member).await?, &setting.destination)?;
     let mut target = setting.target(kept_ms);
 
-    let shortened_ms = setting.shortened_ms(all.iter());
+    // The rule also turns on the archives that are off.
+    let mut resumed = archives::list_off(member).await?;
+    resumed.retain(|off| {
+        let name = member.catalog().by_id(off.id).map(|store| store.name());
+        name.is_some_and(|name| !except.contains(&name)) && all.iter().all(|it| it.id != off.id)
+    });
+
+    let shortened_ms = setting.shortened_ms(all.iter().chain(&resumed));
     if wish.keeps_history
         && let Some(kept_ms) = shortened_ms
     {
         return Ok(Outcome::unchanged(kept_ms));
     }
     let only_shortens = kept_ms.is_some() && shortened_ms.is_some();
-    let restart = if only_shortens { None } else { setting.prepare(member).await? };
+    let restart =
+        if only_shortens { None } else { setting.prepare(member, all.iter().collect()).await? };
 
     // The history of the node's own database is as long as that of any other at its place.
     let system = member.catalog().by_name(&DatabaseName::system());
@@ -350,6 +373,11 @@ pub(crate) async fn turn_all_on(
             let target = Target { keep_ms, ..target.clone() };
             edits.push(Edit::Put { id, database: name.to_string(), target });
         }
+    }
+    // Only a typed time may replace the one that such an archive has kept.
+    if setting.keep_ms.is_some() {
+        let here = resumed.iter().filter(|it| it.destination == setting.destination);
+        edits.extend(here.map(Edit::forget));
     }
     edits.push(Edit::PutRule { pattern: ALL.to_owned(), target: Some(target.clone()) });
     if let Some(system) = system {
@@ -409,7 +437,7 @@ pub(crate) async fn turn_off(
     if settings.rules.target_of(name.as_str()).is_some() {
         edits.push(Edit::PutRule { pattern: name.to_string(), target: None });
     }
-    edits.extend(ended.iter().map(Edit::remove));
+    edits.extend(ended.iter().map(Edit::turn_off));
     settings.edit(edits).await?;
     drop(settings);
 
@@ -427,7 +455,7 @@ pub(crate) async fn turn_all_off(member: &Arc<Member>) -> Result<Option<String>,
     let patterns = settings.rules.0.keys().cloned();
     let mut edits: Vec<Edit> = patterns.map(|pattern| Edit::RemoveRule { pattern }).collect();
     // The archive of the node's own database ends with the last other one.
-    edits.extend(ended.iter().filter(|it| !it.is_system()).map(Edit::remove));
+    edits.extend(ended.iter().filter(|it| !it.is_system()).map(Edit::turn_off));
     settings.edit(edits).await?;
     drop(settings);
 

@@ -82,6 +82,34 @@ pub(super) async fn while_leading(
     }
 }
 
+/// Waits until each archive has looked for lost files. Afterwards, one that has lost some shows an
+/// error, or no version until it has a new backup. The destination need not take any write.
+pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), Failure> {
+    // An archiver that has not started yet looks at its files by itself.
+    let mut requests = Vec::new();
+    for state in all.iter().filter_map(|archive| running(member, archive)) {
+        let mut asked = 0;
+        state.send_modify(|state| asked = state.ask_for_check());
+        requests.push((state, asked));
+    }
+
+    // Each archive has its own time limit, because they take turns to list their files.
+    for (state, asked) in requests {
+        let is_settled = |state: &ArchiveState| {
+            let is_called_good = state.version.is_some() && state.error.is_none();
+            state.checks_done >= asked || state.is_dropped || !is_called_good
+        };
+        let checked = async {
+            drop(state.subscribe().wait_for(is_settled).await);
+            Ok(())
+        };
+        if while_leading(member, checked).await?.is_none() {
+            return refuse("the archive cannot be checked: its destination is slow or away");
+        }
+    }
+    Ok(())
+}
+
 /// Waits until each archive has checked its files, has all acknowledged commits, and knows that
 /// there are no others. An archive that fails is not waited for.
 pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Failure> {

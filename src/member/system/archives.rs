@@ -20,6 +20,8 @@ pub(crate) use rules::{ALL, Rules, Target};
 
 const ARCHIVES: &str = "CREATE TABLE IF NOT EXISTS archives(id INTEGER, destination TEXT, \
     database TEXT, keep_ms INTEGER, since INTEGER, PRIMARY KEY(id, destination))";
+const OFF: &str = "CREATE TABLE IF NOT EXISTS archives_off(id INTEGER, destination TEXT, \
+    database TEXT, keep_ms INTEGER, since INTEGER, PRIMARY KEY(id, destination))";
 const RULES: &str = "CREATE TABLE IF NOT EXISTS archive_rules(pattern TEXT PRIMARY KEY, \
     destination TEXT, keep_ms INTEGER)";
 const STARTS: &str = "CREATE TABLE IF NOT EXISTS archive_starts(id INTEGER, destination TEXT, \
@@ -70,6 +72,16 @@ pub(crate) enum Edit {
         id: DatabaseId,
         destination: String,
     },
+    /// Removes an archive whose files stay, and remembers the time that it has kept.
+    TurnOff {
+        id: DatabaseId,
+        destination: String,
+    },
+    /// Forgets an archive that was turned off.
+    Forget {
+        id: DatabaseId,
+        destination: String,
+    },
     Rename {
         id: DatabaseId,
         database: String,
@@ -98,6 +110,14 @@ impl Edit {
         Edit::Remove { id: archive.id, destination: archive.destination.clone() }
     }
 
+    pub(crate) fn turn_off(archive: &Archive) -> Edit {
+        Edit::TurnOff { id: archive.id, destination: archive.destination.clone() }
+    }
+
+    pub(crate) fn forget(archive: &Archive) -> Edit {
+        Edit::Forget { id: archive.id, destination: archive.destination.clone() }
+    }
+
     /// `system` is the id of the node's own database, and `since` the next index of the log.
     fn statements(self, system: DatabaseId, since: u64) -> Vec<BatchStatement> {
         match self {
@@ -118,6 +138,18 @@ impl Edit {
                     statement("DELETE FROM archives WHERE id = ? AND destination = ?", key.clone()),
                     statement("DELETE FROM archive_starts WHERE id = ? AND destination = ?", key),
                 ]
+            }
+            Edit::TurnOff { id, destination } => {
+                let copy = "REPLACE INTO archives_off SELECT id, destination, database, keep_ms, \
+                    since FROM archives WHERE id = ? AND destination = ?";
+                let key = vec![integer(id), destination.as_str().into()];
+                let mut statements = vec![statement(OFF, Vec::new()), statement(copy, key)];
+                statements.extend(Edit::Remove { id, destination }.statements(system, since));
+                statements
+            }
+            Edit::Forget { id, destination } => {
+                let delete = "DELETE FROM archives_off WHERE id = ? AND destination = ?";
+                vec![statement(delete, vec![integer(id), destination.into()])]
             }
             Edit::Rename { id, database } => {
                 let rename = "UPDATE archives SET database = ? WHERE id = ?";
@@ -160,8 +192,16 @@ fn integer(number: u64) -> Value {
 
 /// Reads this member's copy, ordered by id.
 pub(crate) async fn list(member: &Member) -> Result<Vec<Archive>, Failure> {
+    Ok(archives_in(read(member, "SELECT * FROM archives ORDER BY 1, 2".to_owned()).await?))
+}
+
+/// Like [`list`], for the archives that were turned off, as they were then.
+pub(crate) async fn list_off(member: &Member) -> Result<Vec<Archive>, Failure> {
+    Ok(archives_in(read(member, "SELECT * FROM archives_off ORDER BY 1, 2".to_owned()).await?))
+}
+
+fn archives_in(rows: Vec<Vec<Value>>) -> Vec<Archive> {
     use Value::{Integer, Text};
-    let rows = read(member, "SELECT * FROM archives ORDER BY 1, 2".to_owned()).await?;
     let archive = |row: Vec<Value>| match &row[..] {
         [Integer(id), Text(destination), Text(database), Integer(keep), Integer(since), ..] => {
             Some(Archive {
@@ -174,7 +214,7 @@ pub(crate) async fn list(member: &Member) -> Result<Vec<Archive>, Failure> {
         }
         _ => None,
     };
-    Ok(rows.into_iter().filter_map(archive).collect())
+    rows.into_iter().filter_map(archive).collect()
 }
 
 /// Reads this member's copy.
@@ -221,6 +261,7 @@ impl<'a> Settings<'a> {
             self.archives = list(self.member).await?;
             self.rules = rules(self.member).await?;
             edits = self.corrections();
+            self.follow_ended(&list_off(self.member).await?, &mut edits);
             if edits.is_empty() {
                 return Ok(());
             }
@@ -280,6 +321,26 @@ impl<'a> Settings<'a> {
 
         edits.extend(self.system_corrections());
         edits
+    }
+
+    /// A rename can turn one of the archives in `off` on again, by one of the `edits`. Nobody has
+    /// asked to shorten its history, so it gets at least its earlier time.
+    fn follow_ended(&self, off: &[Archive], edits: &mut Vec<Edit>) {
+        let kept: BTreeMap<_, _> =
+            off.iter().map(|it| ((it.id, it.destination.clone()), it.keep_ms)).collect();
+        for edit in edits.iter_mut() {
+            if let Edit::Put { id, target, .. } = edit
+                && let Some(kept_ms) = kept.get(&(*id, target.destination.clone()))
+            {
+                target.keep_ms = target.keep_ms.max(*kept_ms);
+            }
+        }
+
+        let on: BTreeSet<_> = self.archives.iter().map(|it| (it.id, &it.destination)).collect();
+        let is_obsolete = |it: &&Archive| {
+            on.contains(&(it.id, &it.destination)) || self.member.catalog().by_id(it.id).is_none()
+        };
+        edits.extend(off.iter().filter(is_obsolete).map(Edit::forget));
     }
 
     /// The node's own database has an archive at each destination that is in use, and at no other.
@@ -376,12 +437,12 @@ mod tests {
         rows.unwrap().map(Result::unwrap).collect()
     }
 
-    /// A leader finds the rules and the starts that a leader of 0.16 has stored.
+    /// A leader finds the settings that a leader of 0.16 has stored.
     #[test]
     fn the_stored_sample_is_read() {
         let connection = rusqlite::Connection::open_in_memory().unwrap();
         let sample = include_str!("../../../cluster-tests/data/archive-rules-1.sql");
-        connection.execute_batch(&format!("{sample}; {RULES}; {STARTS}")).unwrap();
+        connection.execute_batch(&format!("{sample}; {RULES}; {STARTS}; {OFF}")).unwrap();
 
         let destination = "s3://bucket/quire".to_owned();
         let keep_ms = 2_592_000_000;
@@ -390,5 +451,7 @@ mod tests {
         assert_eq!(rules.target_of("shop"), Some(&shop.target()));
         assert_eq!(rules.target_of("scratch"), None);
         assert_eq!(rows(&connection, "archive_starts"), [start_row(&shop, "3af0bf3e3249e19a")]);
+        let scratch = Archive { id: 7, database: "scratch".to_owned(), ..shop };
+        assert_eq!(archives_in(rows(&connection, "archives_off")), [scratch]);
     }
 }

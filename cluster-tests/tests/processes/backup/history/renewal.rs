@@ -113,6 +113,21 @@ async fn a_drop_first_replaces_a_lost_backup() -> Result<()> {
     Ok(())
 }
 
+/// A script ran `archive on` before a migration, and was told of a backup that was gone.
+#[tokio::test(flavor = "multi_thread")]
+async fn turning_on_again_replaces_a_lost_backup() -> Result<()> {
+    for what in ["shop", "--all"] {
+        let (cluster, archive) = start(Options::new(1)).await?;
+        run(&cluster, &["sql", "shop", ROW])?;
+        run(&cluster, &["archive", "verify", "shop"])?;
+        remove_files_with(&archive, "_shop.")?;
+        warned(&cluster.quire(&["archive", "on", what, &archive])?, "shop has a gap")?;
+        run(&cluster, &["sql", "shop", "DELETE FROM t"])?;
+        assert_eq!(restore(&cluster, "2", &[])?.1, 1, "{what}");
+    }
+    Ok(())
+}
+
 /// The operator changed the key, saw `verify shop` pass, and threw the old key away. The users and
 /// settings were still encrypted for it, so `restore --all` restored nothing.
 #[tokio::test(flavor = "multi_thread")]

@@ -51,6 +51,29 @@ async fn a_rename_warns_when_a_name_loses_its_archive() -> Result<()> {
     warned(&rename("bad", "old")?, "old is archived for 30d, and not for 90d")
 }
 
+/// An archive of a year was off. A rule for all databases then cut it to a month, without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_was_off_is_not_shortened_silently() -> Result<()> {
+    let (cluster, archive) = start(Options::new(1)).await?;
+    run(&cluster, &["archive", "on", "--all", &archive, "--keep", "1h"])?;
+    let keep_longer_and_turn_off = || {
+        run(&cluster, &["archive", "on", "shop", &archive, "--keep", "2h"])?;
+        run(&cluster, &["archive", "off", "shop"])
+    };
+
+    for what in ["shop", "--all"] {
+        keep_longer_and_turn_off()?;
+        let shorter = cluster.quire(&["archive", "on", what, &archive, "--keep", "1h"])?;
+        warned(&shorter, "from 2 hours to 1 hour")?;
+        assert_eq!(archived(&cluster).await?[1], "shop 3600");
+    }
+
+    keep_longer_and_turn_off()?;
+    run(&cluster, &["database", "rename", "shop", "store"])?;
+    assert_eq!(archived(&cluster).await?, ["_quire 7200", "store 7200"]);
+    Ok(())
+}
+
 /// Each new database needed its own `archive on`, and some were forgotten.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {

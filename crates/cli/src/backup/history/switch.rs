@@ -85,6 +85,11 @@ pub(super) async fn turn_on(
     let listed = listed.context("the archive is on, but has no backup yet")?;
     let mut own = covered(&listed, name);
     let failure = own.iter().find_map(|it| it.error.clone());
+    if let Some(gap) =
+        own.iter().filter(|it| !it.gaps.is_empty()).find_map(|it| it.concern.as_ref())
+    {
+        note(format_args!("warning: {gap}: see `quire archive status`"));
+    }
     own.retain(|it| it.database != SYSTEM);
 
     let is_excepted = |it: &&&Status| except.iter().any(|name| name.as_str() == it.database);
