@@ -97,6 +97,13 @@ impl ForeignKeys {
         }
     }
 
+    /// True when the file ran unchecked beside references that were broken before. They are only
+    /// counted, so each one that it has repaired can hide one that it has broken.
+    pub(super) fn may_hide_damage(&self) -> bool {
+        let mut before = self.before.iter().flat_map(BTreeMap::values);
+        self.was_on.is_some() && before.any(|checked| matches!(checked, Checked::Orphans(1.., _)))
+    }
+
     /// Fails if the file has taken away a parent table. SQLite's check passes an empty child.
     async fn check_parents(&self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
         if self.touched.is_empty() {
@@ -267,6 +274,17 @@ pub(super) async fn run_check(tx: &mut dyn Tx, pragma: &str) -> Result<(), Datab
         ))),
         None => Ok(()),
     }
+}
+
+/// Returns a warning if any reference is broken.
+pub(super) async fn warn_of_orphans(tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
+    Ok(check_all(tx).await?.into_iter().find_map(|(table, checked)| match checked {
+        Checked::Orphans(count @ 1.., parent) => Some(format!(
+            "{count} rows of {table} lack their row in {parent}. References were broken before \
+             too, but they may have been others: see PRAGMA foreign_key_check"
+        )),
+        _ => None,
+    }))
 }
 
 /// Checks table by table, because one mismatch ends a check of the whole database.

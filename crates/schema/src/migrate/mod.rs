@@ -38,7 +38,7 @@ use crate::as_written;
 use crate::database::retry::{Deadline, RealSleeper, Retries};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, DatabaseError, Error};
-use crate::foreign_keys::ForeignKeys;
+use crate::foreign_keys::{self, ForeignKeys};
 use crate::placeholders::{self, Need};
 use crate::schema::{BOOKKEEPING_MAX, Schema, Script, allow_long_change, temporary};
 use folder::File;
@@ -157,6 +157,7 @@ impl Migration<'_> {
 
         // Files that have left a foreign key broken. A later file may repair it.
         let mut unsound = Vec::new();
+        let mut may_hide_damage = false;
         for Pending { file, is_baseline } in pending {
             allow_long_change(tx).await?;
             history::insert(tx, self.folder, file).await?;
@@ -165,9 +166,12 @@ impl Migration<'_> {
                 report.steps.push(Step { file, is_baseline, has_down_section: false });
                 continue;
             }
-            match self.run_file(tx, file, &mut report).await {
-                Ok(keys) => unsound.extend(keys.map(|keys| (file, keys))),
-                Err(error) => return Err(self.advise(error, lacks_history, !unsound.is_empty())),
+            let ran = self.run_file(tx, file, &mut report).await;
+            let keys =
+                ran.map_err(|error| self.advise(error, lacks_history, !unsound.is_empty()))?;
+            may_hide_damage |= keys.may_hide_damage();
+            if keys.damage(tx).await.within(&file.name)?.is_some() {
+                unsound.push((file, keys));
             }
         }
 
@@ -180,16 +184,19 @@ impl Migration<'_> {
             }
             report.warnings.push(text);
         }
+        if may_hide_damage {
+            report.warnings.extend(foreign_keys::warn_of_orphans(tx).await?);
+        }
         Ok(report)
     }
 
-    /// Runs one file. If it breaks a foreign key, returns what is needed to check that again.
+    /// Runs one file. Returns what is needed to check its foreign keys.
     async fn run_file(
         &self,
         tx: &mut dyn Tx,
         file: &File,
         report: &mut Report,
-    ) -> Result<Option<ForeignKeys>, Error> {
+    ) -> Result<ForeignKeys, Error> {
         let name = &file.name;
         let text = file.text.as_deref().unwrap_or_default();
         let Body { sql, has_down_section } = Body::of_file(name, text, file.down).within(name)?;
@@ -203,7 +210,7 @@ impl Migration<'_> {
             report.warnings.push(format!("{}: {warning}", name.escape_debug()));
         }
         report.steps.push(Step { file: name.clone(), is_baseline: false, has_down_section });
-        Ok(ran.keys.damage(tx).await.within(name)?.map(|_| ran.keys))
+        Ok(ran.keys)
     }
 
     /// Refuses a placeholder without a value, or returns a warning if it may be meant as text.

@@ -120,6 +120,8 @@ pub(super) struct Marked {
     misspelled: Option<usize>,
     /// The first marker that begins or ends a down section, but may be a mere comment.
     loose: Option<usize>,
+    /// The first block comment with a down marker in it. Tools that read by lines obey that marker.
+    enclosed_down: Option<usize>,
 }
 
 impl Marked {
@@ -137,7 +139,12 @@ impl Marked {
             let line = lacking_up.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
             Some(lexer::offset(text, line))
         };
-        self.loose.or_else(missed_up).filter(|start| !sql::is_blank(&text[*start..]))
+        let lacks_down = !self.ups.is_empty() && self.down.is_empty();
+        let missed_down = self.enclosed_down.filter(|_| lacks_down);
+        self.loose
+            .or(missed_down)
+            .or_else(missed_up)
+            .filter(|start| !sql::is_blank(&text[*start..]))
     }
 
     /// True when `comment` reads as `marker`, but its author may have meant none. Some tools allow
@@ -191,16 +198,20 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
             is_in_statement = token != ";";
             continue;
         }
-        let Some(marker) = Marker::of(token) else { continue };
         let start = lexer::offset(text, token);
+        if token.lines().skip(1).any(is_down_line) {
+            marked.enclosed_down = marked.enclosed_down.or(Some(start));
+        }
+        let Some(marker) = Marker::of(token) else { continue };
 
         if is_in_statement && matches!(marker, Marker::Down | Marker::StatementEnd) {
             marked.statement_ends.push(start);
             is_in_statement = false;
         }
-        // It may be prose, or stand in place of the up marker.
+        // It may be prose, a remark on the statement in its line, or in place of the up marker.
+        let follows_statement = text[..start].trim_end_matches([' ', '\t']).ends_with(';');
         let may_be_early = marker == Marker::Down
-            && (has_prose(token) || marked.ups.is_empty())
+            && (has_prose(token) || follows_statement || marked.ups.is_empty())
             && has_second_down(&text[start + token.len()..]);
         if may_be_early || marked.is_loose(marker, token) {
             marked.loose = marked.loose.or(Some(start));
@@ -215,10 +226,14 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
     None
 }
 
+fn is_down_line(line: &str) -> bool {
+    is_comment(line.trim_start()) && Marker::of(line) == Some(Marker::Down)
+}
+
 /// True when the down section at the start of `text` has SQL, and then another down marker.
 fn has_second_down(text: &str) -> bool {
     let lines = text[..down_section_bytes(text)].lines().map(str::trim_start);
-    let mut markers = lines.filter(|it| is_comment(it) && Marker::of(it) == Some(Marker::Down));
+    let mut markers = lines.filter(|line| is_down_line(line));
     markers.any(|line| !sql::is_blank(&text[..lexer::offset(text, line)]))
 }
 

@@ -60,6 +60,7 @@ fn an_ordinary_comment_skips_nothing() {
         "$;\n-- Migrate: down payments are in cents\n$;",
         "$;\n/*\n-- +goose Down\n!;\n*/\n$;",
         "-- +goose Up\n$;\n$;\n-- -- +goose Down\n-- !;",
+        "-- +goose Up\n$;\n$;\n/*\n-- +goose Down\n!;\n*/",
         "-- Upload\n$;\n-- Download\n$;",
         "$;\n-- ROLLBACK;\n--rollback DROP TABLE t\n$;",
         "$\n--> statement-breakpoint\n$",
@@ -94,6 +95,7 @@ fn an_unknown_heading_is_in_doubt() {
         ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
         ("\n$;\n-- This SQL runs when the migration is rolled back\nDELETE FROM t;", true),
         ("\n$;\n-- Teardown\nDELETE FROM t;", true),
+        ("\n$;\n-- Backout\n!;", true),
         ("\nINSERT INTO role VALUES (1);\n-- name: down\nDELETE FROM Role;", true),
         ("\n$;\n-- Teardown\nDELETE FROM other;", false),
         ("-- +goose Up\nALTER TABLE a RENAME TO b;\n-- Down\nALTER TABLE b RENAME TO a;", false),
@@ -122,7 +124,9 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- migrate:up\n$;\n-- migrate:down drops both\n$;\n-- migrate:down\n!;",
         "\n\n-- +goose Down\n$;\n-- +goose Down\n!;",
         "-- migrate:down\n!;\n-- migrate up\n$;",
-        "-- migrate:up\n$; -- migrate:down\n-- migrate up\n$;\n-- migrate:down\n!;",
+        "-- migrate:up\n-- migrate:down\n-- migrate up\n$;\n-- migrate:down\n!;",
+        "-- migrate:up\n\n$; -- migrate:down\n$;\n-- migrate:down\n!;",
+        "-- +goose Up\n$;\n/*\n$;\n-- +goose Down\n*/\n!;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
     ] {
         let doubt = read(text).doubt.expect(text);

@@ -36,6 +36,23 @@ async fn a_later_file_may_repair_a_foreign_key() -> Result<()> {
     Ok(())
 }
 
+/// A file deleted two old orphans, and lost the parent of a third row. The count fell, so it passed.
+#[tokio::test(flavor = "multi_thread")]
+async fn old_orphans_hide_no_new_one() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_orphans");
+    let tables = "CREATE TABLE p(n PRIMARY KEY); CREATE TABLE t(n REFERENCES p);
+        INSERT INTO p VALUES (1); INSERT INTO t VALUES (1), (8), (9)";
+    let dir = &folder(cluster, name, &[("1.sql", tables)])?;
+    run(cluster, &["migrate", name, dir, "--no-foreign-keys"])?;
+
+    let repair = "PRAGMA foreign_keys = OFF; DELETE FROM t WHERE n > 1;";
+    fs::write(format!("{dir}/2.sql"), format!("{repair} DELETE FROM p"))?;
+    warned(&cluster.quire(&["migrate", name, dir, "--dry-run"])?, "1 rows of t lack their row")?;
+    fs::write(format!("{dir}/2.sql"), repair)?;
+    ensure!(cluster.quire(&["migrate", name, dir])?.stderr.is_empty());
+    Ok(())
+}
+
 /// The files were written for SQLite's default, and insert a child before its parent.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_can_run_without_foreign_keys() -> Result<()> {
