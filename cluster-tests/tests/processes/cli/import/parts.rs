@@ -102,6 +102,7 @@ async fn an_import_whose_rows_are_gone_begins_again() -> Result<()> {
         ("DROP TABLE t", "import --strict", 28),
         ("DELETE FROM t", "import --strict --commit-every 3", 28),
         ("DELETE FROM t; INSERT INTO t VALUES(100)", "import --strict --restart", 128),
+        ("DELETE FROM t; INSERT INTO t VALUES(9), (9), (9), (9)", "import --restart", 64),
     ] {
         stop(&desk).await?;
         run(&desk.cluster, &["sql", "restarted", delete])?;

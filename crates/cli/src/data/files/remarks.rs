@@ -115,7 +115,8 @@ impl Remark {
     /// stand for the column's name and the first such value, and `{count}` for their number.
     fn words(self) -> (&'static str, &'static str) {
         const NUMBERS: &str = "--decimal reads numbers such as 1,234.5, --booleans \
-                               {column}=yes/no reads such words, and --null names a text for a missing value";
+                               {column}=yes/no reads such words, and --null-in {column}=NA \
+                               names a text for a missing value";
         const AS_TEXT: &str = "a TEXT column keeps them, and --type {column}=TEXT gives a new \
                                table one";
         const MARK: &str = "name the mark with --decimal comma or --decimal point";
@@ -204,8 +205,8 @@ impl Remark {
             ),
             Remark::MadeText => (
                 "the type is TEXT, because values are no plain numbers",
-                "--decimal reads numbers such as 1,234.5, --null names a text for a missing \
-                 value, and --type {column}=TEXT or =NUMERIC sets the type",
+                "--decimal reads numbers such as 1,234.5, --null-in {column}=NA names a text for a \
+                 missing value, and --type {column}=TEXT or =NUMERIC sets the type",
             ),
             Remark::Mixed => {
                 ("texts stand among numbers", "--type {column}=TEXT or =NUMERIC sets one type")
@@ -325,7 +326,7 @@ impl Remark {
                 "go on with that import, or use --restart to forget it",
             ),
             Remark::MissingRows => (
-                "the table has fewer rows than the unfinished import has stored",
+                "the table lacks rows that the unfinished import has stored",
                 "to store all rows again, delete the others and use --restart",
             ),
             Remark::Wal => (

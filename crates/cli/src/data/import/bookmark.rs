@@ -5,6 +5,7 @@
 
 use anyhow::{Result, anyhow, bail, ensure};
 
+use quire_base::sql::lexer::quoted;
 use quire_client::{DriverError, Session, Value, params};
 
 use super::report::RunArgs;
@@ -23,6 +24,9 @@ const SCHEMA: &str = "SELECT sql FROM main.sqlite_schema WHERE name = 'quire_imp
 
 /// Most bookmarks of one table that are read.
 const BOOKMARKS_MAX: i64 = 1000;
+
+/// Most values by which a stored row is looked for. SQLite limits the depth of an expression.
+const COMPARED_MAX: usize = 100;
 
 /// A place in a file: a number of first rows, and the checksum of their values.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -153,6 +157,29 @@ impl Unfinished {
             ),
         }
     }
+}
+
+/// Returns a warning if the table lacks `row`, the last one before a bookmark. The table may have
+/// been dropped and filled with as many other rows, which a count does not show.
+pub(super) async fn check_last_row(
+    session: &mut Session,
+    table: &Table,
+    columns: &[Column],
+    row: &[Value],
+) -> Result<Option<Finding>> {
+    // NULL may have become a default, or a new id.
+    let given = columns.iter().zip(row).filter(|(_, value)| !matches!(value, Value::Null));
+    let (tests, values): (Vec<String>, Vec<Value>) = given
+        .take(COMPARED_MAX)
+        .map(|(column, value)| (format!("{} = ?", quoted(&column.name)), value.clone()))
+        .unzip();
+    if table.may_drop_rows || tests.is_empty() {
+        return Ok(None);
+    }
+
+    let query = format!("SELECT 1 FROM {} WHERE {} LIMIT 1", table.quoted, tests.join(" AND "));
+    let is_missing = session.query(&query, &values[..]).await?.rows.is_empty();
+    Ok(is_missing.then(|| Finding::new(Remark::MissingRows, "the last one was deleted or changed")))
 }
 
 /// Records the first part of an import, in the open transaction.

@@ -70,13 +70,13 @@ impl Load {
     /// Reads the file without changing anything. A dry run writes the first rows to `out`.
     /// There is no `session` if the database is missing.
     pub(crate) async fn check(
-        session: Option<&mut Session>,
+        mut session: Option<&mut Session>,
         (path, format): (&Path, Option<Format>),
         table: Table,
         (options, run): (Options, RunArgs),
         out: &mut dyn Write,
     ) -> Result<Load> {
-        let unfinished = match session {
+        let unfinished = match &mut session {
             Some(session) => Unfinished::read(session, &table, run).await?,
             None => Unfinished::default(),
         };
@@ -111,17 +111,22 @@ impl Load {
             start: Bookmark::default(),
         };
         if needs_rehearsal {
-            load.rehearse(out).await.map_err(|error| refusal(&load.file.name, &error))?;
+            load.rehearse(session, out).await.map_err(|error| refusal(&load.file.name, &error))?;
         }
         Ok(load)
     }
 
-    async fn rehearse(&mut self, out: &mut dyn Write) -> Result<()> {
+    async fn rehearse(&mut self, session: Option<&mut Session>, out: &mut dyn Write) -> Result<()> {
         let file = self.file.clone();
         let resume = self.run.resume;
         let bookmarks = self.unfinished.bookmarks.clone();
         let mut rehearsal = spawn_blocking(move || file.rehearse(resume, &bookmarks)).await??;
-        let (start, warning) = self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
+        let (start, mut warning) =
+            self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
+        if let (None, Some(session), Some(row)) = (&warning, session, &rehearsal.last_skipped) {
+            let columns = &self.file.plan.columns;
+            warning = bookmark::check_last_row(session, &self.table, columns, row).await?;
+        }
         rehearsal.findings.extend(warning);
         self.start = start;
         self.rehearsed = Some(rehearsal.count - resume);

@@ -56,6 +56,7 @@ pub(super) struct Rehearsal {
     pub findings: Vec<Finding>,
     /// The bookmarks that the file's first rows match, in rising order.
     pub fitting: Vec<Bookmark>,
+    pub last_skipped: Option<Vec<Value>>,
 }
 
 impl RowFile {
@@ -130,12 +131,16 @@ impl RowFile {
         let mut first_rows = Vec::new();
         let mut hasher = RowHasher::default();
         let mut fitting = Vec::new();
+        let mut last_skipped = None;
         let mut at = 0;
         let (count, findings) = self.each_row(0..shown.end.max(hashed), &mut |_, row| {
             if shown.contains(&at) {
                 first_rows.push(row.to_vec());
             }
             at += 1;
+            if at == skipped {
+                last_skipped = Some(row.to_vec());
+            }
 
             hasher.add(&self.plan.columns, row);
             if bookmarks.contains(&hasher.bookmark()) {
@@ -143,7 +148,7 @@ impl RowFile {
             }
             Ok(())
         })?;
-        Ok(Rehearsal { count, first_rows, findings, fitting })
+        Ok(Rehearsal { count, first_rows, findings, fitting, last_skipped })
     }
 
     /// Returns the names of the columns, and rows as they look after SQLite's conversions.
