@@ -36,8 +36,7 @@ pub(crate) fn parse_as_of(text: &str) -> Result<AsOf> {
 
     match as_of {
         AsOf::Time(ms) => {
-            let mut ends = ["ago", "Ago", "AGO"].into_iter();
-            if let Some(age) = ends.find_map(|ago| text.trim().strip_suffix(ago)) {
+            if let Some(age) = strip_ago(text.trim()) {
                 warn_of_months(age);
             }
             note(format_args!("\"{}\" is read as {}", text.trim(), describe(ms, now, &local)?));

@@ -132,6 +132,8 @@ fn a_doubtful_time_is_refused() {
         ("1969-01-01", "before 1970"),
         ("99999 years ago", "before 1970"),
         ("2026-02-30 10:00", "no day 2026-02-30"),
+        ("2026-12-26T14-05", "dash after the hour"),
+        ("2026-12-26_14-05-30", "dash after the hour"),
         ("25:00", "no time of day"),
         ("14:05 AM", "from 1 to 12"),
         ("01/02/2026", "2026-02-01 or 2026-01-02"),

@@ -83,8 +83,21 @@ fn month_named(word: &str) -> Option<i8> {
     (1..).zip(MONTHS).find_map(|(number, name)| abbreviates(word, name).then_some(number))
 }
 
+/// True for the `14-05` in the name of a file. ISO 8601 reads it as 14:00 with an offset.
+fn has_dashed_clock(text: &str) -> bool {
+    text.split([' ', 'T', 't', '_']).skip(1).any(|word| {
+        let parts: Vec<&str> = word.split('-').collect();
+        parts.len() > 1 && parts.iter().all(|part| part.len() == 2 && is_number(part))
+    })
+}
+
 impl Written {
     pub(super) fn parse(text: &str) -> Result<Written> {
+        ensure!(
+            !has_dashed_clock(text),
+            "a dash after the hour is unclear: write 14:05, or 14:00-05:00"
+        );
+
         // As `date` and `git log` write them, offsets have a blank before them.
         let joined = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
         if let Ok(pieces) = Pieces::parse(&joined) {
