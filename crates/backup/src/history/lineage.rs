@@ -60,6 +60,12 @@ impl Line {
         end.map_or_else(|| self.latest_ms(), |end| end.time.ms)
     }
 
+    /// True when its last version is known to have this digest.
+    #[doc(hidden)]
+    pub fn ends_with(&self, digest: u128) -> bool {
+        self.end.is_some_and(|end| end.version == self.last_version() && end.digest == digest)
+    }
+
     /// True when its cluster encrypted the file that it wrote last.
     #[doc(hidden)]
     pub fn is_encrypted(&self) -> bool {

@@ -116,7 +116,20 @@ async fn a_list_that_a_leader_of_the_last_release_has_outdated_is_not_trusted() 
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all, 1, &["books: its archive was off", "no list of this cluster's databases"])?;
     assert_eq!(rows(&new, "shop").await?, [1, 2]);
-    Ok(())
+
+    // After the upgrade there is a list, but it lacks a database that only 0.15 has seen.
+    old.restart(1)?;
+    old.wait_for_leader().await?;
+    create(&old, "brief", [1]).await?;
+    run(&old, &format!("archive on brief {place}"))?;
+    run(&old, "archive off brief")?;
+    insert(&old, "brief", [2]).await?;
+    run(&old, "database drop brief")?;
+    old.stop(1)?;
+    old.run_program(program()?.to_owned());
+    restart(&mut old).await?;
+    old.kill(1)?;
+    says(&new, &format!("{all} --replace"), 1, &["brief: its archive was off"]).map(drop)
 }
 
 /// The archive of one database fails, and the others go on. Its old rows must not pass for current.
@@ -327,7 +340,29 @@ async fn a_successor_without_an_archive_keeps_its_writes() -> Result<()> {
     for as_of in [moment().await, "latest".to_owned()] {
         says(&new, &format!("{all} {as_of}"), 1, &["shop has gone on in the running cluster"])?;
     }
+
+    // A backup brings the same rows back as version 1.
+    let backups = new.scratch("backups");
+    run(&new, &format!("backup shop {backups}"))?;
+    run(&new, &format!("restore shop {backups} --replace"))?;
+    says(&new, &format!("{all} latest"), 1, &["shop has gone on in the running"])?;
     assert_eq!(rows(&new, "shop").await?, [1, 2]);
+    Ok(())
+}
+
+/// A dropped database is brought back, and gets new rows. Then the command is repeated.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_line_does_not_replace_its_successor() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, "database drop shop")?;
+    run(&cluster, "archive off --all")?;
+    let restore = format!("restore shop {place} --as-of latest --replace");
+    run(&cluster, &restore)?;
+    run(&cluster, &restore)?;
+
+    insert(&cluster, "shop", [2]).await?;
+    says(&cluster, &restore, 1, &["has a later shop"])?;
+    assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
     Ok(())
 }
 

@@ -145,8 +145,10 @@ impl Restore<'_> {
         for (name, choice) in &targets {
             let id = choice.line.id();
             if choice.is_open_end() && !scope.allows_stale {
-                // Without the facts, as for an archive of 0.15, only the settings know what was off.
-                let was_off = !survey.has_current_facts(&plan.cluster)
+                // The facts lack what 0.15 has done. Only the settings then know what was off.
+                let is_in_facts = survey.has_current_facts(&plan.cluster)
+                    && survey.facts.get(&plan.cluster).is_some_and(|it| it.database(id).is_some());
+                let was_off = !is_in_facts
                     && archived.as_ref().is_ok_and(|it| it.archive_of(name, id).is_none());
                 let why_outdated = if was_off {
                     Some("its archive was off".to_owned())

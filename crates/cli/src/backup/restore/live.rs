@@ -49,6 +49,9 @@ pub(super) struct Live {
 struct LiveDatabase {
     name: String,
     version: u64,
+    digest: u128,
+    /// Asked only at version 1, where it tells data from the first migration.
+    is_imported: bool,
 }
 
 impl LiveDatabase {
@@ -74,6 +77,11 @@ async fn relation_to(api: &Api, origin: &Origin<'_>) -> Result<Relation> {
     })
 }
 
+async fn is_imported(api: &Api, id: DatabaseId) -> Result<bool> {
+    let answer = unless_refused(api.get(&format!("/cluster/name?database_id={id}")).await)?;
+    Ok(answer.is_some_and(|it| it["is_imported"] == true))
+}
+
 impl Live {
     /// Reads the database `only`, or all. Reads none if the cluster is a stranger to `origin`.
     pub(super) async fn read(
@@ -96,7 +104,14 @@ impl Live {
         for name in names {
             match client.digest(&name, false).await {
                 Ok(digest) => {
-                    let database = LiveDatabase { name, version: digest.version };
+                    let is_imported =
+                        digest.version == 1 && is_imported(api, digest.database).await?;
+                    let database = LiveDatabase {
+                        name,
+                        version: digest.version,
+                        digest: digest.value(),
+                        is_imported,
+                    };
                     live.databases.insert(digest.database, database);
                 }
                 // It was dropped since the list was made.
@@ -125,10 +140,21 @@ impl Live {
         self.databases.values().find(|it| it.name == name.as_str())
     }
 
-    /// True for the database of a new cluster. One with an archive may have come from an import.
-    fn awaits_data(&self, name: &DatabaseName) -> bool {
+    /// True for the database of a new cluster. An import may have brought newer data than `line`
+    /// has. The cluster remembers an import only for a while, so an archive counts as one too.
+    fn awaits_data(&self, name: &DatabaseName, line: &Line) -> bool {
+        let Some(live) = self.named(name) else { return false };
         let is_archived = self.archived.contains(name.as_str());
-        self.named(name).is_some_and(|it| it.version == 0 || !(it.was_written() || is_archived))
+        let has_other_data = live.is_imported && !line.ends_with(live.digest);
+        live.version == 0 || !(live.was_written() || is_archived || has_other_data)
+    }
+
+    /// Says so if `line` ends with a drop, and a later database `name` has other data.
+    pub(super) fn why_succeeded(&self, name: &DatabaseName, line: &Line) -> Option<String> {
+        let live = self.named(name).filter(|_| line.is_dropped())?;
+        (!self.awaits_data(name, line) && !line.ends_with(live.digest)).then(|| {
+            format!("this archive ends with a drop, and the running cluster has a later {name}")
+        })
     }
 
     pub(super) fn has_id(&self, id: DatabaseId) -> bool {
@@ -156,7 +182,7 @@ impl Live {
             (Relation::Same, Some(live)) => format!("{} has version {}", live.name, live.version),
             // Its archive would have ended with a last file.
             (Relation::Same, None) => "that database was dropped or replaced since".to_owned(),
-            (Relation::Namesake, _) if self.awaits_data(name) => return None,
+            (Relation::Namesake, _) if self.awaits_data(name, line) => return None,
             // Versions prove nothing here. A recovery can lose some, and then use them again.
             (Relation::Recovered | Relation::Namesake, _) => {
                 if !self.knows(name) || Source::is_complete_at(api, name, origin.place).await {

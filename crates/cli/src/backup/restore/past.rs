@@ -89,10 +89,14 @@ async fn check_target(args: &RestoreArgs, request: &Request<'_>, line: &Line) ->
         let live = Live::read(&api, &args.cluster.client()?, &origin, Some(target)).await?;
         // `--into` may name a scratch copy, or the archived database after a rename.
         let has_its_name = target == request.database && live.knows(target);
+        let last = line.last_version();
+        if has_its_name && let Some(why) = live.why_succeeded(target, line) {
+            let flags = format!("--line {} --as-of {last}", line.name);
+            bail!("{why}. To go back all the same, give {flags}{UNCHANGED}");
+        }
         if (has_its_name || live.has_id(line.id()))
             && let Some(why) = live.why_ahead_of(&api, &origin, target, line).await
         {
-            let last = line.last_version();
             bail!("{why}. To go back all the same, give --as-of {last}{UNCHANGED}");
         }
     }
