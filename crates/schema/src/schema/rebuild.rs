@@ -50,26 +50,47 @@ impl<'a> Rebuilds<'a> {
         self.has(number..=number, Use::Insert, table)
     }
 
-    /// True when the file drops `child` after a statement, without using it.
-    pub(super) fn discards(&self, number: usize, child: &str) -> bool {
+    /// True when the file drops `child` after a statement, without using it or its `views`.
+    pub(super) fn discards(&self, number: usize, child: &str, views: &[String]) -> bool {
+        // ROLLBACK TO may bring the table back, and without its rows.
+        if self.texts.iter().skip(number).any(|text| Verb::of(text) == Verb::Rollback) {
+            return false;
+        }
         let dropped = self.uses.iter().find(|&&(at, how, name)| {
             at > number && how == Use::Drop && name.eq_ignore_ascii_case(child)
         });
-        dropped.is_some_and(|(at, ..)| !self.is_used_between(number, *at, child))
+        dropped.is_some_and(|(at, ..)| !self.is_used_between(number, *at, child, views))
     }
 
-    /// True when a statement between two others may read or change `table`. Any word with its name
-    /// counts, because `uses` misses some. Emptying the table does not, and nor does a definition.
-    pub(super) fn is_used_between(&self, first: usize, last: usize, table: &str) -> bool {
-        let is_table = |token: &str| lexer::unquote(token).eq_ignore_ascii_case(table);
-        let uses = |text: &&str| {
+    /// True when a statement between two others may read or change `table`, also through one of its
+    /// `views`. Any word with such a name counts, because `uses` misses some. Emptying the table
+    /// does not, and nor does a definition.
+    pub(super) fn is_used_between(
+        &self,
+        first: usize,
+        last: usize,
+        table: &str,
+        views: &[String],
+    ) -> bool {
+        let mut names = views.to_vec();
+        names.push(table.to_owned());
+        for text in self.texts.iter().take(last.saturating_sub(1)).skip(first) {
+            let is_name = |word: String| names.iter().any(|it| it.eq_ignore_ascii_case(&word));
+            if !sql::tokens(text).map(lexer::unquote).any(is_name) {
+                continue;
+            }
+
+            let defines = |kind| sql::words(text).take(4).any(|it| statement::is_listed(it, kind));
             let has_rows = sql::words(text).any(|word| statement::is_listed(word, "SELECT RENAME"));
-            let is_definition =
-                sql::words(text).take(4).any(|word| statement::is_listed(word, "TRIGGER VIEW"));
-            (has_rows && !is_definition || Verb::of(text) == Verb::Update)
-                && sql::tokens(text).any(is_table)
-        };
-        self.texts.iter().take(last.saturating_sub(1)).skip(first).any(uses)
+            if Verb::of(text) == Verb::Update || has_rows && !defines("TRIGGER VIEW") {
+                return true;
+            }
+            if has_rows && defines("VIEW") {
+                let head = sql::tokens(text).take_while(|it| !statement::is_listed(it, "AS ("));
+                names.extend(head.last().map(lexer::unquote));
+            }
+        }
+        false
     }
 
     /// Returns the table that a statement drops as a step of a rebuild.

@@ -73,3 +73,20 @@ pub(super) async fn has_delete_trigger(
         head.any(|word| is_listed(word, "DELETE"))
     }))
 }
+
+/// Returns the views that name `table`, also through other views.
+pub(super) async fn views_of(tx: &mut dyn Tx, table: &str) -> Result<Vec<String>, DatabaseError> {
+    let query = "SELECT name, sql FROM sqlite_master WHERE type = 'view' \
+                 UNION ALL SELECT name, sql FROM sqlite_temp_master WHERE type = 'view'";
+    let mut others: Vec<(String, String)> = tx.query(query, params![]).await?.to()?;
+    let mut views = Vec::new();
+    let mut unvisited = vec![table.to_owned()];
+    while let Some(source) = unvisited.pop() {
+        let is_source = |token: &str| lexer::unquote(token).eq_ignore_ascii_case(&source);
+        for (name, _) in others.extract_if(.., |(_, text)| lexer::tokens(text).any(is_source)) {
+            unvisited.push(name.clone());
+            views.push(name);
+        }
+    }
+    Ok(views)
+}

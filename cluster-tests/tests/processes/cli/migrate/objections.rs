@@ -235,6 +235,29 @@ async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
     Ok(())
 }
 
+/// The file seemed to drop the child table unused, so the drop of its parent emptied it first.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_child_that_is_read_through_a_view_keeps_its_rows() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_views");
+    let family = "CREATE TABLE p(n PRIMARY KEY); CREATE TABLE t(n REFERENCES p ON DELETE CASCADE);
+        INSERT INTO p VALUES (1); INSERT INTO t VALUES (1);
+        CREATE VIEW v AS SELECT * FROM t; CREATE VIEW w AS SELECT * FROM v;
+        CREATE TRIGGER r AFTER DELETE ON t BEGIN SELECT 1; END";
+    let migrate = |rest: &str| {
+        let second = format!("DROP TABLE p; {rest}");
+        let dir = &folder(cluster, name, &[("1.sql", family), ("2.sql", &second)])?;
+        cluster.quire(&["migrate", name, dir])
+    };
+    for rest in [
+        "CREATE TABLE copy AS SELECT * FROM w; DROP TABLE t",
+        "CREATE TEMP VIEW x AS SELECT * FROM t; CREATE TABLE copy AS SELECT * FROM x; DROP TABLE t",
+        "SAVEPOINT s; DROP TABLE t; ROLLBACK TO s; RELEASE s; CREATE TABLE p(n PRIMARY KEY)",
+    ] {
+        refused(&migrate(rest)?, "deletes or changes the rows of t")?;
+    }
+    warned(&migrate("DROP VIEW w; DROP VIEW v; DROP TABLE t")?, "may fire the triggers of t")
+}
+
 /// Each of these patterns was ignored, and the file ran.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {

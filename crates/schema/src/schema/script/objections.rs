@@ -126,13 +126,20 @@ impl Script<'_> {
     ) -> Result<(), DatabaseError> {
         let is_rebuild = rebuilds.dropped_by(number).is_some();
         for child in foreign_keys::changed_by_drop(self.tx, table).await? {
-            if rebuilds.discards(number, &child) {
+            let views = refill::views_of(self.tx, &child).await?;
+            let has_rows = foreign_keys::has_rows(self.tx, &child).await?;
+            if rebuilds.discards(number, &child, &views) {
+                if has_rows && refill::has_delete_trigger(self.tx, &child).await? {
+                    self.warn(format!(
+                        "this DROP TABLE may fire the triggers of {child}: to avoid that, drop \
+                         {child} before {table}"
+                    ));
+                }
                 continue;
             }
-            let has_rows = foreign_keys::has_rows(self.tx, &child).await?;
             if let Some(due) = rebuilds.refilled_at(number, &child) {
                 if has_rows {
-                    self.expect_refill(&child, number, due, rebuilds).await?;
+                    self.expect_refill(&child, &views, number, due, rebuilds).await?;
                 }
                 continue;
             }
@@ -161,13 +168,14 @@ impl Script<'_> {
     async fn expect_refill(
         &mut self,
         child: &str,
+        views: &[String],
         number: usize,
         due: usize,
         rebuilds: &Rebuilds<'_>,
     ) -> Result<(), DatabaseError> {
         let is_refill = |at: &usize| rebuilds.inserts(*at, child);
         let first_refill = (number..due).find(is_refill).unwrap_or(due);
-        if rebuilds.is_used_between(number, first_refill, child) {
+        if rebuilds.is_used_between(number, first_refill, child, views) {
             self.object(format!(
                 "this DROP TABLE deletes the rows of {child}, which the file uses before it puts \
                  them back: {KEEP_ROWS}"
