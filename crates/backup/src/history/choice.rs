@@ -13,7 +13,7 @@ use std::fmt;
 use anyhow::{Result, bail};
 
 use super::directory::Line;
-use super::facts::{Known, Origin};
+use super::facts::{Facts, Known, Origin};
 use super::lineage::show_cluster;
 use super::readings::{Choice, readings, rival_by_clock};
 use super::summary::{show_time, spans};
@@ -224,13 +224,13 @@ fn check_undisputed(choice: &Choice<'_>, lines: &[&Line], wanted: &Wanted<'_>) -
 
 /// Says why the operator may mean another cluster than that of `choice`.
 fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -> Option<String> {
-    if wanted.is_explicit() {
+    if !wanted.lines.is_empty() {
         return None;
     }
     let Wanted { database, as_of, .. } = *wanted;
     let line = choice.line;
 
-    if let Some(own) = wanted.own.filter(|own| *own != line.cluster()) {
+    if let Some(own) = wanted.own.filter(|own| *own != line.cluster() && !wanted.is_explicit()) {
         let is_ancestor =
             all.iter().any(|it| it.cluster() == own && it.descends_from(line.cluster()));
         if !is_ancestor {
@@ -239,8 +239,14 @@ fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -
     }
 
     // Production may have lost its files, and only those of staging are left.
-    let unrelated = line.namesakes.iter().find(|it| !it.descends_from(line.cluster()));
-    let other = unrelated.filter(|_| !wanted.is_own_meant)?;
+    // A name does not settle that if a successor has taken it.
+    let may_be_meant = |other: &Facts| {
+        let Some(name) = wanted.from_cluster else { return !wanted.is_own_meant };
+        let is_successor = line.facts.as_ref().is_some_and(|it| other.may_stand_for(name, it));
+        (other.name.as_deref() == Some(name) || is_successor) && wanted.own != Some(&other.cluster)
+    };
+    let mut unrelated = line.namesakes.iter().filter(|it| !it.descends_from(line.cluster()));
+    let other = unrelated.find(|it| may_be_meant(it))?;
     Some(format!(
         "{as_of} fits only {}. But {} had a database {database} too, of which this place has no file",
         show_cluster(line.cluster(), line.facts.as_deref()),

@@ -7,6 +7,7 @@
 
 mod choice;
 mod cluster;
+mod later;
 mod live;
 mod past;
 mod plain;

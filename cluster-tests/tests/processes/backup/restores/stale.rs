@@ -489,3 +489,49 @@ async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
+
+/// The archives have stopped, and backups to the same place have gone on.
+#[tokio::test(flavor = "multi_thread")]
+async fn later_backups_beside_an_archive_are_named() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    let mirror = old.scratch("mirror");
+    copy_dir(Path::new(&place), Path::new(&mirror))?;
+    run(&old, &format!("backup --all {mirror}"))?;
+    let new = start_another().await?;
+    let all = format!("restore --all {mirror} --as-of latest --no-archives --replace");
+    run(&new, &all)?;
+
+    insert(&old, "shop", [2]).await?;
+    create(&old, "books", [7]).await?;
+    run(&old, &format!("backup --all {mirror}"))?;
+    old.kill(1)?;
+    says(&new, &all, 1, &["the last commits of shop", "the last commits of books"])?;
+    run(&new, &format!("{all} --allow-stale"))?;
+    let one = format!("restore shop {mirror} --as-of latest --replace");
+    says(&new, &one, 0, &["is later than the archive"]).map(drop)
+}
+
+/// The successor has the name of the first cluster, and archives only another database here.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let id = id_of(&old)?;
+    run(&old, "cluster name production")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let mut successor = start_another().await?;
+    create(&successor, "shop", [1, 2]).await?;
+    create(&successor, "books", [7]).await?;
+    run(&successor, &format!("archive on books {place}"))?;
+    run(&successor, "cluster name production")?;
+    successor.kill(1)?;
+
+    let new = start_another().await?;
+    let restore = format!("restore shop {place} --as-of latest --from-cluster");
+    says(&new, &format!("{restore} production"), 1, &["had a database shop too"])?;
+    run(&new, &format!("{restore} {id}"))?;
+    assert_eq!(rows(&new, "shop").await?, [1]);
+    Ok(())
+}

@@ -17,8 +17,8 @@ use quire_client::Client;
 
 use super::live::{Live, Origin};
 use super::{
-    Failures, Original, RestoreArgs, check_free, is_interruption, is_still_there, past, plain,
-    preview, put_gate_last,
+    Failures, Original, RestoreArgs, check_free, is_interruption, is_still_there, later, past,
+    plain, preview, put_gate_last,
 };
 use crate::api::Api;
 use crate::backup::history::past::{LISTINGS_MAX, Source};
@@ -172,6 +172,7 @@ impl Restore<'_> {
 
         // The users may end the caller's access, so all questions come before them.
         self.add_missing(survey, &plan, archived.as_ref().ok(), &mut failures).await;
+        self.add_later_backups(survey, &plan, scope, &mut failures).await;
         if self.fork.is_none() && system.as_ref().is_some_and(|it| it.line.is_fork()) {
             failures.add("the chosen side of the fork", UNSEPARATED);
         }
@@ -417,6 +418,24 @@ impl Restore<'_> {
                     }
                 }
             }
+        }
+    }
+
+    async fn add_later_backups(
+        &self,
+        survey: &Survey,
+        plan: &Plan<'_>,
+        scope: &Scope<'_>,
+        failures: &mut Failures,
+    ) {
+        // A cluster that still runs goes on making backups, and so does the other side of a fork.
+        let are_expected = self.confirmed.as_ref() == Some(&plan.cluster) || self.fork.is_some();
+        if scope.as_of != AsOf::Latest || scope.allows_stale || are_expected {
+            return;
+        }
+        for (name, why) in later::than_plan(&self.place, survey, plan).await {
+            let why = format!("{why}: restore it with --into, and compare (or give --allow-stale)");
+            failures.add(format!("the last commits of {name}"), why);
         }
     }
 

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use quire_backup::Place;
 use quire_backup::history::{AsOf, Line, Rebuilt};
 use quire_base::DatabaseName;
 use quire_client::Client;
@@ -14,12 +15,12 @@ use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
 use super::live::{Live, Origin};
-use super::{RestoreArgs, check_free, check_origin, plain, preview};
+use super::{RestoreArgs, check_free, check_origin, later, plain, preview};
 use crate::backup::history::past::{Request, describe};
 use crate::backup::keys::persist;
 use crate::data::upload::UNCHANGED;
 use crate::events::erasures::Erasures;
-use crate::process::{say, unless_interrupted};
+use crate::process::{note, say, unless_interrupted};
 
 /// Bytes that are sent at a time. Each page size divides it.
 const PIECE_BYTES: u64 = 4 << 20;
@@ -57,6 +58,11 @@ pub(super) async fn restore_one(
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
 
+    if let (Some(place), AsOf::Latest) = (place, as_of)
+        && let Some(why) = later::than_line(&Place::parse(place).await?, &name, &line).await
+    {
+        note(format_args!("warning: {why}"));
+    }
     if args.file.is_none() {
         unless_interrupted(check_target(args, &request, &line)).await?;
     }
