@@ -95,7 +95,9 @@ fn has_down_part(path: &str) -> bool {
 /// True for a file that would run, but is named like `R__a.undo.sql` or `2/rollback_prices.sql`.
 pub(super) fn may_be_down(path: &str) -> bool {
     let first_word = number::file_name(path).split(|c: char| !c.is_alphabetic()).next();
-    has_down_part(path) || first_word.is_some_and(|word| !word.is_empty() && is_listed(word, DOWN))
+    has_down_part(path)
+        || number::file_name(path).split('.').any(|part| is_listed(part, PAIRED_DOWN))
+        || first_word.is_some_and(|word| !word.is_empty() && is_listed(word, DOWN))
 }
 
 pub(super) fn is_repeatable(path: &str) -> bool {

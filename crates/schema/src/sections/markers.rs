@@ -122,6 +122,8 @@ pub(super) struct Marked {
     loose: Option<usize>,
     /// The first block comment with a down marker in it. Tools that read by lines obey that marker.
     enclosed_down: Option<usize>,
+    /// The first breakpoint with more in its line. That is SQL to drizzle, and a comment to SQLite.
+    crowded_breakpoint: Option<usize>,
 }
 
 impl Marked {
@@ -141,10 +143,11 @@ impl Marked {
         };
         let lacks_down = !self.ups.is_empty() && self.down.is_empty();
         let missed_down = self.enclosed_down.filter(|_| lacks_down);
-        self.loose
-            .or(missed_down)
-            .or_else(missed_up)
-            .filter(|start| !sql::is_blank(&text[*start..]))
+        let mut down_lines = self.down.iter().flat_map(|down| text[down.clone()].lines());
+        let trailing_up = down_lines.find_map(up_after_sql).map(|it| lexer::offset(text, it));
+
+        let marker = self.loose.or(missed_down).or(trailing_up).or_else(missed_up);
+        marker.filter(|start| !sql::is_blank(&text[*start..])).or(self.crowded_breakpoint)
     }
 
     /// True when `comment` reads as `marker`, but its author may have meant none. Some tools allow
@@ -202,6 +205,9 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
         if token.lines().skip(1).any(is_down_line) {
             marked.enclosed_down = marked.enclosed_down.or(Some(start));
         }
+        if token.strip_prefix("--> statement-breakpoint").is_some_and(|it| !sql::is_blank(it)) {
+            marked.crowded_breakpoint = marked.crowded_breakpoint.or(Some(start));
+        }
         let Some(marker) = Marker::of(token) else { continue };
 
         if is_in_statement && matches!(marker, Marker::Down | Marker::StatementEnd) {
@@ -224,6 +230,12 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
         }
     }
     None
+}
+
+/// Returns the up marker at the end of a line, as in files that were joined without a line end.
+fn up_after_sql(line: &str) -> Option<&str> {
+    let comment = &line[line.rfind("--")?..];
+    (Marker::of(comment) == Some(Marker::Up)).then_some(comment)
 }
 
 fn is_down_line(line: &str) -> bool {

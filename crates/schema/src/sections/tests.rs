@@ -128,6 +128,8 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- migrate:up\n\n$; -- migrate:down\n$;\n-- migrate:down\n!;",
         "-- +goose Up\n$;\n/*\n$;\n-- +goose Down\n*/\n!;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
+        "-- migrate:up\n-- migrate:down\n!;-- migrate:up\n$;",
+        "\n\n$;--> statement-breakpoint $;",
     ] {
         let doubt = read(text).doubt.expect(text);
         assert!(doubt.text.starts_with("line 3 may be a marker") && doubt.is_likely, "{text}");

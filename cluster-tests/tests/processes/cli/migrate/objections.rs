@@ -273,3 +273,14 @@ async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
     assert_eq!(integer(cluster, name, TRACE).await?, 1);
     Ok(())
 }
+
+/// The up file was missing, so the name did not count as that of a down file.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lone_down_file_does_not_run() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_lone_downgrade");
+    for lone in ["2_b/downgrade.sql", "2_b/backward.sql", "2_b.dn.sql"] {
+        let dir = &folder(cluster, name, &[("1_a.sql", FIRST), (lone, DOWN)])?;
+        refused(&cluster.quire(&["migrate", name, dir])?, "that of a down file")?;
+    }
+    Ok(())
+}
