@@ -328,3 +328,13 @@ async fn an_ignored_name_takes_no_other_column_along() -> Result<()> {
     }
     Ok(())
 }
+
+/// A crash had zeroed the end of one file. Another had two pages, with their columns swapped.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_zeroed_or_joined_file_does_not_pass() -> Result<()> {
+    let desk = Desk::new("zeroed").await?;
+    let zeroed = format!("qty,name\n1,tea\n2,sa{}", "\0".repeat(8));
+    desk.check(T, "import --strict", &zeroed, Err("--strict allows no warning")).await?;
+    let pages = r#"[["name","qty"],["tea",1]] [["qty","name"],[2,"salt"]]"#;
+    desk.check(T, "import --header --format jsonl", pages, Err("repeats the header")).await
+}

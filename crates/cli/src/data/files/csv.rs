@@ -111,6 +111,9 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         let mut targets = targets.clone();
         let mut row = Vec::new();
         let mut remarks = file.scan(input, &mut |record, remarks| {
+            if record.has_zeros() {
+                remarks.add(Remark::Zeros, None, record.line, "");
+            }
             row.clear();
             for (at, target) in targets.iter_mut().enumerate() {
                 row.push(target.read(at, record, &file.options, remarks)?);

@@ -52,6 +52,7 @@ fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Re
         visit,
         names: options.columns.clone(),
         awaits_header: options.header,
+        header: Vec::new(),
         other_keys: Vec::new(),
         has_labels: None,
         failure: None,
@@ -125,6 +126,7 @@ struct Objects<'a> {
     /// The columns of rows that are lists.
     names: Vec<String>,
     awaits_header: bool,
+    header: Vec<Box<RawValue>>,
     other_keys: OtherKeys,
     /// True when the transposed objects so far have labels for their rows.
     has_labels: Option<bool>,
@@ -230,8 +232,17 @@ impl Objects<'_> {
                 };
                 self.names = values.iter().map(|raw| name(raw)).collect();
             }
+            self.header = values;
             return Ok(());
         }
+
+        // Joined pages each have a header, and their columns may be in another order.
+        let is_in_row = |name: &RawValue| values.iter().any(|value| value.get() == name.get());
+        ensure!(
+            self.header.is_empty() || !self.header.iter().all(|name| is_in_row(name)),
+            "the row repeats the header: import each part of the file by itself; if the row is \
+             data, remove the header and use --columns"
+        );
         ensure!(
             values.len() == self.names.len(),
             "the row has {} values for {} columns",

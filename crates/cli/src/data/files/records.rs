@@ -53,6 +53,11 @@ impl Record {
         last.map_or(0, |last| last + 1)
     }
 
+    /// True for more NUL bytes than a value is likely to have.
+    pub(super) fn has_zeros(&self) -> bool {
+        self.text.contains("\0\0\0\0\0\0\0\0")
+    }
+
     pub(super) fn has_backslash(&self) -> bool {
         self.text.contains('\\')
     }

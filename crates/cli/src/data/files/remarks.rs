@@ -39,6 +39,7 @@ pub enum Remark {
     NoDate,
 
     Encoding,
+    Zeros,
     NoHeader,
     Header,
     Title,
@@ -243,6 +244,10 @@ impl Remark {
             Remark::QuotedNull => (
                 "values in quotes became NULL, but other columns have that word without quotes",
                 "name each column with --null-in, instead of --null",
+            ),
+            Remark::Zeros => (
+                "rows have a run of NUL bytes",
+                "a crash or an unfinished download leaves those in place of other rows",
             ),
             Remark::Padded => ("values kept the blanks around them", "--trim removes those"),
             Remark::Guarded => ("values kept a ' before a sign", "--guarded removes it"),
