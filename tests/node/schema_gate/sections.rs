@@ -144,6 +144,20 @@ async fn a_baseline_must_fit_the_history_of_another_tool() {
     assert_eq!(select(&*database, ROWS).await, ["250"]);
 }
 
+/// The files 000 and 001 became the updates 1 and 2. The gate advised the baseline 1.
+#[tokio::test]
+async fn a_history_that_counts_from_zero_implies_no_baseline() {
+    let module = app(&["CREATE TABLE IF NOT EXISTS stock(n)", "UPDATE stock SET n = n * 100"]);
+    let database = local();
+    let existing = "CREATE TABLE stock(n); INSERT INTO stock VALUES (250);
+        CREATE TABLE schema_migrations(version); INSERT INTO schema_migrations VALUES ('000'), ('001')";
+    execute(&*database, existing).await;
+    let error = ensure(node(&database, 1, module.clone())).await.unwrap_err();
+    assert!(error.contains("implies no baseline"), "{error}");
+    ensure(node(&database, 1, module.with_baseline(2))).await.unwrap();
+    assert_eq!(select(&*database, ROWS).await, ["250"]);
+}
+
 /// A tool had only created its table. The gate took that for the application's, and ran nothing.
 #[tokio::test]
 async fn an_empty_history_takes_no_baseline() {

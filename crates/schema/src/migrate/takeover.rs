@@ -53,7 +53,7 @@ pub(crate) struct Takeover {
     pub(super) edited: BTreeSet<usize>,
     /// A version that has failed, with the position of its file.
     failed: Option<(String, Option<usize>)>,
-    /// The newest version of a history, if no file has it.
+    /// The newest version of a history, if no file has it. Or else its version 0.
     unknown: Option<String>,
     /// Flyway's checksum of each applied repeatable file.
     repeated: BTreeMap<String, String>,
@@ -125,7 +125,7 @@ impl Takeover {
                 }
             }
         }
-        self.unknown = self.unknown.take().or(unknown);
+        self.unknown = self.unknown.take().or(unknown).or_else(|| files.lacking_zero(history));
         self.applied.extend(&applied);
         if !applied.is_empty() || history.rows.is_empty() {
             self.applied_by_table.push((history.table.clone(), applied));
@@ -259,7 +259,8 @@ impl Takeover {
         };
         format!(
             "the database has the history of {}, {finding}; only if you know better than that \
-             history, {}: then the pending files after the baseline run, or all without one",
+             history, as after you have renumbered the files, {}: then the pending files after the \
+             baseline run, or all without one",
             self.sources(),
             advice.ignore_history
         )
@@ -282,6 +283,15 @@ impl Files<'_> {
                 rows.map(|row| self.drizzle_place(row, &mut by_hash)).collect()
             }
         }
+    }
+
+    /// Returns an applied version 0 if the files begin with 1, as those of a gate must. Each file
+    /// may then have a higher number than it has in the history.
+    fn lacking_zero(&self, history: &History) -> Option<String> {
+        let is_zero =
+            |row: &&Row| row.outcome == Outcome::Applied && row.version.parse() == Ok(0_u64);
+        let zero = history.rows.iter().find(is_zero).filter(|_| history.key == Key::Version)?;
+        (self.versions.find("1") == Some(0)).then(|| zero.version.clone())
     }
 
     /// Returns the positions of the files for each SHA-256 of a text, the last position first.
