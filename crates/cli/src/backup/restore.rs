@@ -234,7 +234,7 @@ async fn check_free(
     let or = if args.which.one().is_some() {
         ", or --into with a free name"
     } else {
-        ", or rename it first to keep its present rows"
+        ". To keep its present rows, first rename it or make a backup"
     };
     bail!("the database {name} exists: use --replace to replace it{or}{UNCHANGED}")
 }
