@@ -115,9 +115,10 @@ impl Takeover {
             return Err(Error::other(explained()));
         }
 
+        let mut warning = start.first_to_run().and_then(|first| self.show_twin(files, first));
+
         // A deployment may still use the other tool, so this is also checked after the first run.
         // But a project that has merged its old files uses their numbers again, for new ones.
-        let mut warning = None;
         if let Some(place) = start.first_to_run().filter(|it| Some(*it) <= self.last_certain()) {
             // Only the user knows whether the number still means the file that the tool has run.
             if !start.is_first_run && self.fits_files() && self.has_same(place) {

@@ -23,6 +23,8 @@ pub(super) enum Outcome {
     Failed,
     /// A repeatable file of Flyway is applied. The version is its name.
     Repeated,
+    /// `flyway repair` has struck the version out, because its file was missing. That undoes no SQL.
+    Forgotten,
 }
 
 pub(super) struct Row {
@@ -86,8 +88,8 @@ const SHAPES: [Shape; 14] = [
         query: "SELECT version, iif(dirty IN (0, 'false', 'f'), 'up to', 'failed'), '' FROM {} \
                 ORDER BY version",
     },
-    // A later row of the type DELETE or UNDO takes a version back, and BASELINE stands for all up
-    // to its version. A repeatable file has no version.
+    // A later row of the type UNDO takes a version back, and BASELINE stands for all up to its
+    // version. A repeatable file has no version.
     Shape {
         tool: "Flyway",
         name: "",
@@ -95,12 +97,13 @@ const SHAPES: [Shape; 14] = [
         key: Key::Version,
         proof: Proof::Flyway,
         query: "SELECT coalesce(version, script), \
-                CASE WHEN success IN (0, 'false') THEN 'failed' \
+                CASE WHEN type = 'DELETE' THEN 'forgotten' \
+                WHEN success IN (0, 'false') THEN 'failed' \
                 WHEN version IS NULL THEN 'repeated' \
                 WHEN type LIKE '%BASELINE' THEN 'up to' ELSE 'applied' END, checksum FROM {} \
                 WHERE installed_rank IN \
                 (SELECT max(installed_rank) FROM {} GROUP BY coalesce(version, script)) \
-                AND type NOT IN ('SCHEMA', 'DELETE') \
+                AND type <> 'SCHEMA' \
                 AND (type NOT LIKE 'UNDO%' OR success IN (0, 'false')) ORDER BY installed_rank",
     },
     Shape {
@@ -247,6 +250,7 @@ async fn read_rows(tx: &mut dyn Tx, shape: &Shape, table: &str) -> Result<Vec<Ro
             "applied" => Outcome::Applied,
             "up to" => Outcome::AppliedUpTo,
             "repeated" => Outcome::Repeated,
+            "forgotten" => Outcome::Forgotten,
             _ => Outcome::Failed,
         };
         Row { version, outcome, checksum }

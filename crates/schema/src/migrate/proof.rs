@@ -32,6 +32,17 @@ impl Proof {
         }
     }
 
+    /// Returns what the tool would store for `text`. The checksums of Prisma and drizzle are left
+    /// out, because they already serve to find the file of a row.
+    pub(super) fn checksum(self, text: &str) -> Option<String> {
+        match self {
+            Proof::Flyway => Some(flyway_checksum(text)),
+            Proof::Sqlx => Some(hex(&Sha384::digest(text.as_bytes()))),
+            Proof::Quire => Some(digest::of_tidy(text)),
+            Proof::Nothing | Proof::Name | Proof::Prisma | Proof::Drizzle => None,
+        }
+    }
+
     /// True when the file has changed since Prisma or drizzle applied it. Both let a project do that,
     /// so it is still the same migration.
     pub(super) fn shows_edit(self, row: &Row, text: &str) -> bool {

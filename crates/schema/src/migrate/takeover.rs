@@ -51,6 +51,9 @@ pub(crate) struct Takeover {
     different: BTreeSet<usize>,
     /// Positions of the applied files that were edited since, as their tool allows.
     pub(super) edited: BTreeSet<usize>,
+    /// Positions of the files whose SQL has run as a version that no longer has a file, with that
+    /// version. Such a file may have been renumbered, or it may repeat the SQL on purpose.
+    twins: BTreeMap<usize, String>,
     /// A version that has failed, with the position of its file.
     failed: Option<(String, Option<usize>)>,
     /// The newest version of a history, if no file has it. Or else its version 0.
@@ -93,12 +96,15 @@ impl Takeover {
             self.sources.push(format!("{} (table {table})", history.tool));
         }
 
+        self.twins.extend(files.twins(history, &places));
+
         let mut applied = BTreeSet::new();
         // An unknown version before a known one is no trouble: projects remove their oldest files.
         let mut unknown = None;
         for (row, place) in history.rows.iter().zip(places) {
             match (row.outcome, place) {
                 (Outcome::Failed, _) => self.failed = Some((row.version.clone(), place)),
+                (Outcome::Forgotten, _) => {}
                 (Outcome::Repeated, _) => {
                     self.repeated.insert(row.version.clone(), row.checksum.clone());
                 }
@@ -196,6 +202,13 @@ impl Takeover {
         self.repeated.get(name) == Some(&flyway_checksum(text))
     }
 
+    /// Names the first file from the position `first` on that seems pending, but may have run.
+    pub(super) fn show_twin(&self, files: &Files<'_>, first: usize) -> Option<String> {
+        let (place, version) = self.twins.range(first..).find(|it| !self.is_applied(*it.0))?;
+        let name = files.versions.path(*place).escape_debug();
+        Some(format!("the SQL of {name} has already run as version {version:?}"))
+    }
+
     pub(super) fn sources(&self) -> String {
         self.sources.join(" and ")
     }
@@ -209,6 +222,7 @@ impl Takeover {
         let hole = (first..last.unwrap_or(0)).find(|place| !self.is_applied(*place));
 
         let different = self.different.range(first..).next();
+        let twin = self.show_twin(files, first);
 
         let finding = match (&self.failed, &self.unknown, hole, last, different) {
             _ if self.is_ambiguous() => format!(
@@ -237,6 +251,11 @@ impl Takeover {
             (Some((version, None)), ..) => format!(
                 "which implies no baseline, because {version:?} has failed or is dirty: repair it \
                  with that tool"
+            ),
+            _ if twin.is_some() => format!(
+                "which implies no baseline, because {}: find out which of your files the database \
+                 contains, and give the last as the baseline",
+                twin.unwrap_or_default()
             ),
             (_, Some(version), ..) => format!(
                 "which implies no baseline, because no file has its version {version:?}: use the \
@@ -283,6 +302,21 @@ impl Files<'_> {
                 rows.map(|row| self.drizzle_place(row, &mut by_hash)).collect()
             }
         }
+    }
+
+    /// Returns the files with the checksum of a row that has lost its file, and that row's version.
+    fn twins(&self, history: &History, places: &[Option<usize>]) -> Vec<(usize, String)> {
+        let mut lost = BTreeMap::new();
+        for (row, place) in history.rows.iter().zip(places) {
+            if let (Outcome::Forgotten, _) | (Outcome::Applied, None) = (row.outcome, place) {
+                lost.insert(&row.checksum, &row.version);
+            }
+        }
+        let twin = |(place, text): (usize, &Option<&str>)| {
+            let version = *lost.get(&history.proof.checksum((*text)?)?)?;
+            Some((place, version.clone()))
+        };
+        self.texts.iter().enumerate().filter_map(twin).collect()
     }
 
     /// Returns an applied version 0 if the files begin with 1, as those of a gate must. Each file

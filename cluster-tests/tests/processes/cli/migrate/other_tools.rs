@@ -458,3 +458,28 @@ async fn a_renumbered_file_of_prisma_counts_as_applied() -> Result<()> {
     let dir = &folder(cluster, name, &files(PRISMA_NAMES))?;
     refused(&cluster.quire(&["migrate", name, dir])?, "applied the files up to 20240102120000_b")
 }
+
+/// A file has got a later number, or was missing during `flyway repair`. Its SQL has run all the same.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pending_file_with_an_applied_checksum_implies_no_baseline() -> Result<()> {
+    const CHECKSUM_OF_THIRD: i32 = 787_465_373;
+    let cluster = &*CLUSTER.get().await?;
+    for (name, rows) in [
+        ("m_twin", "('1.0.5', 'SQL', 1), ('1.1', 'SQL', 1)"),
+        ("m_repaired_away", "('1.1', 'SQL', 1), ('2', 'SQL', 1), ('2', 'DELETE', 1)"),
+    ] {
+        let history = format!(
+            "{TWO_APPLIED} {FLYWAY} ('1', 'SQL', 1), {rows}; UPDATE flyway_schema_history
+             SET checksum = {CHECKSUM_OF_THIRD} WHERE version IN ('1.0.5', '2')"
+        );
+        run(cluster, &["sql", "--create", name, &history])?;
+        let dir = &folder(cluster, name, &files(FLYWAY_NAMES))?;
+
+        let words = "the SQL of V2__c.sql has already run as version";
+        refused(&cluster.quire(&["migrate", name, dir])?, words)?;
+        warned(&cluster.quire(&["migrate", name, dir, "--baseline=1.1", "--dry-run"])?, words)?;
+        run(cluster, &["migrate", name, dir, "--baseline=2", "--ignore-history"])?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    }
+    Ok(())
+}
