@@ -104,7 +104,7 @@ pub(crate) fn show_keep(seconds: u64) -> String {
     humantime::format_duration(Duration::from_secs(seconds)).to_string()
 }
 
-/// Fails if an archive fails, and with `is_strict` also if one has a warning.
+/// Fails if an archive fails, and with `is_strict` also if one has a warning, or none is on.
 pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let listed = Archives::get(api, None).await?;
     let row = |it: &Status| -> [Value; 7] {
@@ -131,6 +131,10 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     if let Some(failing) = listed.archives.iter().find(|it| it.error.is_some()) {
         let error = failing.error.as_deref().unwrap_or_default();
         bail!("the archive of {} fails: {error}", failing.database);
+    }
+
+    if is_strict && listed.archives.is_empty() && listed.rule_for_all().is_none() {
+        bail!("no archive is on: begin with `quire archive on --all PLACE`");
     }
 
     let warnings: Vec<String> = listed.archives.iter().filter_map(Status::warning).collect();
