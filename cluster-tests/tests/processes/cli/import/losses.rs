@@ -338,3 +338,15 @@ async fn a_zeroed_or_joined_file_does_not_pass() -> Result<()> {
     let pages = r#"[["name","qty"],["tea",1]] [["qty","name"],[2,"salt"]]"#;
     desk.check(T, "import --header --format jsonl", pages, Err("repeats the header")).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_sign_and_lost_quotes_are_named() -> Result<()> {
+    let titles = "id\ttitle\n1\t\"A\"\n2\tB\"C\"\n";
+    let doubts = [
+        Doubt::new(NEW, "degrees,minutes\n-0,30\n", "minus-zero", "0,30")
+            .or("--type degrees=TEXT", "'-0',30"),
+        Doubt::new(NEW, titles, "lost-quotes", r#"1,'A' 2,'B"C"'"#)
+            .or("--no-quotes --accept quotes", r#"1,'"A"' 2,'B"C"'"#),
+    ];
+    check_all("signs", &doubts).await
+}

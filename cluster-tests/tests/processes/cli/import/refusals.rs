@@ -111,6 +111,24 @@ async fn no_message_leads_to_a_replacement_by_a_part() -> Result<()> {
     Ok(())
 }
 
+/// The advice was to run any dump in the database. That of `sqlite3` resets all counters.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_advice_to_add_a_dump_leaves_other_tables_alone() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let create = "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO t VALUES(3);";
+    run(&cluster, &["sql", "counted", create])?;
+    let [dump, part] = ["counted.sql", "counted-part.sql"].map(|name| cluster.scratch(name));
+    fs::write(&dump, create.replace(" t", " u") + "DELETE FROM sqlite_sequence;")?;
+    refused(&cluster.quire(&["import", "counted", &dump])?, "any other dump under a new name")?;
+
+    run(&cluster, &["import", "counted_new", &dump])?;
+    run(&cluster, &["export", "counted_new", &part, "--table", "u"])?;
+    run(&cluster, &["sql", "counted", "--file", &part])?;
+    let both = "SELECT seq + u.id FROM sqlite_sequence, u WHERE name = 't'";
+    assert_eq!(integer(&cluster, "counted", both).await?, 6);
+    Ok(())
+}
+
 /// Dumps come from MySQL and PostgreSQL, from `.schema`, and with only their rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_of_another_kind_is_read_or_explained() -> Result<()> {
@@ -125,6 +143,7 @@ INSERT INTO `t` VALUES ('a\nb'),('{\"a\":1}'),('C:\\temp\\'),('O\'Brien; -- '),(
         ("-- MySQL dump\nCREATE TABLE t(a int) ENGINE=InnoDB;", "a dump of MySQL"),
         ("--\n-- PostgreSQL database dump\n--\nSET lock_timeout = 0;", "a dump of PostgreSQL"),
         ("INSERT INTO t VALUES(1);", "run `quire sql dialects --file"),
+        ("-- MySQL dump\nINSERT INTO t VALUES(0x41);", "put its CREATE TABLE first"),
     ] {
         fs::write(&path, text)?;
         refused(&cluster.quire(&["import", "dialects", &path])?, words)?;

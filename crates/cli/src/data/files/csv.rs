@@ -32,10 +32,15 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
 
     let mut seen: Vec<Seen> = (0..file.width).map(|at| Seen::new(header.name(at))).collect();
     let mut backslashes = Backslashes::default();
+    // Many programs only join their values with tabs or bars.
+    let may_lack_quoting =
+        matches!(separator, b'\t' | b'|') && options.quote.is_none() && !options.escapes;
+    let mut has_bare_quote = false;
     file.scan(&mut *open()?, &mut |record, _| {
         for (at, seen) in seen.iter_mut().enumerate() {
             seen.add(record.field(at), record.line, finds, options);
         }
+        has_bare_quote |= may_lack_quoting && record.has_bare_quote();
         if !options.escapes && record.has_backslash() {
             backslashes.add(record);
         }
@@ -100,6 +105,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
             watch,
             text_cause,
             doubts_quotes: seen.is_mostly_in_quotes(),
+            doubts_quoting: has_bare_quote,
             doubts_escapes: backslashes.may_be_escapes(separator),
             doubts_empty: backslashes.has_null && separator == b'\t' && column.kind == Kind::Text,
             doubts_quoted_null: has_bare_null && seen.has_quoted_null && column.kind == Kind::Text,
@@ -185,6 +191,7 @@ struct Target {
     watch: Watch,
     text_cause: Option<TextCause>,
     doubts_quotes: bool,
+    doubts_quoting: bool,
     doubts_escapes: bool,
     doubts_empty: bool,
     doubts_quoted_null: bool,
@@ -212,7 +219,7 @@ impl Target {
                 (self.doubts_quoted_null && is_for_all_columns).then_some(Remark::QuotedNull)
             }
             Value::Null => (self.doubts_empty && text.is_empty()).then_some(Remark::EmptyText),
-            Value::Text(_) if is_quoted => None,
+            Value::Text(_) if is_quoted => self.doubts_quoting.then_some(Remark::LostQuotes),
             Value::Text(_) if self.doubts_quotes && field::has_quotes(text.trim()) => {
                 // The quotes are also the cause of any other remark.
                 remark = Some(Remark::Quotes);

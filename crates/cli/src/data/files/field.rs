@@ -160,6 +160,9 @@ pub(crate) fn number(
         Some(Remark::OtherMark)
     } else if is_code {
         Some(Remark::Code)
+    } else if text == "-0" {
+        // It may be the degrees or the hours of an amount whose minutes are in the next column.
+        Some(Remark::MinusZero)
     } else if is_float && spelling::is_shortened(text, column.is_integer) {
         Some(Remark::Shortened)
     } else if has_fraction {

@@ -58,6 +58,12 @@ impl Record {
         self.text.contains("\0\0\0\0\0\0\0\0")
     }
 
+    /// True when a field without quotes around it contains one. A writer of CSV would enclose it.
+    pub(super) fn has_bare_quote(&self) -> bool {
+        let mut fields = (0..self.width()).map(|at| self.field(at));
+        self.text.contains('"') && fields.any(|(text, is_quoted)| !is_quoted && text.contains('"'))
+    }
+
     pub(super) fn has_backslash(&self) -> bool {
         self.text.contains('\\')
     }

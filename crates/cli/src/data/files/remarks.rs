@@ -62,6 +62,7 @@ pub enum Remark {
     Mixed,
     LostDigits,
     Code,
+    MinusZero,
     Shortened,
     Fraction,
     Thousands,
@@ -75,6 +76,7 @@ pub enum Remark {
     Padded,
     Guarded,
     Quotes,
+    LostQuotes,
     Escapes,
     EmptyText,
 
@@ -214,6 +216,7 @@ impl Remark {
             }
             Remark::LostDigits => ("numbers lost leading zeros or last digits", AS_TEXT),
             Remark::Code => ("values that may be codes became numbers", AS_TEXT),
+            Remark::MinusZero => ("-0 lost its sign", AS_TEXT),
             Remark::Shortened => (
                 "numbers with an exponent may be long ones that a spreadsheet has rounded",
                 "save the file again with all their digits",
@@ -254,6 +257,10 @@ impl Remark {
             Remark::Quotes => (
                 "values kept their quotes",
                 "--quote \"'\" removes single ones, and --no-quotes keeps double ones",
+            ),
+            Remark::LostQuotes => (
+                "values lost the quotes around them, although other values have quotes as data",
+                "--no-quotes keeps them",
             ),
             Remark::Escapes => (
                 "texts kept backslashes that may be escapes of PostgreSQL or MySQL",

@@ -17,7 +17,7 @@ use crate::process::{note, say, unless_interrupted};
 use quire_client::ImportTarget;
 
 use super::contents::{self, Present};
-use super::report::script_command;
+use super::report::{advice_to_add, script_command};
 use super::source::Source;
 use super::{ImportArgs, dump, rows};
 use crate::data::files::input::{Format, Input, beside, name_of};
@@ -91,14 +91,14 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
             opened.findings.push(Finding::new(Remark::LostTables, &lost));
         }
         Present::Larger(lost) => {
-            let add = if opened.is_dump {
-                format!("{} to add the file to it, or ", script_command(name, &args.file))
+            let advice = if opened.is_dump {
+                advice_to_add(name, &args.file)
             } else {
-                String::new()
+                "choose another name".to_owned()
             };
             bail!(
                 "the database {name} exists, and a replacement would lose what the file lacks \
-                 ({lost}): {add}choose another name{UNCHANGED}"
+                 ({lost}): {advice}{UNCHANGED}"
             );
         }
         Present::Unread if args.replace => {

@@ -103,6 +103,21 @@ impl Reading<'_> {
         Ok(())
     }
 
+    /// `quire sql` would store MySQL's escapes and bytes as other values.
+    fn explain_missing_table(&self, insert: &str) -> String {
+        let advice = if self.origin == Origin::Mysql
+            || self.options.escapes
+            || has_backticks(insert)
+        {
+            "put its CREATE TABLE first, import the file under a new name, and export the rows from \
+             there"
+                .to_owned()
+        } else {
+            format!("if it has only INSERTs for a database that exists, {}", self.script_command)
+        };
+        format!("the file does not create this table: {advice}")
+    }
+
     /// Adds the cause to SQLite's error about `statement`.
     fn explain(&self, error: anyhow::Error, statement: &str) -> anyhow::Error {
         let message = error.to_string();
@@ -110,11 +125,7 @@ impl Reading<'_> {
         let is_syntax = message.contains("syntax error") || message.contains("unrecognized token");
         let cause = match self.origin {
             _ if message.contains("no such table") && Verb::of(statement) == Verb::Insert => {
-                format!(
-                    "the file does not create this table: {} to add its rows to a database \
-                     that has it",
-                    self.script_command
-                )
+                self.explain_missing_table(statement)
             }
             Origin::Postgres => format!(
                 "this is a dump of PostgreSQL, {OTHER_SQL} `\\copy t TO t.csv CSV HEADER`, and \

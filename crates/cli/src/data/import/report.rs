@@ -63,6 +63,16 @@ pub(super) fn script_command(database: &str, file: &Path) -> String {
     format!("run `quire sql {database} --file {}`", shell_word(&file))
 }
 
+/// Returns the advice to add the tables of a dump to a database that exists. Another program's dump
+/// is not safe to run there: it may drop a parent table, or reset all counters of AUTOINCREMENT.
+pub(super) fn advice_to_add(database: &str, file: &Path) -> String {
+    format!(
+        "to add a table that `quire export --table` has written, {}; import any other dump under a \
+         new name, and export its table from there",
+        script_command(database, file)
+    )
+}
+
 pub(super) fn count_of_rows(count: u64) -> String {
     format!("{count} row{}", if count == 1 { "" } else { "s" })
 }

@@ -15,7 +15,7 @@ use quire_client::Value;
 use quire_text::{Encoding, Reader};
 
 use super::bookmark::{Bookmark, RowHasher};
-use super::report::{SHOWN_ROWS, first_rows, script_command};
+use super::report::{SHOWN_ROWS, advice_to_add, first_rows};
 use crate::data::files::column::Column;
 use crate::data::files::input::{Format, Input, name_of};
 use crate::data::files::plan::{Emit, Options, Plan};
@@ -237,8 +237,8 @@ fn check_format(
         given.unwrap_or_else(|| if options.as_sqlite3 { Format::Csv } else { input.format() });
     ensure!(
         format != Format::Sql,
-        "{name} is SQL, not rows: {} to add it to a database, or use --format csv if it is CSV",
-        script_command("DATABASE", path)
+        "{name} is SQL, not rows: {}; if it is CSV, use --format csv",
+        advice_to_add("DATABASE", path)
     );
 
     if format.is_json() {
