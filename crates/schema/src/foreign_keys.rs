@@ -68,6 +68,22 @@ impl ForeignKeys {
         Ok(())
     }
 
+    /// Watches if `text` switches `defer_foreign_keys` off. SQLite then forgets the references that
+    /// were broken meanwhile, and lets the commit pass.
+    pub(super) async fn watch_deferral(
+        &mut self,
+        tx: &mut dyn Tx,
+        text: &str,
+    ) -> Result<(), DatabaseError> {
+        let ends_deferral = sql::pieces(text)
+            .filter_map(|piece| sql::pragma::Pragma::parse_exact(piece.text))
+            .any(|pragma| pragma.is("defer_foreign_keys") && pragma.boolean() == Some(false));
+        if ends_deferral && self.before.is_none() && are_on(tx).await? {
+            self.watch(tx).await?;
+        }
+        Ok(())
+    }
+
     /// Notes the tables that `text` may take away, for [`ForeignKeys::damage`].
     pub(super) async fn watch_parents(
         &mut self,

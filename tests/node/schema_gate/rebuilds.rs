@@ -232,3 +232,16 @@ async fn a_skipped_part_is_refused_only_in_a_missing_update_of_a_strict_schema_o
     assert!(patched.ensure(&*database).await.unwrap_err().to_string().contains("comment"));
     assert!(disk.bytes("patch.sql").is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_end_of_a_deferral_hides_no_broken_reference() {
+    let update = "PRAGMA defer_foreign_keys = ON; UPDATE parent SET id = 9 WHERE id = 1;
+        PRAGMA defer_foreign_keys = OFF;";
+    let trio = Trio::start().await;
+    for database in both(&trio, "deferral").await {
+        let error = upgrade(&database, &[update]).await.unwrap_err();
+        assert!(error.contains("FOREIGN KEY constraint failed"), "{error}");
+        assert_eq!(select(&*database, "SELECT id FROM parent ORDER BY id").await, ALL);
+    }
+    trio.stop_all().await;
+}

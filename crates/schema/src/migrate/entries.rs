@@ -96,8 +96,20 @@ fn has_down_part(path: &str) -> bool {
 pub(super) fn may_be_down(path: &str) -> bool {
     let first_word = number::file_name(path).split(|c: char| !c.is_alphabetic()).next();
     has_down_part(path)
+        || may_have_down_directory(path)
         || number::file_name(path).split('.').any(|part| is_listed(part, PAIRED_DOWN))
         || first_word.is_some_and(|word| !word.is_empty() && is_listed(word, DOWN))
+}
+
+/// True for `99_rollback/1_a.sql`. In `5_revert_prices/up.sql`, the directory names one migration.
+fn may_have_down_directory(path: &str) -> bool {
+    let is_down = |word: &str| is_listed(word, DOWN) || is_listed(word, DOWN_DIRECTORIES);
+    let is_down_name = |directory: &str| {
+        let last = words(directory).last().filter(|word| !is_listed(word, "down"));
+        words(directory).next().is_some_and(is_down) || last.is_some_and(is_down)
+    };
+    let is_one_migration = is_listed(number::file_name(path), "up.sql migration.sql");
+    !is_one_migration && path.rsplit('/').skip(1).any(is_down_name)
 }
 
 pub(super) fn is_repeatable(path: &str) -> bool {

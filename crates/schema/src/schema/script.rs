@@ -131,6 +131,7 @@ impl<'a> Script<'a> {
         if sections.has_down {
             tracing::info!(file = self.file, "the down section of this file does not run");
         }
+        self.keys.watch_deferral(self.tx, &sections.up).await.within(self.file)?;
         self.run_text(&sections.up).await
     }
 

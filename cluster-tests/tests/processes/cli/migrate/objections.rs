@@ -78,6 +78,7 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
         ("UPDATE t SET n = #owner", None, "the parameter # would be NULL"),
         ("UPDATE t SET n = ? RETURNING n", None, "the parameter ? would be NULL"),
         ("-- +goose ENVSUB ON\nUPDATE t SET n = '$N'", None, "the placeholder $N has no value"),
+        ("-- !Ups\nUPDATE t SET n = 'a;;b';\n-- !Downs", None, "Play's escape"),
         (&liquibase, None, "condition of Liquibase"),
         ("-- atlas:checkpoint\nINSERT INTO t VALUES (1);", None, "checkpoint of Atlas"),
         ("-- atlas:txtar\n-- checks.sql --\nSELECT 0;\nDELETE FROM t;", None, "archive of Atlas"),
@@ -283,4 +284,12 @@ async fn a_lone_down_file_does_not_run() -> Result<()> {
         refused(&cluster.quire(&["migrate", name, dir])?, "that of a down file")?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_property_of_liquibase_without_a_value_warns() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_property");
+    let sql = "--liquibase formatted sql\nCREATE TABLE t AS SELECT '${owner}' AS n";
+    let dir = &folder(cluster, name, &[("1_a.sql", sql)])?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "Liquibase's properties")
 }

@@ -57,9 +57,12 @@ impl Script<'_> {
         }
 
         let comments = || lexer::with_comments(text).filter(|token| token.starts_with("--"));
-        if comments().any(|comment| comment.to_ascii_lowercase().contains("liquibase formatted"))
-            && let Some(comment) = comments().find(|comment| is_condition(comment))
-        {
+        let is_of_liquibase =
+            comments().any(|comment| comment.to_ascii_lowercase().contains("liquibase formatted"));
+        if is_of_liquibase && lexer::tokens(text).any(|token| token.contains("${")) {
+            self.warn("Liquibase's properties such as ${name} stay text".to_owned());
+        }
+        if is_of_liquibase && let Some(comment) = comments().find(|comment| is_condition(comment)) {
             self.object(format!(
                 "the SQL after {:?} would run once, whatever this condition of Liquibase says: \
                  keep only the SQL that must run",
@@ -86,6 +89,10 @@ impl Script<'_> {
                 "the ROLLBACK in line {line} names no savepoint of this file, so it could undo an \
                  earlier file"
             ))?;
+        }
+        let is_of_play = comments().any(|comment| comment.contains("!Ups"));
+        if is_of_play && lexer::tokens(text).any(|token| token.contains(";;")) {
+            self.object("Play's escape ;; would stay as it is: write one semicolon".to_owned())?;
         }
         let is_of_tern = comments().any(|comment| comment.contains("create above / drop below"));
         if is_of_tern && text.contains("{{") {
