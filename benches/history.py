@@ -77,7 +77,7 @@ def count_idle_calls(cluster: stores.Quire, archive: Path) -> None:
     print(f"| calls for the archive in 15 idle seconds | {traced.stderr.count(bytes(archive))} |", flush=True)
 
 
-def compare_restores(load: str, cluster: stores.Quire, archive: Path) -> None:
+def fill_archive(load: str, cluster: stores.Quire, archive: Path) -> None:
     rate(load, cluster, "large:4:4000")
     timed(cluster, "archive", "on", "peers", archive)
     sizes = []
@@ -88,12 +88,19 @@ def compare_restores(load: str, cluster: stores.Quire, archive: Path) -> None:
     print(f"| the leader's MiB after each 250,000 commits | {', '.join(sizes)} |", flush=True)
     if len(list(archive.glob("*/*/*_peers.db.zst"))) != 1:
         raise SystemExit("the archive has made a second backup, so the restore would replay less")
+
+
+def time_restore(cluster: stores.Quire, *source: object) -> float:
+    seconds = timed(cluster, "restore", "peers", *source, "--into", "copy")
+    timed(cluster, "database", "drop", "copy")
+    time.sleep(5)
+    return seconds
+
+
+def compare_restores(load: str, cluster: stores.Quire, archive: Path) -> None:
+    fill_archive(load, cluster, archive)
     timed(cluster, "backup", "peers", archive)
-    seconds = []
-    for source in ([archive], ["--as-of", "latest"]):
-        seconds.append(timed(cluster, "restore", "peers", *source, "--into", "copy"))
-        timed(cluster, "database", "drop", "copy")
-        time.sleep(5)
+    seconds = [time_restore(cluster, archive), time_restore(cluster, "--as-of", "latest")]
     print(f"| restore after a million commits | {seconds[1]:.0f} s, {seconds[1] / seconds[0]:.2f}x of a backup's |")
 
 
@@ -104,20 +111,34 @@ def compare_with_earlier(load: str, args: argparse.Namespace) -> None:
         archive_peers(current)
         archive_peers(earlier)
         compare_rates(load, current, earlier, "the earlier program", args.rounds)
-    print("| **the earlier program** | |")
-    with stores.scratch(args.disk) as place:
-        compare_restores(load, stores.Quire(*place, args.earlier.resolve()), place[0] / "archive")
+
+    # Both programs restore the earlier one's archive, each time into a new cluster.
+    with stores.scratch(args.disk) as (archive, _):
+        with stores.scratch(args.disk) as place:
+            fill_archive(load, stores.Quire(*place, args.earlier.resolve()), archive)
+        ratios = []
+        for turn in range(3):
+            seconds = {}
+            for program in (args.quire, args.earlier)[:: (-1) ** turn]:
+                with stores.scratch(args.disk) as place:
+                    cluster = stores.Quire(*place, program.resolve())
+                    seconds[program] = time_restore(cluster, archive, "--as-of", "latest")
+            ratios.append(seconds[args.earlier] / seconds[args.quire])
+    print(f"| rate of a restore, against the earlier program | {statistics.median(ratios):.2f}x |")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quire", type=Path, help="the program to measure")
-    parser.add_argument("--earlier", type=Path, help="an earlier release to compare with")
+    parser.add_argument("--earlier", type=Path, help="compare with this release instead")
     parser.add_argument("--rounds", type=int, default=15)
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     args = parser.parse_args()
     print("| What | Result |\n|---|---:|")
     with stores.load_program() as load:
+        if args.earlier:
+            compare_with_earlier(load, args)
+            return
         with stores.scratch(args.disk) as first, stores.scratch(args.disk) as second:
             plain, archived = (stores.Quire(*place, args.quire.resolve()) for place in (first, second))
             archive = archive_peers(archived)
@@ -126,8 +147,6 @@ def main() -> None:
             count_idle_calls(archived, archive)
         with stores.scratch(args.disk) as place:
             compare_restores(load, stores.Quire(*place, args.quire.resolve()), place[0] / "archive")
-        if args.earlier:
-            compare_with_earlier(load, args)
 
 
 if __name__ == "__main__":
