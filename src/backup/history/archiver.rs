@@ -102,6 +102,11 @@ impl Archiver {
                 state.failed = state.tried;
             });
 
+            // The first backup comes late now, and a later leader must know that too.
+            if self.has_commits() {
+                let _ = self.upkeep.note_start().await;
+            }
+
             // Try again after a pause, or at once for a new request.
             let pause = async {
                 // If the destination is full, only this makes room. Its error would be the same.
@@ -194,15 +199,18 @@ impl Archiver {
         let has_damaged_end = end.is_none() && listed.has_segments();
         let has_lost_end = archives::has_started(member, archive, &self.upkeep.cluster()?).await?;
         // After an error the first backup comes late, so the times before it cannot be restored.
-        let has_commits =
-            member.catalog().by_id(archive.id).is_some_and(|store| store.applied().version > 0);
-        let is_late = has_commits && state.borrow().error.is_some();
+        let is_late = self.has_commits() && state.borrow().error.is_some();
 
         if has_damaged_end || has_lost_end || is_late {
             Ok(Link::Gap(listed.last_run()))
         } else {
             Ok(Link::Follows(listed.last_run()))
         }
+    }
+
+    fn has_commits(&self) -> bool {
+        let Upkeep { member, archive, .. } = &self.upkeep;
+        member.catalog().by_id(archive.id).is_some_and(|store| store.applied().version > 0)
     }
 
     /// Returns the run that the line after `run` replaces. Later runs are another cluster's.

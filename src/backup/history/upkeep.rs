@@ -318,7 +318,7 @@ impl Upkeep {
         Ok(settings.edit(vec![Edit::remove(&self.archive)]).await?)
     }
 
-    /// Notes in the cluster that the archive has files, so that each later leader would miss them.
+    /// Notes in the cluster that the archive should have files, so that a later leader misses them.
     pub(super) async fn note_start(&self) -> Result<()> {
         let cluster = self.cluster()?;
         if !archives::has_started(&self.member, &self.archive, &cluster).await?

@@ -375,8 +375,8 @@ pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>,
     Ok(Settings::lock(member).await?.archives)
 }
 
-/// True once `cluster` has made the first backup of this archive. If a leader then finds no files,
-/// they are lost.
+/// True once `cluster` has made the first backup of this archive, or has failed to. If a leader then
+/// finds no files, the archive has a gap.
 pub(crate) async fn has_started(
     member: &Member,
     archive: &Archive,

@@ -217,6 +217,18 @@ pub async fn rebuild(
                 Err(failed) => failed,
             };
 
+        // After a change of keys, the older files may lead to the same version.
+        let earlier = line.backups().rev().filter(|it| it.to <= version).nth(1);
+        if error.is::<KeyError>()
+            && !keys.is_empty()
+            && piece.is_some_and(Piece::is_backup)
+            && earlier.is_some_and(|earlier| line.chain(earlier.to, version).1 == version)
+        {
+            let locked = backup.file.clone();
+            line.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &locked));
+            continue;
+        }
+
         // An older backup or an overlapping segment may have the commits of a damaged file.
         if let Some(piece) = piece
             && is_damage(&error)

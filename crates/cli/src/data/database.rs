@@ -127,8 +127,29 @@ pub async fn execute(
     if let DatabaseCommand::Rename { name, to } = command {
         notes.extend(archive_after_rename(client, name, to).await);
     }
+    if let DatabaseCommand::Drop { name } = command {
+        warn_of_failing_archive(client, name).await;
+    }
     notes.iter().for_each(|it| note(format_args!("warning: {it}")));
     Ok(())
+}
+
+/// After a drop or a replacement. The leader allows those while it cannot see the archive's files,
+/// because they are usually only out of reach.
+pub(super) async fn warn_of_failing_archive(client: &Client, name: &str) {
+    let listed = archives_of(client, name).await.map(|it| it.archives).unwrap_or_default();
+    if let Some(error) = listed.into_iter().filter(|it| it.database == name).find_map(|it| it.error)
+    {
+        note(format_args!(
+            "warning: the archive of {name} fails, so this can be undone only if its files still \
+             exist: {error}"
+        ));
+    }
+}
+
+async fn archives_of(client: &Client, name: &str) -> Option<Archives> {
+    let listed = look_up(client, None, &format!("/archives?database={name}")).await.ok()?;
+    serde_json::from_value(listed).ok()
 }
 
 /// An archive follows its database, and not the name. That surprises an operator who swaps a
@@ -165,8 +186,7 @@ async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<S
 async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
     let deadline = tokio::time::Instant::now() + LOOK_UP_MAX;
     loop {
-        let listed = look_up(client, None, &format!("/archives?database={name}")).await.ok()?;
-        let archives: Archives = serde_json::from_value(listed).ok()?;
+        let archives = archives_of(client, name).await?;
         let open = archives.archives.iter().filter(|it| it.database == name && !it.is_dropped);
         if open.count() <= 1 || tokio::time::Instant::now() >= deadline {
             return Some(archives);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use quire_client::{Client, DriverError, Import, ImportTarget};
 
-use super::database::explain;
+use super::database::{explain, warn_of_failing_archive};
 use crate::process::{note, progress_bar, unless_interrupted};
 
 /// Imports the pages that `next` returns, and shows the progress. Returns the number of bytes.
@@ -20,6 +20,7 @@ pub async fn upload(
 ) -> Result<u64> {
     let (name, bytes) =
         (target.name.clone(), u64::from(target.pages) * u64::from(target.page_size));
+    let replaces = target.replace;
     let mut import =
         unless_interrupted(async { client.import(target).await.map_err(explain) }).await?;
     let mut is_finishing = false;
@@ -37,6 +38,9 @@ pub async fn upload(
             finding.inspect(|it| {
                 note(format_args!("warning: {name} is back as it was, with a fault: {it}"))
             });
+            if replaces {
+                warn_of_failing_archive(client, &name.to_string()).await;
+            }
             return Ok(bytes);
         }
         Err(error) => error,

@@ -157,7 +157,7 @@ async fn the_newest_key_restores_an_idle_cluster() -> Result<()> {
         let checked = old.quire(&["archive", "verify", name, "--identity", &keys[1]])?;
         refused_at_last(&checked, "has faults")?;
         let said = String::from_utf8_lossy(&checked.stderr);
-        ensure!(said.contains("earlier times of _quire need an earlier key"), "{said}");
+        ensure!(said.contains("some files of _quire need another key"), "{said}");
         let checked = old.quire(&["archive", "verify", name, "--identity", &keys[0]])?;
         let said = String::from_utf8_lossy(&checked.stderr);
         ensure!(said.contains("this key cannot restore _quire"), "{said}");

@@ -41,6 +41,47 @@ async fn an_outage_moves_no_rename_and_hides_no_gap() -> Result<()> {
     Ok(())
 }
 
+/// The operator repairs a mount by a reboot. The leader that saw the outage is gone then.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_is_told_by_a_drop_and_after_a_restart() -> Result<()> {
+    let mut cluster = Cluster::start(1).await?;
+    let [place, away] = ["place", "away"].map(|name| cluster.scratch(name));
+    create(&cluster, "shop", [1]).await?;
+    run(&cluster, &format!("archive on --all {place}"))?;
+    settle(&cluster).await?;
+
+    fs::rename(&place, &away)?;
+    create(&cluster, "fresh", [3]).await?;
+    says(&cluster, "database drop shop", 0, &["can be undone only if its files still exist"])?;
+    // The second request fails in an attempt that began after the commit's failure was noted.
+    for _ in 0..2 {
+        says(&cluster, "history fresh", 1, &["missing"])?;
+    }
+
+    cluster.kill(1)?;
+    fs::rename(&away, &place)?;
+    cluster.restart(1)?;
+    cluster.wait_for_leader().await?;
+    settle(&cluster).await?;
+    says(&cluster, "archive status --strict", 1, &["the archive of fresh has a gap"]).map(drop)
+}
+
+/// A new key may be wrong or lost. Its backup must not hide the older files with the same version.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_old_key_restores_the_last_version_before_the_new_one() -> Result<()> {
+    let (cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
+    let keys = ["old.key", "new.key"].map(|name| cluster.scratch(name));
+    for (row, key) in (2..).zip(&keys) {
+        insert(&cluster, "shop", [row]).await?;
+        settle(&cluster).await?;
+        let public = run(&cluster, &format!("backup keygen {key}"))?;
+        run(&cluster, &format!("backup encrypt {}", public.trim()))?;
+    }
+    run(&cluster, &format!("restore shop --as-of latest --into copy --identity {}", keys[0]))?;
+    assert_eq!(rows(&cluster, "copy").await?, [1, 2, 3]);
+    Ok(())
+}
+
 /// A tool has left copies beside a segment and its directory. They change no restore. A damaged
 /// backup in the same place is a fault of the place.
 #[tokio::test(flavor = "multi_thread")]

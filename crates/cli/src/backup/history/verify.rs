@@ -99,7 +99,7 @@ impl Check<'_> {
             return self.fault(format_args!("this key cannot restore {name}: {error:#}"));
         }
         say(format_args!("can restore {name} at its last version {version} (line {})", line.name));
-        self.fault(format_args!("earlier times of {name} need an earlier key: {error:#}"));
+        self.fault(format_args!("some files of {name} need another key: {error:#}"));
     }
 
     /// Checks that the cluster can be restored as a whole: that its users and settings are there,
