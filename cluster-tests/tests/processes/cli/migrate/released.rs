@@ -307,8 +307,9 @@ async fn down_directories_do_not_run_and_an_unused_value_is_named() -> Result<()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_may_hold_down_files_is_refused() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_numbered_down");
-    for down in ["03_down/1_a.sql", "9_data_rollback/1_a.sql", "3.0/rollback_scripts/4_a.sql"] {
-        let files = [("01_up/1_a.sql", FIRST), ("02_revert_b/up.sql", SECOND), (down, DOWN)];
+    for down in ["03_down", "9_data_rollback", "3.0/rollback_scripts"] {
+        let file = format!("{down}/4_a.sql");
+        let files = [("01_up/1_a.sql", FIRST), ("02_revert_b/up.sql", SECOND), (&file, DOWN)];
         let dir = &folder(cluster, name, &files)?;
         refused(&cluster.quire(&["migrate", name, dir, "--recursive"])?, "that of a down file")?;
         run(cluster, &["migrate", name, dir, "--recursive", "--skip", down])?;
