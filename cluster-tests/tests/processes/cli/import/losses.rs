@@ -350,3 +350,18 @@ async fn a_lost_sign_and_lost_quotes_are_named() -> Result<()> {
     ];
     check_all("signs", &doubts).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_searched_text_and_a_part_of_a_day_keep_their_spelling() -> Result<()> {
+    let desk = Desk::new("spelled").await?;
+    let searched = "CREATE VIRTUAL TABLE t USING fts5(id UNINDEXED, title)";
+    let titles = "id,title\n1,2.50\n2,20.00\n";
+    desk.check(searched, "import --strict", titles, Ok(("1,'2.50' 2,'20.00'", ""))).await?;
+
+    for (form, day) in [("%F_%p", "2026-01-02_PM"), ("%F%z", "2026-01-02+09:00")] {
+        let command = format!("import --date-format day={form}");
+        let text = format!("day\n{day}\n");
+        desk.check(NEW, &command, &text, Ok((&format!("'{day}'"), "other-date"))).await?;
+    }
+    Ok(())
+}

@@ -30,6 +30,8 @@ pub struct Column {
     pub is_not_null: bool,
     /// True in a view, where SQLite names a column without a type BLOB.
     pub may_lack_type: bool,
+    /// True in a table of FTS, which has no types, and finds a value by its spelling.
+    pub is_searched: bool,
     /// SQL of the default value.
     pub default: Option<String>,
 }
@@ -63,13 +65,14 @@ impl Column {
             is_boolean: has(&["BOOL"]),
             is_not_null: false,
             may_lack_type: false,
+            is_searched: false,
             default: None,
         }
     }
 
-    /// True when a text that reads as a number may be stored as one.
+    /// True when a text that reads as a number may be stored as one, with another spelling.
     pub(super) fn takes_numbers(&self) -> bool {
-        matches!(self.kind, Kind::Number | Kind::Loose | Kind::Any)
+        matches!(self.kind, Kind::Number | Kind::Loose | Kind::Any) && !self.is_searched
     }
 
     /// Returns a type with the affinity of this column.

@@ -78,7 +78,8 @@ fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)
         }
     }
 
-    let has_time = parsed.hour_mod_12().is_some() || parsed.minute().is_some();
+    let parts = [parsed.hour_div_12(), parsed.hour_mod_12(), parsed.minute(), parsed.second()];
+    let has_time = parts.iter().any(Option::is_some) || parsed.offset().is_some_and(|it| it != 0);
     let date = if let Ok(time) = parsed.to_datetime() {
         time.to_rfc3339()
     } else if has_time {

@@ -94,6 +94,9 @@ pub(super) fn read(
     let number = || number(trimmed, column, reading.decimal);
     let number = match kind {
         Kind::Number | Kind::Loose => number(),
+        Kind::Any if is_bare && column.is_searched => {
+            number().filter(|(number, _)| is_usual_spelling(trimmed, number.amount))
+        }
         Kind::Any if is_bare => number().filter(|(number, _)| !number.may_be_code),
         Kind::Blob if is_bare => number().filter(|(number, _)| !number.loses_digits),
         _ => None,
@@ -127,6 +130,13 @@ pub(super) fn read(
             let remark = remark_on_text(trimmed, column).or_else(|| day_count(trimmed, column));
             (text.into(), remark.or(padded))
         }
+    }
+}
+
+fn is_usual_spelling(text: &str, amount: Amount) -> bool {
+    match amount {
+        Amount::Integer(integer) => integer.to_string() == text,
+        Amount::Float(value) => float(value) == text,
     }
 }
 
@@ -309,6 +319,7 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], style: Sty
                 let text = float(number);
                 // A fourth digit shows that the point of 1.125 groups no thousands.
                 let is_doubtful = (column.is_integer || separator != ',')
+                    && !column.is_searched
                     && Plain::of(&text).is_some_and(|plain| plain.may_group_by_point());
                 let zero = if is_doubtful { "0" } else { "" };
                 write!(out, "{}{text}{zero}", sign(number.is_sign_positive()))

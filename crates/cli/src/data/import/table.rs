@@ -73,6 +73,10 @@ impl Table {
                     && lexer::unquote(pair[1]).eq_ignore_ascii_case(&self.name);
         }
 
+        let module = tokens.iter().skip_while(|token| !is_any(token, &["USING"])).nth(1);
+        let is_searched = module.is_some_and(|it| is_any(it, &["fts3", "fts4", "fts5"]));
+        self.columns.iter_mut().for_each(|column| column.is_searched = is_searched);
+
         // Outside of a STRICT table, ANY is an unknown type: SQLite turns `007` into 7.
         let mut options = tokens.iter().rev().take_while(|token| **token != ")");
         if !options.any(|token| is_any(token, &["STRICT"])) {
