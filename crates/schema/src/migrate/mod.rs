@@ -206,7 +206,10 @@ impl Migration<'_> {
         let ran =
             script.run_migration(&self.folder.fill(file, &sql), self.has_foreign_keys).await?;
 
-        for warning in unfilled.into_iter().chain(ran.warnings) {
+        let is_empty = quire_client::sql::is_blank(&sql);
+        let empty =
+            is_empty.then(|| "it has no statement to run, and counts as applied".to_owned());
+        for warning in unfilled.into_iter().chain(empty).chain(ran.warnings) {
             report.warnings.push(format!("{}: {warning}", name.escape_debug()));
         }
         report.steps.push(Step { file: name.clone(), is_baseline: false, has_down_section });

@@ -55,6 +55,12 @@ impl Heading<'_> {
         is_listed(word, list) && self.can_head()
     }
 
+    /// True for `Up 2` and `Orders: up`, but not for `Clean up` or `Up to date`.
+    fn is_labelled_up(&self) -> bool {
+        let is_up = |part: &str| matches!(&words(part)[..], [word] | [word, _] if is_listed(word, "up ups"));
+        self.text.replace(" -", ":").split([':', '(', '[']).any(is_up)
+    }
+
     /// False for a remark, and for a statement that was commented out.
     fn can_head(&self) -> bool {
         self.stands_alone && !self.text.trim_end().ends_with(';')
@@ -83,12 +89,13 @@ impl Heading<'_> {
         self.text.contains(':') && matches!(&self.words[..], [_, value] if is_listed(value, DOWN))
     }
 
-    /// True for the form of an unknown tool's marker: `+tool Down`, `@down`, `tool:down`.
+    /// True for the form of an unknown tool's marker: `+tool Down`, `@down`, `tool:down`. Early
+    /// releases of Aerich wrote `-- downgrade --`.
     fn looks_like_marker(&self) -> bool {
         let text = self.text.trim_start_matches(['-', '/', '*', ' ', '\t']).to_ascii_lowercase();
         let has_sign = text.starts_with(['+', '@', '!']) || text.contains(":down");
         match self.words.as_slice() {
-            [word] => word == "down" && has_sign,
+            [word] => word == "down" && has_sign || self.text.trim_end() == "-- downgrade --",
             [tool, word] => {
                 word == "down" && (has_sign || is_listed(tool, "goose migrate micrate"))
             }
@@ -157,7 +164,20 @@ pub(super) fn down_heading(text: &str) -> Option<usize> {
     // With a second heading, the first one may be the last word of a wrapped comment.
     let is_rival =
         |later: &Heading<'_>| later.start > heading.start && later.is("up ups down downs");
-    (!headings.iter().any(is_rival)).then_some(heading.start)
+    let is_last = !headings.iter().any(is_rival) && next_section(text, heading.start).is_none();
+    is_last.then_some(heading.start)
+}
+
+/// Returns the position of a heading that suggests more up SQL after the down section at `start`.
+/// That is one such as `Up: orders`, or the section's own heading again.
+pub(super) fn next_section(text: &str, start: usize) -> Option<usize> {
+    let first_sql = sql::pieces(text).find(|piece| piece.start >= start)?.start;
+    let headings = headings(text);
+    let own = headings.iter().find(|it| (start..first_sql).contains(&it.start) && it.is(DOWN));
+
+    let mut later = headings.iter().filter(|it| it.start > first_sql && it.can_head());
+    let next = later.find(|it| it.is_labelled_up() || own.is_some_and(|own| own.words == it.words));
+    next.map(|heading| heading.start)
 }
 
 /// Returns the first comment that likely begins a down section, or else the first that may.

@@ -81,11 +81,12 @@ impl Sections {
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
                 // All SQL up to the end of the file would be skipped.
-                if let Some(up) = markers::up_section_from(text, cut) {
+                let next = headings::next_section(text, cut);
+                if let Some(next) = markers::up_section_from(text, cut).or(next) {
                     let text = format!(
-                        "its down section from line {line} would include the up section in line \
+                        "its down section from line {line} would include another section in line \
                          {}: write `-- migrate:up` or `-- migrate:down` above each section instead",
-                        line_at(text, up)
+                        line_at(text, next)
                     );
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
@@ -155,8 +156,9 @@ impl Suspect {
         let line = line_at(text, self.start);
         let text = format!(
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \
-             otherwise reword the comment; for a released file, write `{name} {line}` (it does) \
-             or `{name} none` (it does not) into the file {} beside it",
+             otherwise reword the comment; for a released file, write `{name} {line}` (it does, \
+             and the rest of the file must not run) or `{name} none` (it does not) into the file \
+             {} beside it",
             overrides::FILE
         );
         Doubt { text, is_likely: self.is_likely }

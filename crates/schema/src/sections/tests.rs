@@ -34,6 +34,7 @@ fn the_marker_of_each_tool_skips_its_section() {
         "-- // create t\n$;\n-- //@UNDO\n!;",
         "-- Up\n$;\n-- Down\n!;",
         "-- Up Migration\n$;\n/*\n * Down Migration\n */\n!;",
+        "-- Up\n$;\n-- Down\n!;\n-- Clean up\n!;",
         "-- !Ups\n$;\n-- !Downs\n!;",
         "-- Upgrade\n$;\n-- Downgrade\n!;",
     ] {
@@ -95,6 +96,7 @@ fn an_unknown_heading_is_in_doubt() {
         ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
         ("\n$;\n-- This SQL runs when the migration is rolled back\nDELETE FROM t;", true),
         ("\n$;\n-- Teardown\nDELETE FROM t;", true),
+        ("-- upgrade --\n$;\n-- downgrade --\nDELETE FROM other;", true),
         ("\n$;\n-- Backout\n!;", true),
         ("\nINSERT INTO role VALUES (1);\n-- name: down\nDELETE FROM Role;", true),
         ("\n$;\n-- Teardown\nDELETE FROM other;", false),
@@ -139,9 +141,12 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
 /// A user named the line of a down section, as advised, and a later up section was skipped with it.
 #[test]
 fn a_named_down_section_hides_no_up_section() {
-    let text = format!("-- Up\n{UP};\n-- Down\n{DOWN};\n-- Up\n{UP};");
-    let doubt = Sections::of("1.sql", &text, DownSection::FromLine(3)).doubt.unwrap();
-    assert!(doubt.text.contains("the up section in line 5") && doubt.is_likely);
+    for heading in ["Up", "Up 2", "UP - the orders", "Orders: up", "Down"] {
+        let text = format!("-- Up\n{UP};\n-- Down\n{DOWN};\n-- {heading}\n{UP};");
+        assert!(read(&text).doubt.expect(heading).is_likely);
+        let doubt = Sections::of("1.sql", &text, DownSection::FromLine(3)).doubt.expect(heading);
+        assert!(doubt.text.contains("another section in line 5") && doubt.is_likely);
+    }
 
     let copied_marker = format!("-- +goose Up\n{UP};\n-- +goose Up\n{DOWN};");
     let sections = Sections::of("1.sql", &copied_marker, DownSection::FromLine(3));

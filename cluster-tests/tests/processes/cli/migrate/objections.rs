@@ -293,3 +293,11 @@ async fn a_property_of_liquibase_without_a_value_warns() -> Result<()> {
     let dir = &folder(cluster, name, &[("1_a.sql", sql)])?;
     warned(&cluster.quire(&["migrate", name, dir])?, "Liquibase's properties")
 }
+
+/// drizzle writes the schema of an existing database into a comment.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_without_a_statement_warns() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_commented");
+    let dir = &folder(cluster, name, &[("1_a.sql", "/*\nCREATE TABLE t(n);\n*/")])?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "1_a.sql: it has no statement")
+}

@@ -259,7 +259,7 @@ async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
     let prose = format!("-- round up\nSELECT 1;\n-- round down\n{THIRD}");
     let dir = &folder(cluster, name, &[("1.sql", FIRST), ("2.sql", &sections), ("3.sql", &prose)])?;
     for (lines, words) in [
-        ("", "write `2.sql 3` (it does)"),
+        ("", "write `2.sql 3` (it does, and the rest"),
         ("2.sql 30", "cannot begin in line 30"),
         ("2.sql 3", "or `3.sql none` (it does not)"),
         ("# why\n2.sql", "line 2 must be a file's name, and then"),
