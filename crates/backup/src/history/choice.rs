@@ -82,10 +82,13 @@ fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
         lines.retain(|line| asked.iter().any(|it| it.name == line.name));
     }
     if let Some(cluster) = wanted.from_cluster {
+        let is_own = |line: &Line| Some(line.cluster()) == wanted.own;
+        let own_awaits_data = !all.iter().any(|line| is_own(line) && line.was_written());
+
         // After a second loss, the name alone would choose the state of the first loss.
         let is_successor = |line: &Line| {
             let mut named = all.iter().filter_map(|it| it.facts.as_deref());
-            let facts = line.facts.as_deref().filter(|_| Some(line.cluster()) != wanted.own);
+            let facts = line.facts.as_deref().filter(|_| !(is_own(line) && own_awaits_data));
             facts.is_some_and(|facts| named.any(|named| facts.may_stand_for(cluster, named)))
         };
         lines.retain(|line| line.is_of(cluster) || line.is_named(cluster) || is_successor(line));

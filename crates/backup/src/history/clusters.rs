@@ -137,8 +137,10 @@ impl Survey {
             AsOf::Time(ms) => facts.leaders.first().is_some_and(|it| it.since_ms <= ms),
             AsOf::Latest | AsOf::Version(_) => true,
         };
+        let awaits_data =
+            scope.own == Some(cluster) && !self.lines_in(cluster).iter().any(|it| it.was_written());
         let is_successor = has_begun
-            && scope.own != Some(cluster)
+            && !awaits_data
             && self.facts.values().any(|named| facts.may_stand_for(word, named));
 
         word == cluster || facts.name.as_deref() == Some(word) || is_successor

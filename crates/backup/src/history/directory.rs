@@ -143,6 +143,11 @@ impl Line {
         self.pieces.iter().map(|it| it.to).max().unwrap_or(0)
     }
 
+    /// True when clients have written to the database. A restore or a first migration gives version 1.
+    pub(super) fn was_written(&self) -> bool {
+        self.last_version() > 1 && !self.database().starts_with('_')
+    }
+
     pub fn latest_ms(&self) -> u64 {
         self.pieces.iter().map(|it| it.file.name.latest_ms).max().unwrap_or(0)
     }

@@ -60,7 +60,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "NAME", value_parser = DatabaseName::new, conflicts_with = "all")]
     into: Option<DatabaseName>,
     /// With --as-of: write a plain SQLite file instead; with a PLACE, no cluster is needed
-    #[arg(long, requires = "as_of", conflicts_with_all = ["all", "into", "replace"])]
+    #[arg(long, requires = "as_of", conflicts_with_all = ["all", "into", "replace", "erasures"])]
     file: Option<PathBuf>,
     /// With --all and --as-of: leave archives and schedules off, as for a trial
     #[arg(long, requires_all = ["all", "as_of"])]

@@ -133,8 +133,10 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
         bail!("the archive of {} fails: {error}", failing.database);
     }
 
-    if is_strict && listed.archives.is_empty() && listed.rule_for_all().is_none() {
-        bail!("no archive is on: begin with `quire archive on --all PLACE`");
+    let has_database = listed.archives.iter().any(|it| it.database != SYSTEM && !it.is_dropped);
+    let covers_all = listed.rule_for_all().is_some() && listed.exceptions().next().is_none();
+    if is_strict && !has_database && !covers_all {
+        bail!("no database is archived: see `quire archive on --all PLACE`");
     }
 
     let warnings: Vec<String> = listed.archives.iter().filter_map(Status::warning).collect();

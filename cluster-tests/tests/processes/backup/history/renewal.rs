@@ -77,7 +77,7 @@ async fn an_idle_archive_that_loses_its_files_shows_a_gap_and_gets_a_backup() ->
     assert_eq!(restore(&cluster, "2", &[])?.1, 1);
 
     run(&cluster, &["archive", "off", "--all"])?;
-    refused_at_last(&cluster.quire(&["archive", "status", "--strict"])?, "no archive is on")
+    refused_at_last(&cluster.quire(&["archive", "status", "--strict"])?, "no database is archived")
 }
 
 /// The files go while no leader looks, or only some of them go. Each such loss is a gap.

@@ -161,7 +161,8 @@ async fn after_a_second_loss_the_name_fits_both_clusters() -> Result<()> {
         let all = format!("restore --all {place} --as-of latest --from-cluster");
         let mut second = start_another().await?;
         if is_by_hand {
-            run(&second, &format!("{all} production --no-archives"))?;
+            let advice = "`quire cluster name production`";
+            says(&second, &format!("{all} production --no-archives"), 0, &[advice])?;
             run(&second, &format!("archive on --all {place}"))?;
             ensure!(run(&second, "cluster name")?.contains("has no name"));
         } else {
@@ -173,6 +174,10 @@ async fn after_a_second_loss_the_name_fits_both_clusters() -> Result<()> {
         run(&second, &format!("backup --all {place}"))?;
         settle(&second).await?;
         if is_by_hand {
+            for what in ["--all", "shop", "--all --as-of latest", "shop --as-of latest"] {
+                let restore = format!("restore {what} {place} --replace --from-cluster production");
+                says(&second, &restore, 1, &[&format!("--from-cluster {}", id_of(&second)?)])?;
+            }
             // The first cluster is kept as a fallback, and starts once more.
             restart(&mut first).await?;
             first.kill(1)?;

@@ -66,6 +66,29 @@ async fn an_outage_is_told_by_a_drop_and_after_a_restart() -> Result<()> {
     says(&cluster, "archive status --strict", 1, &["the archive of fresh has a gap"]).map(drop)
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_settings_alone_are_no_good_archive() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("archive on --all {place}"))?;
+    run(&cluster, "archive off shop")?;
+    says(&cluster, "archive status --strict", 1, &["no database is archived"])?;
+    says(&cluster, &format!("archive verify --all {place}"), 1, &["were turned off"]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_names_the_users_and_erasures_that_it_leaves_alone() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    let file = cluster.scratch("out.db");
+    let with_erasures = format!("restore shop --as-of latest --file {file} --erasures list");
+    says(&cluster, &with_erasures, 2, &["--erasures"])?;
+
+    settle(&cluster).await?;
+    let new = start_another().await?;
+    run(&new, "user add ada --role shop=read")?;
+    let all = format!("restore --all {place} --as-of latest --no-archives");
+    says(&new, &all, 0, &["the user ada stays"]).map(drop)
+}
+
 /// A new key may be wrong or lost. Its backup must not hide the older files with the same version.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_old_key_restores_the_last_version_before_the_new_one() -> Result<()> {

@@ -361,7 +361,7 @@ async fn a_searched_text_and_a_part_of_a_day_keep_their_spelling() -> Result<()>
     for (form, day) in [("%F_%p", "2026-01-02_PM"), ("%F%z", "2026-01-02+09:00")] {
         let command = format!("import --date-format day={form}");
         let text = format!("day\n{day}\n");
-        desk.check(NEW, &command, &text, Ok((&format!("'{day}'"), "other-date"))).await?;
+        desk.check(NEW, &command, &text, Ok((&format!("'{day}'"), "warning"))).await?;
     }
     Ok(())
 }

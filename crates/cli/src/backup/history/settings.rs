@@ -207,7 +207,13 @@ impl<'a> Changes<'a> {
     /// A cluster that goes on in a place gets the name too. Otherwise, after a second loss, the name
     /// would choose the first cluster and its old data.
     async fn restore_name(&mut self) {
-        let Some(name) = self.request.name.filter(|_| self.has_taken_over) else { return };
+        let Some(name) = self.request.name else { return };
+        if !self.has_taken_over {
+            return note(format_args!(
+                "note: if this cluster takes the place of {name}, run `quire cluster name {name}`. \
+                 That guards it against a second restore of this old data"
+            ));
+        }
         let what = format!("the cluster's name {name}");
         self.put(what, "/cluster/name", json!({ "name": name })).await;
     }
@@ -341,7 +347,15 @@ impl<'a> Changes<'a> {
         let with_readers =
             restored.filter(|name| archived.readers.iter().any(|it| it == name.as_str()));
 
+        for name in present.unknown_to(&archived.accounts) {
+            note(format_args!(
+                "note: the user {name} stays, although the archive does not have it"
+            ));
+        }
         if !is_wanted {
+            if present.is_open() && !archived.accounts.is_open() {
+                note("warning: the archived cluster had access control, and this one has none");
+            }
             note("note: this cluster keeps its own users, roles and tokens");
             for change in changes {
                 note(format_args!("note: --with-users would set {change}"));

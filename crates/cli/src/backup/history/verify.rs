@@ -167,7 +167,10 @@ impl Check<'_> {
             let has_fork = survey.copies.contains_key(cluster);
             !has_fork && survey.facts.get(cluster).is_some_and(|it| it.archived.is_empty())
         };
-        if survey.lines.iter().all(|line| has_left(line.cluster())) {
+        let mut of_databases = survey.lines.iter().filter(|it| it.database() != SYSTEM);
+        let has_only_settings = of_databases.clone().any(Line::is_off)
+            && of_databases.all(|it| it.is_off() || it.is_dropped());
+        if has_only_settings || survey.lines.iter().all(|line| has_left(line.cluster())) {
             self.fault("all archives here were turned off, so this place lacks what came later");
         }
     }

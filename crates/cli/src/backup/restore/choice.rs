@@ -200,6 +200,12 @@ fn may_stand_for(
     newest[cluster].cluster_name.is_none() && named.any(|last| Some(&last.taken) < first)
 }
 
+/// True when no backup of `cluster` has more than a restore or a first migration.
+fn awaits_data(cluster: &str, all: &[Candidates]) -> bool {
+    let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
+    headers.filter(|it| it.cluster_or_unnamed() == cluster).all(|it| it.version <= 1)
+}
+
 /// Returns the only cluster of `newest` that `asked` allows. `newest` has each cluster's last backup.
 fn choose_cluster(
     archive: &Place,
@@ -212,8 +218,9 @@ fn choose_cluster(
         let name = newest[cluster].cluster_name.as_deref();
         let may_have_name = match own.filter(|own| own.cluster == *cluster) {
             // A backup from one member lacks the name.
-            Some(own) => name.is_none() && own.name.as_deref() == Some(asked),
-            None => may_stand_for(cluster, asked, newest, all),
+            Some(Identity { name: Some(own), .. }) => name.is_none() && own == asked,
+            Some(_) if awaits_data(cluster, all) => false,
+            _ => may_stand_for(cluster, asked, newest, all),
         };
         asked == *cluster || name == Some(asked) || may_have_name
     };

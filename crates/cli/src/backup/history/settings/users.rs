@@ -57,6 +57,17 @@ impl Accounts {
         }
     }
 
+    pub(super) fn is_open(&self) -> bool {
+        self.access == "open"
+    }
+
+    /// Returns the users that `archived` lacks. An earlier restore may have brought back one that
+    /// was removed since.
+    pub(super) fn unknown_to(&self, archived: &Accounts) -> Vec<&str> {
+        let is_unknown = |name: &&str| archived.users.iter().all(|user| user.name != *name);
+        self.users.iter().map(|user| user.name.as_str()).filter(is_unknown).collect()
+    }
+
     /// Names each change that an import of `archived` would make.
     pub(super) fn changes(&self, archived: &Accounts) -> Vec<String> {
         let mut changes = Vec::new();
@@ -82,7 +93,7 @@ impl Accounts {
             }
         }
 
-        if archived.access != "open" && self.access == "open" {
+        if self.is_open() && !archived.is_open() {
             changes.push("access control on".to_owned());
         }
         changes
