@@ -365,3 +365,21 @@ async fn a_searched_text_and_a_part_of_a_day_keep_their_spelling() -> Result<()>
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_that_would_not_arrive_are_named() -> Result<()> {
+    let index = "CREATE VIRTUAL TABLE t USING fts5(word, content='')";
+    let doubts = [
+        Doubt::new(NEW, "ann,NA\nbob,rome\n", "header", "'bob','rome'")
+            .or("--no-header", "'ann','NA' 'bob','rome'"),
+        Doubt::new(index, "word\ntea\n", "only-index", "NULL"),
+    ];
+    check_all("arrivals", &doubts).await?;
+
+    let cluster = CLUSTER.get().await?;
+    let dump = cluster.scratch("cut-rows.sql");
+    fs::write(&dump, "CREATE TABLE t(n);\nINSERT INTO t VALUES (1),\n(2)")?;
+    let strict = ["import", "--strict", "cut_rows", &dump];
+    refused_at_last(&cluster.quire(&strict)?, "--strict allows no warning")?;
+    run(&cluster, &[&strict[..], &["--accept", "cut"]].concat()).map(drop)
+}

@@ -289,6 +289,7 @@ impl<'a> Sample<'a> {
         let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
         let is_like_data = others.iter().any(repeats_a_name)
             || lacks_a_value
+            || first.filled().any(|name| GAPS.contains(&name))
             || (0..first.width()).any(|field| is_like_values(first, others, field));
 
         let is_unproven = self.table.is_empty() && !options.as_sqlite3;

@@ -94,6 +94,7 @@ pub enum Remark {
 
     Rollback,
     Damaged,
+    Cut,
     Overwritten,
     MysqlComment,
     Temporary,
@@ -101,6 +102,7 @@ pub enum Remark {
 
     SkippedRows,
     ReplacedRows,
+    OnlyIndex,
     Unfinished,
     MissingRows,
     Wal,
@@ -183,7 +185,7 @@ impl Remark {
             Remark::UnevenRows => (
                 "only some rows end with a spare separator, so a separator in a value may have \
                  shifted their fields",
-                "put such a value in quotes, or use --pad",
+                "put such a value in quotes, or use --pad if no field has shifted",
             ),
             Remark::LongRows => (
                 "rows have more values than the header has names, so values may be in the wrong \
@@ -313,6 +315,7 @@ impl Remark {
                 "the dump says that its database was damaged, so rows are missing",
                 "sqlite3's `.recover` may find more of them",
             ),
+            Remark::Cut => ("the last INSERT has no semicolon, so the dump may be cut short", ""),
             Remark::Overwritten => (
                 "DROP TABLE IF EXISTS removed rows that the dump had stored",
                 "to keep them, give one of the two tables another name",
@@ -332,6 +335,10 @@ impl Remark {
 
             Remark::SkippedRows => ("ON CONFLICT IGNORE or a trigger took rows", ""),
             Remark::ReplacedRows => ("ON CONFLICT REPLACE removed rows with the same key", ""),
+            Remark::OnlyIndex => (
+                "the table stores only an index of the rows, and not their values",
+                "import them into the table that its option content names",
+            ),
             Remark::Unfinished => (
                 "another import into this table has not finished, and its rows may be in this \
                  file too",

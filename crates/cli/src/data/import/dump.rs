@@ -186,6 +186,9 @@ pub(super) fn load(
     let mut visit = |part: Part<'_>| match part {
         Part::Statement(piece) => {
             reading.check_rollback(piece, &mut remarks)?;
+            if !piece.complete && Verb::of(piece.text) == Verb::Insert {
+                remarks.add(Remark::Cut, None, piece.line as u64, "");
+            }
             if let Some(table) = overwritten_table(&sqlite, piece.text) {
                 remarks.add(Remark::Overwritten, None, piece.line as u64, &table);
             }

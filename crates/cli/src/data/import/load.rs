@@ -100,8 +100,11 @@ impl Load {
 
         let path = path.to_owned();
         let columns = table.columns.clone();
-        let file =
+        let mut file =
             spawn_blocking(move || RowFile::open(&path, format, &columns, options)).await??;
+        if table.is_only_index {
+            file.doubts.push(Finding::new(Remark::OnlyIndex, &table.name));
+        }
         let mut load = Load {
             table,
             file: Arc::new(file),

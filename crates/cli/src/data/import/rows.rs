@@ -45,8 +45,8 @@ pub(super) struct RowFile {
     file: File,
     /// Taken before the first pass. All passes must read the same bytes.
     stamp: Stamp,
-    /// A warning about the file's encoding.
-    doubt: Option<Finding>,
+    /// Warnings that no row causes: about the file's encoding, or about the table.
+    pub doubts: Vec<Finding>,
 }
 
 /// The result of a second pass that stores nothing.
@@ -73,7 +73,7 @@ impl RowFile {
         if format == Some(Format::Tsv) {
             options.separator.get_or_insert(b'\t');
         }
-        let doubt = input.doubt_about(options.encoding);
+        let doubts = Vec::from_iter(input.doubt_about(options.encoding));
 
         let survey = || {
             let file = input.into_file()?;
@@ -93,7 +93,7 @@ impl RowFile {
             Ok((file, stamp, plan))
         };
         let (file, stamp, plan) = survey().map_err(|error| refusal(&name, &error))?;
-        Ok(RowFile { name, options, plan, file, stamp, doubt })
+        Ok(RowFile { name, options, plan, file, stamp, doubts })
     }
 
     /// Makes the second pass.
@@ -102,7 +102,7 @@ impl RowFile {
         let mut remarks = (self.plan.rows)(&mut text, emit)?;
         self.stamp.check()?;
         remarks.settle_dates();
-        Ok(self.doubt.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
+        Ok(self.doubts.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
     }
 
     /// Calls `visit` with the line and the values of each row in `range`. A missing key of JSON

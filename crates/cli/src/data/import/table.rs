@@ -17,6 +17,8 @@ pub(crate) struct Table {
     pub replaces_rows: bool,
     /// True when a foreign key may be checked only at the commit.
     pub defers_keys: bool,
+    /// True for a table of FTS that keeps its content elsewhere, or nowhere.
+    pub is_only_index: bool,
 }
 
 impl Table {
@@ -76,6 +78,8 @@ impl Table {
         let module = tokens.iter().skip_while(|token| !is_any(token, &["USING"])).nth(1);
         let is_searched = module.is_some_and(|it| is_any(it, &["fts3", "fts4", "fts5"]));
         self.columns.iter_mut().for_each(|column| column.is_searched = is_searched);
+        self.is_only_index =
+            is_searched && tokens.windows(2).any(|it| is_any(it[0], &["content"]) && it[1] == "=");
 
         // Outside of a STRICT table, ANY is an unknown type: SQLite turns `007` into 7.
         let mut options = tokens.iter().rev().take_while(|token| **token != ")");
