@@ -74,6 +74,16 @@ impl Kinds {
         ends_with(path, PAIRED_DOWN) && self.up_names.contains(&name_without(path, PAIRED_DOWN))
     }
 
+    /// True for `1_drill_down.sql` if the folder's up file with that number has other words.
+    pub(super) fn has_other_up_file(&self, path: &str) -> bool {
+        let number = Number::of(path);
+        let has_description = !path.contains('/') && words(path).count() > 1;
+        has_description
+            && ends_with(path, DOWN)
+            && !self.has_up_file(path)
+            && self.up_names.iter().any(|(of_up, _)| *of_up == number)
+    }
+
     /// A last word such as in `2_scale_down.sql` counts only if it is the only word, if the
     /// folder names files by their direction, or if `2_scale.sql` exists.
     fn is_down(&self, path: &str) -> bool {

@@ -94,6 +94,14 @@ impl Folder {
                     folder.files.push(File::read(dir, path, Some(number), down)?);
                 }
                 Kind::Repeatable => folder.repeatables.push(File::read(dir, path, None, down)?),
+                Kind::Down if kinds.has_other_up_file(&path) => {
+                    folder.warnings.push(format!(
+                        "{} does not run, and its up file has another name: if it migrates up, \
+                         rename it; otherwise pass --skip for it",
+                        path.escape_debug()
+                    ));
+                    others.push((path, kind));
+                }
                 kind => others.push((path, kind)),
             }
         }

@@ -301,3 +301,10 @@ async fn a_file_without_a_statement_warns() -> Result<()> {
     let dir = &folder(cluster, name, &[("1_a.sql", "/*\nCREATE TABLE t(n);\n*/")])?;
     warned(&cluster.quire(&["migrate", name, dir])?, "1_a.sql: it has no statement")
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_down_file_that_only_shares_a_number_warns() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_same_day");
+    let dir = &folder(cluster, name, &[("1_sign_up.sql", FIRST), ("1_drill_down.sql", SECOND)])?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "1_drill_down.sql does not run")
+}
