@@ -75,8 +75,9 @@ pub fn survey<'a>(
         let reads: Vec<_> = backups(archive, database).await?.into_iter().map(read).collect();
         let mut found: Vec<Found> =
             futures::stream::iter(reads).buffered(READS_MAX).collect().await;
-        // Another cluster may have removed one of its backups meanwhile.
-        found.retain(|it| !it.header.as_ref().is_err_and(PlaceError::is_missing));
+        // Another cluster may have removed one of its backups meanwhile. A broken link has no bytes.
+        let is_gone = |it: &Found| it.header.as_ref().is_err_and(PlaceError::is_missing);
+        found.retain(|it| it.backup.bytes == 0 || !is_gone(it));
         Ok(found)
     })
 }

@@ -447,10 +447,17 @@ fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
     let mut found = Vec::new();
     for entry in entries {
         let entry = entry?;
-        // Skips names that are not UTF-8, and files that were removed meanwhile.
-        if let (Ok(name), Ok(about)) = (entry.file_name().into_string(), entry.path().metadata()) {
-            let bytes = about.is_file().then_some(about.len());
-            found.push(Entry { name, bytes, modified: about.modified().ok() });
+        let Ok(name) = entry.file_name().into_string() else { continue };
+        match entry.path().metadata() {
+            Ok(about) => {
+                let bytes = about.is_file().then_some(about.len());
+                found.push(Entry { name, bytes, modified: about.modified().ok() });
+            }
+            // The file was removed meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
+            }
+            // One that cannot be reached counts as empty, so that no older file takes its place.
+            Err(_) => found.push(Entry { name, bytes: Some(0), modified: None }),
         }
     }
     Ok(found)

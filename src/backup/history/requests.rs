@@ -15,7 +15,7 @@ use crate::member::archives::{self, Archive};
 use crate::member::{ArchiveState, Concern, Failure, Member};
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Directory, Line, REPLAYED_BYTES_MAX, Report};
+use quire_backup::history::{Directory, Facts, Line, REPLAYED_BYTES_MAX, Report};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseName;
@@ -143,6 +143,13 @@ pub(crate) async fn describe(
     let read = async {
         let mut lines = Vec::new();
         let mut readable = Vec::new();
+        for directory in forgotten_directories(member, &cluster, &all).await {
+            lines.extend(Directory::list(directory).await?.lines());
+        }
+        if details == Details::All {
+            readable.clone_from(&lines);
+        }
+
         for Archive { id, destination, .. } in &all {
             let place = Place::parse(destination).await?;
             let found = Directory::list(directory_of(&place, &cluster, *id)).await?.lines();
@@ -166,6 +173,21 @@ pub(crate) async fn describe(
         replay(member, report, readable).await
     };
     read.await.or_else(|error| refuse(format!("{error:#}")))
+}
+
+/// `archive off` forgets the dropped databases of a name, although their files stay. Returns the
+/// directories of the newest ones, as the destination's facts list them.
+async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]) -> Vec<Place> {
+    const FORGOTTEN_MAX: usize = 100;
+    let Some(Archive { destination, database, .. }) = named.last() else { return Vec::new() };
+    let Ok(place) = Place::parse(destination).await else { return Vec::new() };
+    let facts = Facts::read_all(&place, cluster).await.unwrap_or_default();
+
+    let known = facts.iter().flat_map(|it| &it.databases).filter(|it| it.name == *database);
+    let mut ids: BTreeSet<_> = known.map(|it| it.id).collect();
+    ids.retain(|id| named.iter().all(|it| it.id != *id) && member.catalog().by_id(*id).is_none());
+    let newest = ids.iter().skip(ids.len().saturating_sub(FORGOTTEN_MAX));
+    newest.map(|id| directory_of(&place, cluster, *id)).collect()
 }
 
 /// Adds the details. A replay blocks, so it gets a thread of its own, and one runs at a time.

@@ -231,6 +231,16 @@ pub async fn plan<'a>(
     for (first, newest) in too_early {
         plan.judge_early(first, newest, &own, as_of);
     }
+    // One side of a fork may be chosen for its drop.
+    let is_ignored = |line: &Line| scope.lines.contains(&line.name) && !has_forks;
+    if let Some((line, why)) = plan.absent.iter().find(|(line, _)| is_ignored(line)) {
+        bail!(
+            "--line {} does not have {as_of}, because that database {why}: name another time, or \
+             restore that line alone",
+            line.name
+        );
+    }
+
     plan.add_unread(survey);
     if let Some(facts) = facts {
         plan.add_unarchived(facts, as_of);

@@ -466,3 +466,31 @@ async fn a_recovery_just_after_a_merge_has_lost_nothing() -> Result<()> {
     assert_eq!(rows(&cluster, "copy").await?, [1]);
     Ok(())
 }
+
+/// The line of a dropped database outlasts `off` and `on`, and is never ignored when it is named.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_line_stays_listed_and_must_fit_the_time() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    run(&cluster, "database drop shop")?;
+    create(&cluster, "shop", []).await?;
+    settle(&cluster).await?;
+    let said = says(&cluster, "restore shop --as-of latest", 1, &["dropped or replaced"])?;
+    let line = option(&said, "then it was dropped")?.split(' ').nth(1).context("a line")?;
+
+    let all = format!("restore --all {place} --replace --line {line} --as-of {}", moment().await);
+    says(&cluster, &all, 1, &[&format!("--line {line} does not have")])?;
+
+    run(&cluster, "archive off shop")?;
+    run(&cluster, &format!("archive on shop {place}"))?;
+    says(&cluster, "history shop --mode csv", 0, &[&format!("dropped,{line}")]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_older_backup_stands_in_for_a_broken_link() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup shop {place}"))?;
+    let backups = Path::new(&place).join("shop");
+    let later = file_names(&backups)?.pop().context("a backup")?.replace("-v", "-v9");
+    std::os::unix::fs::symlink(cluster.scratch("unmounted"), backups.join(&later))?;
+    says(&cluster, &format!("restore shop {place} --replace"), 1, &[&later]).map(drop)
+}

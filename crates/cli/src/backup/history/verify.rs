@@ -328,7 +328,7 @@ fn note_unconfirmed(line: &Line) {
     let (name, version, time) = (line.database(), line.last_version(), show_time(line.latest_ms()));
     note(format_args!(
         "note: the archive of {name} ends with version {version} at {time}. No running cluster \
-         keeps it up to date, so later commits may be missing"
+         has confirmed that, so later commits may be missing"
     ));
 }
 
