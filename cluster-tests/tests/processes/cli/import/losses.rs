@@ -383,3 +383,18 @@ async fn rows_that_would_not_arrive_are_named() -> Result<()> {
     refused_at_last(&cluster.quire(&strict)?, "--strict allows no warning")?;
     run(&cluster, &[&strict[..], &["--accept", "cut"]].concat()).map(drop)
 }
+
+/// `.dump` has numbered the rows anew, so the index points to others.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_index_with_other_rowids_than_its_content_is_named() -> Result<()> {
+    let cluster = CLUSTER.get().await?;
+    let path = cluster.scratch("stale-index.sql");
+    let dump = "CREATE TABLE t AS SELECT 'pear' AS word;
+        CREATE VIRTUAL TABLE words USING fts5(word, content=t);
+        INSERT INTO words(rowid, word) VALUES (1, 'pear');";
+    let strict = ["import", "--strict", "stale_index", &path];
+    fs::write(&path, dump.replace("(1,", "(2,"))?;
+    refused_at_last(&cluster.quire(&strict)?, "--strict allows no warning")?;
+    fs::write(&path, dump)?;
+    run(&cluster, &strict).map(drop)
+}

@@ -95,6 +95,7 @@ pub enum Remark {
     Rollback,
     Damaged,
     Cut,
+    StaleIndex,
     Overwritten,
     MysqlComment,
     Temporary,
@@ -316,6 +317,10 @@ impl Remark {
                 "sqlite3's `.recover` may find more of them",
             ),
             Remark::Cut => ("the last INSERT has no semicolon, so the dump may be cut short", ""),
+            Remark::StaleIndex => (
+                "an index of FTS5 does not fit its content, so a search finds wrong rows",
+                "make the dump with `.dump --preserve-rowids`, or rebuild the index",
+            ),
             Remark::Overwritten => (
                 "DROP TABLE IF EXISTS removed rows that the dump had stored",
                 "to keep them, give one of the two tables another name",

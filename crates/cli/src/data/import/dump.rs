@@ -230,6 +230,7 @@ pub(super) fn load(
     findings.extend(remarks.findings(&[]));
     findings.extend(literals.remarks.findings(&[]));
     findings.extend(temporary_tables(&sqlite)?);
+    findings.extend(stale_indexes(&sqlite)?);
     sqlite.close().map_err(|(_, error)| error)?;
     Ok(findings)
 }
@@ -267,6 +268,25 @@ fn temporary_tables(sqlite: &Connection) -> Result<Option<Finding>> {
         WHERE schema != 'main' AND type != 'shadow' AND name NOT LIKE 'sqlite\_%' ESCAPE '\'";
     let names: Option<String> = sqlite.query_row(NAMES, [], |row| row.get(0))?;
     Ok(names.map(|names| Finding::new(Remark::Temporary, &names)))
+}
+
+/// Warns of each index of FTS5 that does not fit its external content. `.dump` gives new rowids to
+/// the content, and keeps the old ones in the index. `PRAGMA integrity_check` does not see that.
+fn stale_indexes(sqlite: &Connection) -> Result<Vec<Finding>> {
+    const INDEXES: &str =
+        "SELECT name FROM sqlite_schema WHERE sql LIKE 'CREATE VIRTUAL TABLE%fts5%content%=%'";
+    let mut query = sqlite.prepare(INDEXES)?;
+    let names: Vec<String> = query.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+
+    // The dump has written these tables straight into the schema, which must be read again.
+    sqlite.execute_batch("PRAGMA writable_schema = RESET")?;
+    let is_stale = |name: &&String| {
+        let table = lexer::quoted(name);
+        let check = format!("INSERT INTO {table}({table}, rank) VALUES ('integrity-check', 1)");
+        let code = sqlite.execute_batch(&check).err().and_then(|error| error.sqlite_error_code());
+        code == Some(rusqlite::ErrorCode::DatabaseCorrupt)
+    };
+    Ok(names.iter().filter(is_stale).map(|name| Finding::new(Remark::StaleIndex, name)).collect())
 }
 
 /// Fails if the beginning of a long statement is wrong. After a stray quote, the rest of the dump
