@@ -50,6 +50,13 @@ impl<'a> Rebuilds<'a> {
         self.has(number..=number, Use::Insert, table)
     }
 
+    /// Returns the last statement after `number` that inserts into `table`.
+    pub(super) fn last_insert(&self, number: usize, table: &str) -> Option<usize> {
+        let last =
+            self.uses.iter().rfind(|it| it.1 == Use::Insert && it.2.eq_ignore_ascii_case(table));
+        last.map(|it| it.0).filter(|at| *at > number)
+    }
+
     /// True when the file drops `child` after a statement, without using it or its `views`.
     pub(super) fn discards(&self, number: usize, child: &str, views: &[String]) -> bool {
         // ROLLBACK TO may bring the table back, and without its rows.

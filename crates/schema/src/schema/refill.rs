@@ -60,6 +60,25 @@ impl Refill {
     }
 }
 
+/// A child table whose rows a rebuild has kept, and into which the file inserts afterwards. The file
+/// may have saved those rows in a way that its text does not show.
+pub(super) struct Spared {
+    pub(super) child: String,
+    /// Number of the last statement that inserts into it.
+    pub(super) due: usize,
+    pub(super) duplicates_before: i64,
+}
+
+/// Counts the rows of `table` that equal an earlier one.
+pub(super) async fn count_duplicates(tx: &mut dyn Tx, table: &str) -> Result<i64, DatabaseError> {
+    let table = lexer::quoted(table);
+    let query = format!(
+        "SELECT (SELECT count(*) FROM {table}) - count(*) FROM (SELECT DISTINCT * FROM {table})"
+    );
+    let mut counts: Vec<i64> = tx.query(&query, params![]).await?.to()?;
+    Ok(counts.pop().unwrap_or_default())
+}
+
 /// True when deleting rows of `table` fires a trigger. No refill takes its effects back.
 pub(super) async fn has_delete_trigger(
     tx: &mut dyn Tx,

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::rebuild::Rebuilds;
-use super::refill::Refill;
+use super::refill::{Refill, Spared};
 use super::temporary::Temporary;
 use crate::database::{Answer, Tx};
 use crate::error::{Context, DatabaseError, DatabaseErrorKind, Error};
@@ -73,6 +73,7 @@ pub(crate) struct Script<'a> {
     /// True when such a file runs in spite of objections.
     is_as_written: bool,
     refills: Vec<Refill>,
+    spared: Vec<Spared>,
     keys: ForeignKeys,
     /// True when the file cannot switch foreign keys on, as in another tool's transaction.
     keeps_keys_off: bool,
@@ -98,6 +99,7 @@ impl<'a> Script<'a> {
             is_released: false,
             is_as_written: false,
             refills: Vec::new(),
+            spared: Vec::new(),
             keys: ForeignKeys::default(),
             keeps_keys_off: false,
             lasting: Vec::new(),
@@ -268,6 +270,7 @@ impl<'a> Script<'a> {
             let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
             if !children.is_empty() && !is_refilled {
                 tracing::info!(file = self.file, table, "a table is rebuilt: its child rows stay");
+                self.note_spared(table, number, rebuilds).await?;
                 self.keys.set(self.tx, false).await?;
                 self.run_statement(text, params![]).await?;
                 return self.keys.restore(self.tx).await;

@@ -308,3 +308,22 @@ async fn a_down_file_that_only_shares_a_number_warns() -> Result<()> {
     let dir = &folder(cluster, name, &[("1_sign_up.sql", FIRST), ("1_drill_down.sql", SECOND)])?;
     warned(&cluster.quire(&["migrate", name, dir])?, "1_drill_down.sql does not run")
 }
+
+/// An earlier file has saved the child rows, so the rebuild seemed to need no cascade.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rebuild_does_not_double_the_rows_that_it_keeps() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_doubled");
+    let tables = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1);
+        CREATE TABLE t(n REFERENCES p ON DELETE CASCADE); INSERT INTO t VALUES (1);
+        CREATE TABLE saved AS SELECT * FROM t;";
+    let rebuild = "CREATE TABLE q(id INTEGER PRIMARY KEY); INSERT INTO q SELECT * FROM p;
+        DROP TABLE p; ALTER TABLE q RENAME TO p;";
+    let refill = format!("{rebuild} INSERT INTO t SELECT * FROM saved;");
+
+    let dir = &folder(cluster, name, &[("1_a.sql", tables), ("2_b.sql", &refill)])?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "inserts some of them again")?;
+    fs::write(format!("{dir}/2_b.sql"), rebuild)?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "the rebuild of p keeps the rows of t")?;
+    assert_eq!(integer(cluster, name, "SELECT count(*) FROM t").await?, 1);
+    Ok(())
+}

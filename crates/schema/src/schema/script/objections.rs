@@ -11,7 +11,7 @@ use crate::error::DatabaseError;
 use crate::foreign_keys;
 use crate::placeholders::{self, Need};
 use crate::schema::rebuild::Rebuilds;
-use crate::schema::refill::{self, Refill};
+use crate::schema::refill::{self, Refill, Spared};
 use crate::statement::is_listed;
 use quire_client::sql::{self, Control, Verb, lexer};
 
@@ -172,6 +172,30 @@ impl Script<'_> {
         Ok(())
     }
 
+    /// Warns of the rows that stay, because the statement `number` drops `table` without the ON DELETE
+    /// actions. That is a guess: this file or a later one may expect those rows to be gone.
+    pub(super) async fn note_spared(
+        &mut self,
+        table: &str,
+        number: usize,
+        rebuilds: &Rebuilds<'_>,
+    ) -> Result<(), DatabaseError> {
+        for child in foreign_keys::changed_by_drop(self.tx, table).await? {
+            if !foreign_keys::has_rows(self.tx, &child).await? {
+                continue;
+            }
+            self.warn(format!(
+                "the rebuild of {table} keeps the rows of {child}, as if foreign keys were off: \
+                 SQL that puts them back would double them"
+            ));
+            if let Some(due) = rebuilds.last_insert(number, &child) {
+                let duplicates_before = refill::count_duplicates(self.tx, &child).await?;
+                self.spared.push(Spared { child, due, duplicates_before });
+            }
+        }
+        Ok(())
+    }
+
     async fn expect_refill(
         &mut self,
         child: &str,
@@ -197,7 +221,8 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Checks the tables that the statement `number` should have filled again.
+    /// Checks the tables that the statement `number` should have filled again, and those that it
+    /// should not have.
     pub(super) async fn check_refills(&mut self, number: usize) -> Result<(), DatabaseError> {
         let due: Vec<Refill> = self.refills.extract_if(.., |it| it.due == number).collect();
         for refill in due {
@@ -206,6 +231,17 @@ impl Script<'_> {
                     "a DROP TABLE has deleted or changed rows of {}, and this statement does not \
                      put them back as they were: {KEEP_ROWS}",
                     refill.child
+                ))?;
+            }
+        }
+
+        let due: Vec<Spared> = self.spared.extract_if(.., |it| it.due == number).collect();
+        for Spared { child, duplicates_before, .. } in due {
+            if refill::count_duplicates(self.tx, &child).await? > duplicates_before {
+                self.object(format!(
+                    "a rebuild has kept the rows of {child}, and the file inserts some of them \
+                     again: leave that out, or write PRAGMA foreign_keys = OFF first if the \
+                     duplicates are meant"
                 ))?;
             }
         }
