@@ -398,3 +398,15 @@ async fn an_index_with_other_rowids_than_its_content_is_named() -> Result<()> {
     fs::write(&path, dump)?;
     run(&cluster, &strict).map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invented_keys_and_values_that_are_nearly_numbers_are_named() -> Result<()> {
+    let keys = "CREATE TABLE t(id INTEGER PRIMARY KEY)";
+    let doubts = [
+        Doubt::new(keys, "id\n10\n\n20\n", "null-row", "10 11 20"),
+        Doubt::new(NEW, "phone\n+1.25000000\n", "code", "1.25")
+            .or("--type phone=TEXT", "'+1.25000000'"),
+        Doubt::new(NEW, "ann,<5\nbob,6\n", "header", "'bob',6"),
+    ];
+    check_all("nearly", &doubts).await
+}

@@ -236,8 +236,10 @@ async fn the_shells_csv_comes_back() -> Result<()> {
         let fill = format!("DROP TABLE IF EXISTS t; {schema}; INSERT INTO t VALUES{values}");
         let select = format!("{fill}; SELECT * FROM t");
         let csv = run(&desk.cluster, &["sql", "--mode", "csv", "back", &select])?;
+        // In a single column, NULL is an empty line, which has a second reading.
+        let words = if columns.contains(',') { "" } else { "warning: empty lines" };
         for command in ["import", ".import --empty-as-null"] {
-            desk.check(&schema, command, &csv, Ok((rows, ""))).await?;
+            desk.check(&schema, command, &csv, Ok((rows, words))).await?;
         }
     }
     Ok(())

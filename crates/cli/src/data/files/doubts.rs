@@ -216,7 +216,9 @@ impl Watch {
 
     fn see_number(&mut self, line: u64, text: &str, has_plus: bool, remarks: &mut Remarks) {
         let Some(number) = spelling::number(text, self.decimal) else { return };
-        if has_plus && number.may_be_code {
+        // WHOIS writes a telephone number as `+1.4155551230`.
+        let has_long_fraction = || Plain::of(text).is_some_and(|it| it.fraction.len() > 6);
+        if has_plus && (number.may_be_code || has_long_fraction()) {
             remarks.add(Remark::Code, Some(self.at), line, text);
         }
         let has_marks = text.contains(|c: char| !c.is_ascii_alphanumeric() && !"+-".contains(c));

@@ -280,7 +280,11 @@ impl<'a> Sample<'a> {
             let same = pairs.filter(|(name, text)| repeats(text, name)).count();
             same > 0 && same < first.filled().count()
         };
-        let is_gap = |field: usize| GAPS.contains(&first.field(field).0.trim());
+        // Such a word may stand in place of a number, and so may `<5`.
+        let is_gap = |field: usize| {
+            let text = first.field(field).0.trim();
+            GAPS.contains(&text) || spelling::is_like_number(text)
+        };
         let heads_data = || (0..first.width()).any(|it| !is_gap(it) && self.heads_data(at, it));
         // The index of a data frame has no name either.
         let first_named = usize::from(self.begins_with_index());

@@ -17,8 +17,6 @@ pub enum Remark {
     #[value(skip)]
     EmptyRow,
     #[value(skip)]
-    NullRow,
-    #[value(skip)]
     EmptyFields,
     #[value(skip)]
     Literal,
@@ -50,6 +48,7 @@ pub enum Remark {
     MergedRows,
     UnevenRows,
     LongRows,
+    NullRow,
     SkippedData,
     OtherName,
 
@@ -128,7 +127,10 @@ impl Remark {
         const MARK: &str = "name the mark with --decimal comma or --decimal point";
         match self {
             Remark::EmptyRow => ("empty rows were skipped", "--all-rows keeps them"),
-            Remark::NullRow => ("empty lines were stored as NULL", ""),
+            Remark::NullRow => (
+                "empty lines became rows without a value",
+                "remove them if they are no rows, because an INTEGER PRIMARY KEY gives each a number",
+            ),
             Remark::EmptyFields => ("empty fields after the last column were dropped", ""),
             Remark::Literal => ("values were read as NULL or as bytes", "quotes keep them text"),
             Remark::Date => ("dates were rewritten as YYYY-MM-DD", ""),
