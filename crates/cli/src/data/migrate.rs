@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use serde_json::json;
 
@@ -95,7 +95,7 @@ pub(crate) async fn run(
         placeholders: args.placeholder.iter().cloned().collect(),
     };
     let folder = &Folder::read(Path::new(dir), &selection)?;
-    let find = |version| folder.find(version).context("no file has the number of --baseline");
+    let find = |version| folder.find_baseline(version);
     let baseline = args.baseline.as_deref().map(find).transpose()?;
 
     let client = args.cluster.client()?;

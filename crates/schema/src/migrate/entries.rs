@@ -185,11 +185,12 @@ pub(super) fn sql_files_below(dir: &Path, path: &str) -> Result<Vec<String>, Err
 
 /// True when `pattern` names the path, its file, or a directory above it. One `*` is any text.
 pub(super) fn matches(pattern: &str, path: &str) -> bool {
+    let is_anchored = pattern.starts_with("./");
     let pattern = pattern.trim_start_matches("./").trim_end_matches('/');
     let fits = |name: &str| match pattern.split_once('*') {
         Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
         None => name == pattern,
     };
     let mut directories = path.match_indices('/').map(|(end, _)| &path[..end]);
-    fits(path) || fits(number::file_name(path)) || directories.any(fits)
+    fits(path) || !is_anchored && fits(number::file_name(path)) || directories.any(fits)
 }

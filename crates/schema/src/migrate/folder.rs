@@ -179,6 +179,22 @@ impl Folder {
         self.versions().find(version)
     }
 
+    /// Like [`Folder::find`], but fails if the user may mean another file.
+    pub fn find_baseline(&self, typed: &str) -> Result<usize, Error> {
+        let versions = self.versions();
+        let Some(found) = versions.find(typed) else {
+            return Err(Error::other("no file has the number of --baseline"));
+        };
+        match versions.rival(typed, found) {
+            None => Ok(found),
+            Some(rival) => Err(Error::other(format!(
+                "--baseline may mean {} or {}: give the whole path within the folder",
+                rival.escape_debug(),
+                versions.path(found).escape_debug()
+            ))),
+        }
+    }
+
     /// Returns the end of a message about a file that seems to be out of order.
     pub(super) fn order_hint(&self) -> &'static str {
         if self.is_reordered {
@@ -188,7 +204,8 @@ impl Folder {
         }
     }
 
-    /// Refuses a pattern that leaves out nothing, because the file that it means would run.
+    /// Refuses a pattern that leaves out nothing, because the file that it means would run. Also
+    /// refuses one that may leave out too much.
     fn check_skipped(&self, dir: &Path, selection: &Selection) -> Result<(), Error> {
         if selection.skip.is_empty() {
             return Ok(());
@@ -201,6 +218,19 @@ impl Folder {
         }
 
         for pattern in &selection.skip {
+            let is_namesake =
+                |path: &&String| *path != pattern && number::file_name(path) == pattern;
+            if let Some(namesake) =
+                paths.iter().find(is_namesake).filter(|_| paths.contains(pattern))
+            {
+                let name = pattern.escape_debug();
+                return Err(Error::File(format!(
+                    "--skip {name} also matches {}: pass --skip ./{name} for the one at the top, \
+                     and --skip '*/{name}' for the others",
+                    namesake.escape_debug()
+                )));
+            }
+
             // A pattern such as `*.go` may serve many folders, and no such file could run.
             let is_other_language = pattern.strip_prefix("*.").is_some_and(|extension| {
                 extension.chars().all(char::is_alphanumeric)

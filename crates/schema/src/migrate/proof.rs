@@ -72,7 +72,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 }
 
 /// Returns the words of a name that stay when a file is renamed for another tool.
-fn description(name: &str) -> String {
+pub(super) fn description(name: &str) -> String {
     let words = name.split(|c: char| !c.is_alphabetic());
     let words: String = words.filter(|word| !is_listed(word, "migration sql up v")).collect();
     words.to_lowercase()

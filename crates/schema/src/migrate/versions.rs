@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::number::{self, Number};
+use super::proof::description;
 
 /// The files of a folder or a module, in the order in which they run.
 pub(crate) struct Versions<'a> {
@@ -68,6 +69,24 @@ impl<'a> Versions<'a> {
         }
     }
 
+    /// Returns another file than `found` that a typed version may mean: one within a directory
+    /// that has this name or these very digits, or one with these words under another number.
+    pub(super) fn rival(&self, typed: &str, found: usize) -> Option<&'a str> {
+        if self.find_name(typed).is_some() {
+            return None;
+        }
+        let words = description(typed);
+        let fits = |path: &str| {
+            if words.is_empty() {
+                path.split('/').any(|part| number::split_digits(part).0 == typed)
+            } else {
+                [path, number::file_name(path)].iter().any(|it| description(it) == words)
+            }
+        };
+        let mut others = self.paths.iter().copied();
+        if fits(self.path(found)) { None } else { others.find(|path| fits(path)) }
+    }
+
     /// Returns the files with a lower number than a version that no file has. `None` if no file
     /// has a higher one.
     pub(super) fn below(&self, version: &str) -> Option<Vec<usize>> {
@@ -91,6 +110,7 @@ impl<'a> Versions<'a> {
     /// Returns the value of `--baseline` that means this file.
     pub(crate) fn baseline(&self, index: usize) -> String {
         let spelled = number::spelled(self.path(index));
-        if self.find(&spelled) == Some(index) { spelled } else { self.path(index).to_owned() }
+        let is_clear = self.find(&spelled) == Some(index) && self.rival(&spelled, index).is_none();
+        if is_clear { spelled } else { self.path(index).to_owned() }
     }
 }

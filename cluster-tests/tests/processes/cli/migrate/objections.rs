@@ -327,3 +327,26 @@ async fn a_rebuild_does_not_double_the_rows_that_it_keeps() -> Result<()> {
     assert_eq!(integer(cluster, name, "SELECT count(*) FROM t").await?, 1);
     Ok(())
 }
+
+/// The name of a file was read as the number of a directory, and skipped its namesakes with it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_with_two_readings_skips_no_file() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_two_readings");
+    run(cluster, &["sql", "--create", name, "CREATE TABLE t AS SELECT 12 AS n"])?;
+    let files = [
+        ("1.0/01_a.sql", FIRST),
+        ("1.0/02_b.sql", SECOND),
+        ("2.0/all.sql", THIRD),
+        ("all.sql", DOWN),
+    ];
+    let dir = &folder(cluster, name, &files)?;
+    refused(&cluster.quire(&["migrate", name, dir, "--skip=all.sql"])?, "--skip ./all.sql")?;
+
+    let with = |baseline| ["migrate", name, dir, "--skip=./all.sql", "--baseline", baseline];
+    for baseline in ["02_b.sql", "02"] {
+        refused(&cluster.quire(&with(baseline))?, "may mean 1.0/02_b.sql or 2.0/all.sql")?;
+    }
+    run(cluster, &with("1.0/02_b.sql"))?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}
