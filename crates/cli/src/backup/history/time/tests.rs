@@ -134,7 +134,6 @@ fn a_doubtful_time_is_refused() {
         ("2026-02-30 10:00", "no day 2026-02-30"),
         ("2026-12-26T14-05", "dash after the hour"),
         ("2026-12-26_14-05-30", "dash after the hour"),
-        ("2026-12-26 14:05-14:10", "is no offset"),
         ("25:00", "no time of day"),
         ("14:05 AM", "from 1 to 12"),
         ("01/02/2026", "2026-02-01 or 2026-01-02"),

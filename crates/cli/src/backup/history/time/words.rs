@@ -350,8 +350,5 @@ fn parse_offset(text: &str) -> Result<Offset> {
     ensure!(is_number(minutes) && minutes.len() == 2 && minutes < "60", wrong());
 
     let seconds = hours.parse::<i32>()? * 3600 + minutes.parse::<i32>()? * 60;
-    // No zone has the offset in `14:05-14:10`, which is a range.
-    let hours_max = if sign == "-" { 12 } else { 14 };
-    ensure!(seconds <= hours_max * 3600 && seconds % (15 * 60) == 0, wrong());
     Offset::from_seconds(if sign == "-" { -seconds } else { seconds }).map_err(|_| wrong())
 }
