@@ -141,6 +141,29 @@ async fn a_conflict_keeps_nothing_and_the_third_attempt_has_the_slot() {
     assert_eq!(bob.read("SELECT v FROM t").await, "11 22");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_busy_begin_does_not_use_up_the_attempt_with_the_slot() {
+    let (_node, [mut ada, mut bob]) = users(TABLE).await;
+    for _ in 0..2 {
+        ada.run("BEGIN CONCURRENT").await;
+        ada.read("SELECT v FROM t WHERE id = 2").await;
+        ada.run("UPDATE t SET v = v + 1 WHERE id = 1").await;
+        bob.run("UPDATE t SET v = v + 1 WHERE id = 2").await;
+        ada.conflicts("COMMIT").await;
+    }
+
+    bob.run("BEGIN IMMEDIATE").await;
+    let refused = ada.try_run("BEGIN CONCURRENT").await;
+    assert!(matches!(refused, Err(Failure::Busy)), "{refused:?}");
+    drop(bob);
+
+    ada.run("BEGIN CONCURRENT").await;
+    assert!(ada.0.holds_write_slot());
+    ada.run("COMMIT").await;
+    ada.run("BEGIN CONCURRENT").await;
+    assert!(!ada.0.holds_write_slot());
+}
+
 /// In SQLite, BUSY at COMMIT means "send it again", and dqlite's Python driver does. It takes "no
 /// transaction is active" for success. So whatever made the COMMIT fail, its repeats must fail too.
 #[tokio::test(start_paused = true)]

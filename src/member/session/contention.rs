@@ -130,7 +130,6 @@ impl Contention {
         self.fallback = if only_reads {
             None
         } else if is_begin && self.must_retry_with_slot {
-            self.must_retry_with_slot = false;
             Some(Fallback::Retry)
         } else if ends_in_request {
             Some(Fallback::WholeRequest)
@@ -148,6 +147,7 @@ impl Contention {
         database: &Database,
         account: &Arc<Account>,
     ) -> Option<Fallback> {
+        self.note_begun();
         self.note_progress();
 
         let reason = self.fallback?;
@@ -163,6 +163,8 @@ impl Contention {
         database: &Database,
         account: &Arc<Account>,
     ) -> Mode {
+        self.note_begun();
+
         let mode = if !self.wants_concurrency(database, account) {
             Mode::Plain
         } else if database.concurrency.admits() {
@@ -174,6 +176,14 @@ impl Contention {
 
         self.turns_before = database.slot().turns();
         mode
+    }
+
+    /// A retry is used up only once its transaction has begun. If the wait for the slot fails, the
+    /// next BEGIN takes the slot again.
+    fn note_begun(&mut self) {
+        if self.fallback == Some(Fallback::Retry) {
+            self.must_retry_with_slot = false;
+        }
     }
 
     /// True if the database's setting or the client asks for a concurrent transaction.
