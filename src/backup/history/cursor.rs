@@ -212,7 +212,7 @@ pub(super) struct Cursor {
     /// The name that the last rename asked for. After a [`Pause::Renamed`], the archiver corrects
     /// it if that rename was refused. A drop under another name counts as refused.
     pub last_name: Option<DatabaseName>,
-    /// True after it has skipped entries that no member has.
+    /// True after it has skipped entries that no member has supplied.
     pub has_skipped: bool,
     /// True when the skipped entries may have had commits of this database.
     may_lack_commits: bool,
@@ -300,7 +300,7 @@ impl Cursor {
         Ok(Pause::End)
     }
 
-    /// Moves past entries that no member has. This member's log begins at `first_index`.
+    /// Moves past entries that no member has supplied. This member's log begins at `first_index`.
     ///
     /// If a commit is skipped, the fence refuses all later ones. So the archive gets no wrong
     /// commit, and the archiver sees that it has not reached the database.

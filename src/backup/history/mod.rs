@@ -14,12 +14,13 @@
 //! 3. **Cursor.** `cursor.rs` finds the database's deltas in the log, and gives each its time.
 //! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.
 //! 5. **Segment.** `history/writer.rs` writes the batch as a file, and reads the file back.
-//! 6. **Merge.** The same writer replaces 16 small segments by one.
-//! 7. **Release of the log.** Once the segment is read back, the archiver raises the index that it
+//! 6. **Release of the log.** Once the segment is read back, the archiver raises the index that it
 //!    `needs`. `watch.rs` takes the lowest of all archives, and followers ask for it. A checkpoint
 //!    purges the log up to there (`purge` in `src/node/checkpoints.rs`). If an archive falls too
 //!    far behind, the log is purged anyway. Then the archive has a *gap*, and begins a new line.
-//! 8. **Restore.** `history/directory.rs` joins the names of the files to lines, and
+//! 7. **Merge.** `history/writer.rs` replaces 16 small segments by one.
+//! 8. **Restore.** The command begins at `restore_one` in the crate `quire-cli`.
+//!    `history/directory.rs` joins the names of the files to lines, and
 //!    `history/choice.rs` finds the version that an operator means. `history/rebuild.rs` applies
 //!    the segments to a backup, and checks the digest. The result is imported like any SQLite file.
 //! 9. **Expiry.** `upkeep.rs` adds newer backups, and removes the files that no restore within the

@@ -1,6 +1,6 @@
 //! State of the transaction as the client sees it. The node can end a transaction without a
-//! request of the client. The reasons are a time limit, an interrupt, a full disk and a change of
-//! leadership. The client gets an error, but programs often continue after errors.
+//! request of the client. The reasons are a conflict, a time limit, an interrupt, a full disk and a
+//! change of leadership. The client gets an error, but programs often continue after errors.
 //!
 //! *Invariant*: after the node ended a transaction, no statement runs until the client ends it.
 //! After a failed COMMIT, each further COMMIT fails too, until the client rolls back or begins

@@ -20,7 +20,8 @@
 //! 5. **Replay.** `connection/replay.rs` throws the private pages away, runs the statements again
 //!    at head, and compares the answers. If a higher rowid was committed meanwhile,
 //!    `connection/order.rs` decides whether that matters. If all is well, the transaction is now an
-//!    ordinary holder of the slot, and `session/own.rs` runs its COMMIT.
+//!    ordinary holder of the slot, and `session/own.rs` runs its COMMIT. The client gets its answer
+//!    only once that commit is applied: see `session/pending.rs`.
 //! 6. **Conflict.** Otherwise [`Session::validate`] rolls back, and the client gets an error in
 //!    place of the COMMIT. `session/client_transaction.rs` refuses a repeated COMMIT. After two
 //!    conflicts in a row, the session's next BEGIN takes the slot.

@@ -270,7 +270,7 @@ impl Replay<'_> {
         Ok(Replayed::Equal)
     }
 
-    /// Gives a transaction that has only read its snapshot and its savepoints again.
+    /// Restores the snapshot and the savepoints of a transaction that has not written.
     fn go_back(&mut self, snapshot: Option<Snapshot>) -> Result<(), SqlError> {
         let connection = self.connection;
         self.begin_again()?;

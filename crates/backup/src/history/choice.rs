@@ -5,6 +5,17 @@
 //! 3. It drops the readings of databases that did not have the name then.
 //! 4. It looks for a reason why the only reading may be the wrong one.
 //!
+//! A name is not enough to find a database. Several clusters may write to one place. And within a
+//! cluster, a name passes from one database to another by a drop, a rename or an import. Each such
+//! database is a *holder* of the name, and has its own id and its own lines.
+//!
+//! | word | meaning |
+//! |---|---|
+//! | line | one unbroken history of one database |
+//! | facts | a file in which a cluster lists its name and its databases (`facts.rs`) |
+//! | survey | the lines and the facts that were found in a place (`survey.rs`) |
+//! | family | a cluster, and the clusters that it was recovered from |
+//!
 //! *Invariant*: if a target fits several versions, or none for certain, nothing is chosen. The
 //! error then lists what the archive has.
 
@@ -83,9 +94,11 @@ fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
     }
     if let Some(cluster) = wanted.from_cluster {
         let is_own = |line: &Line| Some(line.cluster()) == wanted.own;
+        // A new cluster that nobody has written to is the target of the restore, and no source.
         let own_awaits_data = !all.iter().any(|line| is_own(line) && line.was_written());
 
-        // After a second loss, the name alone would choose the state of the first loss.
+        // Suppose that `prod` was lost, and restored into a cluster that got no name. If that one
+        // is lost too, the name `prod` alone would miss all its writes. So its lines stay.
         let is_successor = |line: &Line| {
             let mut named = all.iter().filter_map(|it| it.facts.as_deref());
             let facts = line.facts.as_deref().filter(|_| !(is_own(line) && own_awaits_data));
@@ -101,6 +114,8 @@ fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
         bail!(Unclear { why, options: all.iter().map(Alternative::of_line).collect() });
     }
 
+    // An operator who means the running cluster's archive need not choose among the other clusters
+    // in its place.
     let own = lines.iter().copied().find(|line| Some(line.cluster()) == wanted.own);
     if let Some(own) = own.filter(|_| wanted.is_own_meant && !wanted.is_explicit()) {
         lines.retain(|line| line.cluster() == own.cluster() || own.descends_from(line.cluster()));
@@ -151,6 +166,8 @@ fn keep_last_holders(found: &mut Vec<Choice<'_>>) {
 
 /// Removes the readings of databases that did not have the name at the wanted moment.
 fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
+    // If none had the name then, the operator has used an earlier or a later name of the database.
+    // `doubt_about_name` decides whether that is safe.
     if found.iter().all(|it| it.database != database) {
         return;
     }
@@ -159,7 +176,8 @@ fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
 
     if as_of == AsOf::Latest {
         keep_last_holders(&mut named);
-        // A database may have replaced the dropped one, and have been renamed since.
+        // A database may have replaced the dropped one, and have been renamed since. It stays
+        // beside the dropped one, so that the operator has to choose.
         let is_last_holder = |other: &Choice<'_>| {
             named.iter().all(|it| it.line.is_dropped() && other.line.id() > it.line.id())
         };
@@ -336,8 +354,8 @@ fn why_outlived(line: &Line, wanted: &Wanted<'_>) -> Option<String> {
 }
 
 /// Finds the one version that `wanted` means. `all` are the lines of a survey. A time means the
-/// database that had the name then. A version does not say when, so it must fit only the one that
-/// has the name last.
+/// database that had the name then. A version has no time, so it is refused if it could mean
+/// several databases that have had the name.
 pub async fn select<'a>(
     all: &'a [Line],
     wanted: &Wanted<'_>,

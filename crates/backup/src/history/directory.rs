@@ -324,8 +324,11 @@ impl Directory {
         self.links().filter(|(_, link)| matches!(link, Link::Gap(_))).map(|(run, _)| run).collect()
     }
 
-    /// Returns the run that `run` continues. If that has lost all its files, and no backup has made
-    /// it needless, returns the run before it. The line then has a hole.
+    /// Returns the run that `run` continues.
+    ///
+    /// If that run has no file left, the one before it takes its place in two cases. Either their
+    /// versions meet, and nothing is missing. Or there is no backup from `run` on, so a restore
+    /// must start earlier. Then the line has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
         let files = self.runs.get(&run)?;
         let Link::Continues(named) = files.first()?.name.link else { return None };

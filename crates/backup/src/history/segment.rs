@@ -30,7 +30,7 @@ const HEAD_BYTES_MAX: u64 = 16 << 10;
 const SCHEMA_CHANGES_MAX: usize = 64;
 const LARGEST_MAX: usize = 3;
 
-/// Time does not go back by less than this. Two leaders' clocks are never equal.
+/// A smaller step back in time is ignored, because two leaders' clocks are never equal.
 const SKEW_MAX_MS: u64 = 1000;
 
 /// Positions of the number of free pages and of the schema cookie in page 1.
