@@ -67,18 +67,22 @@ fn is_comment(token: &str) -> bool {
 }
 
 /// Returns the tokens and comments of `sql`, without blanks. A doubled quote continues its token.
-pub fn with_comments(sql: &str) -> impl Iterator<Item = &str> {
-    let mut all = scan(sql).peekable();
+pub fn with_comments(mut sql: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
-        let (_, first) =
-            all.find(|(found, text)| !matches!(found, Token::Blank { .. }) || is_comment(text))?;
-        let mut last = first;
-        while let Some(quote @ ("'" | "\"" | "`")) = first.get(..1)
-            && let Some((_, next)) = all.next_if(|(_, next)| next.starts_with(quote))
-        {
-            last = next;
+        loop {
+            let (found, mut len) = token(sql)?;
+            if let Some(quote @ (b'\'' | b'"' | b'`')) = sql.as_bytes().first() {
+                while sql.as_bytes().get(len) == Some(quote) {
+                    len += token(sql.get(len..)?)?.1;
+                }
+            }
+
+            let (text, rest) = sql.split_at_checked(len)?;
+            sql = rest;
+            if !matches!(found, Token::Blank { .. }) || is_comment(text) {
+                return Some(text);
+            }
         }
-        sql.get(offset(sql, first)..offset(sql, last) + last.len())
     })
 }
 

@@ -189,6 +189,16 @@ pub struct Pieces<'a> {
     line: usize,
 }
 
+impl Pieces<'_> {
+    /// Moves to the next byte that can end the statement or the line, or begin a quote or a comment.
+    fn skip_plain_text(&mut self) {
+        let rest = self.text.get(self.at..).unwrap_or_default();
+        let matters =
+            |byte| matches!(byte, b';' | b'\n' | b'\'' | b'"' | b'`' | b'[' | b'-' | b'/');
+        self.at += rest.bytes().position(matters).unwrap_or(rest.len());
+    }
+}
+
 impl<'a> Iterator for Pieces<'a> {
     type Item = Piece<'a>;
 
@@ -196,6 +206,9 @@ impl<'a> Iterator for Pieces<'a> {
         let mut state = State::Start;
         let mut begin = None;
         loop {
+            if state == State::Normal {
+                self.skip_plain_text();
+            }
             let rest = self.text.get(self.at..).unwrap_or_default();
             let Some((token, len)) = token(rest) else { break };
             let (at, line) = (self.at, self.line);
