@@ -410,3 +410,29 @@ async fn invented_keys_and_values_that_are_nearly_numbers_are_named() -> Result<
     ];
     check_all("nearly", &doubts).await
 }
+
+/// A list of colours has no header, and lost its first row. Two joined lists of addresses each have
+/// one, and the second became a row.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_header_with_one_word_is_named() -> Result<()> {
+    let emails = "CREATE TABLE t(email TEXT)";
+    let sizes = "size,36,38\na,1,2\nsize,38,36\n";
+    let doubts = [
+        Doubt::new(NEW, "red\nblue\nred\n", "like-header", "'blue' 'red'")
+            .or("--no-header", "'red' 'blue' 'red'"),
+        Doubt::new(emails, "email\na\nEmail\nb\n", "like-header", "'a' 'Email' 'b'"),
+        Doubt::new(NEW, sizes, "like-header", "'a',1,2 'size',38,36").by("import --header"),
+    ];
+    check_all("one_word", &doubts).await
+}
+
+/// The user listed the columns in the order of the table, and so swapped debit and credit.
+#[tokio::test(flavor = "multi_thread")]
+async fn columns_in_another_order_than_the_header_are_named() -> Result<()> {
+    let desk = Desk::new("moved").await?;
+    for text in ["Credit,debit\n1,2\n", r#"[["Credit","debit"],[1,2]]"#] {
+        let doubt = Doubt::new(NEW, text, "moved-name", "1,2");
+        doubt.by("import --header --columns debit,credit").check(&desk).await?;
+    }
+    desk.check(NEW, "import --strict --columns a,b", "a,a\n1,2\n", Ok(("1,2", ""))).await
+}

@@ -229,8 +229,8 @@ impl Source {
 
 pub(crate) fn note_open_end(line: &Line) {
     note(format_args!(
-        "note: the archive of {} ends with version {} at {}. No running cluster keeps it up to \
-         date, so later commits may be missing",
+        "note: the archive of {} ends with version {} at {}. No running cluster has confirmed \
+         that, so later commits may be missing",
         line.database(),
         line.last_version(),
         show_time(line.end_ms())

@@ -18,7 +18,7 @@ use quire_client::wire::ValueRef;
 use super::booleans;
 use super::column::{self, COLUMNS_MAX, Column, Finder, Kind};
 use super::doubts::{Digits, PointHints, Watch};
-use super::objects::{LABELS, scan};
+use super::objects::{LABELS, Surroundings, scan};
 use super::plan::{Emit, Open, Options, Plan};
 use super::remarks::{Remark, Remarks, excerpt};
 use super::spelling::Plain;
@@ -61,7 +61,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     let mut names = Vec::<String>::new();
     let mut doubtful_keys = Vec::new();
     let mut rows = 0;
-    let other_keys = scan(&mut *open()?, options, &mut |line, object| {
+    let surroundings = scan(&mut *open()?, options, &mut |line, object| {
         rows += 1;
         for (key, raw) in object {
             if options.ignores(key) {
@@ -107,6 +107,7 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         !columns.is_empty() || rows == 0 && !table.is_empty(),
         "the file is empty: it has no keys"
     );
+    let Surroundings { other_keys, moved_name } = surroundings;
     names.extend(other_keys.iter().map(|(_, key)| key.clone()));
     options.check_ignored(&names)?;
     let lost_keys: Vec<(u64, String)> =
@@ -146,6 +147,9 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
         let all_keys = lost_keys.iter().map(|(_, key)| key.as_str()).collect::<Vec<_>>().join(", ");
         for (line, _) in &lost_keys {
             remarks.add(Remark::OtherKeys, None, *line, &all_keys);
+        }
+        if let Some((line, name)) = &moved_name {
+            remarks.add(Remark::MovedName, None, *line, name);
         }
         for (at, line, key) in &doubtful_keys {
             remarks.add(Remark::OtherName, Some(*at), *line, key);

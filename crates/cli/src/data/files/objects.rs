@@ -27,7 +27,14 @@ pub(super) const LABELS: &str = "index";
 /// The keys beside that of `--rows-in`, each with its first line.
 type OtherKeys = Vec<(u64, String)>;
 
-/// Most of those keys that are remembered, apart from those that the user ignores.
+/// What a file has beside its rows.
+pub(super) struct Surroundings {
+    pub other_keys: OtherKeys,
+    /// A name of the header that `--columns` has at another position, with its line.
+    pub moved_name: Option<(u64, String)>,
+}
+
+/// Most other keys that are remembered, apart from those that the user ignores.
 const OTHER_KEYS_MAX: usize = 100;
 
 /// Calls `visit` with each row and its line.
@@ -35,14 +42,14 @@ pub(super) fn scan(
     input: &mut dyn BufRead,
     options: &Options,
     visit: Visit<'_>,
-) -> Result<OtherKeys> {
+) -> Result<Surroundings> {
     if options.allow_nan {
         return scan_json(&mut json_without_nan(input), options, visit);
     }
     scan_json(input, options, visit)
 }
 
-fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<OtherKeys> {
+fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<Surroundings> {
     let position = Position::default();
     let input = BufReader::new(input as &mut dyn BufRead).bytes();
     let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
@@ -54,6 +61,7 @@ fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Re
         awaits_header: options.header,
         header: Vec::new(),
         other_keys: Vec::new(),
+        moved_name: None,
         has_labels: None,
         failure: None,
     };
@@ -65,7 +73,7 @@ fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Re
             None => anyhow!("wrong JSON: {error}{}", cause(&error, position.last_byte.get())),
         })?;
     }
-    Ok(objects.other_keys)
+    Ok(Surroundings { other_keys: objects.other_keys, moved_name: objects.moved_name })
 }
 
 /// Explains an error of the parser by the byte at which it has stopped.
@@ -128,6 +136,7 @@ struct Objects<'a> {
     awaits_header: bool,
     header: Vec<Box<RawValue>>,
     other_keys: OtherKeys,
+    moved_name: Option<(u64, String)>,
     /// True when the transposed objects so far have labels for their rows.
     has_labels: Option<bool>,
     failure: Option<anyhow::Error>,
@@ -226,11 +235,14 @@ impl Objects<'_> {
     /// Visits a row that is a list of values.
     fn list(&mut self, line: u64, values: Vec<Box<RawValue>>) -> Result<()> {
         if std::mem::take(&mut self.awaits_header) {
+            let name = |raw: &RawValue| {
+                serde_json::from_str(raw.get()).unwrap_or_else(|_| raw.get().to_owned())
+            };
+            let names: Vec<String> = values.iter().map(|raw| name(raw)).collect();
+            let moved = self.options.moved_name(names.iter().map(String::as_str));
+            self.moved_name = moved.map(|name| (line, name.to_owned()));
             if self.names.is_empty() {
-                let name = |raw: &RawValue| {
-                    serde_json::from_str(raw.get()).unwrap_or_else(|_| raw.get().to_owned())
-                };
-                self.names = values.iter().map(|raw| name(raw)).collect();
+                self.names = names;
             }
             self.header = values;
             return Ok(());

@@ -8,7 +8,7 @@ use quire_client::Value;
 use quire_text::Encoding;
 
 use super::booleans::Booleans;
-use super::column::{Column, Kind};
+use super::column::{Column, Finder, Kind};
 use super::dates::SPREADSHEET;
 use super::remarks::{Remark, Remarks, excerpt};
 use super::spelling::Decimal;
@@ -124,6 +124,18 @@ pub struct Options {
 }
 
 impl Options {
+    /// Returns a name of `header` that `--columns` has at another position. The option renames by
+    /// position, but its user may have meant to choose by name.
+    pub(super) fn moved_name<'a>(&self, header: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+        let given: Vec<Column> = self.columns.iter().map(|name| Column::new(name, "")).collect();
+        let finder = Finder::new(&given);
+        let header: Vec<&str> = header.collect();
+
+        // A name that the header has twice can stay at only one of its positions.
+        let stays = |at: usize| header.get(at).is_some_and(|name| finder.find(name) == Some(at));
+        header.iter().copied().find(|name| finder.find(name).is_some_and(|at| !stays(at)))
+    }
+
     /// Returns the options that apply to a whole database.
     pub fn for_database(&self) -> Options {
         let Options { accept, encoding, escapes, .. } = self.clone();

@@ -43,6 +43,7 @@ pub enum Remark {
     Title,
     Ruler,
     RepeatedHeader,
+    LikeHeader,
     Totals,
     Footnotes,
     MergedRows,
@@ -51,6 +52,7 @@ pub enum Remark {
     NullRow,
     SkippedData,
     OtherName,
+    MovedName,
 
     NotNumber,
     NotBoolean,
@@ -155,6 +157,11 @@ impl Remark {
                 "the values came from a name with other signs or numbers",
                 "add a column of that name, or leave its values out with --ignore={text}",
             ),
+            Remark::MovedName => (
+                "--columns has a name of the header at another position, so its values went into \
+                 another column",
+                "give --columns in the order of the file",
+            ),
             Remark::NoHeader => {
                 ("the first row was stored, but may be a header", "use --header or --no-header")
             }
@@ -179,6 +186,11 @@ impl Remark {
             ),
             Remark::Ruler => ("a row of dashes was stored", "--skip-first 1 leaves it out"),
             Remark::RepeatedHeader => ("repeated headers were skipped", "--all-rows keeps them"),
+            Remark::LikeHeader => (
+                "rows that repeat the header were stored",
+                "use --no-header if the first line is data too, or import each part by itself if \
+                 files were joined",
+            ),
             Remark::Totals => {
                 ("a last row that looks like totals was stored", "--skip-last 1 leaves it out")
             }

@@ -141,10 +141,14 @@ impl CsvFile {
         records.skip_to(layout.first_line)?;
         if layout.has_header {
             records.read(&mut record)?;
+            if let Some(name) = options.moved_name(first.texts()) {
+                remarks.add(Remark::MovedName, None, first.line, name);
+            }
         }
         skipped::first_rows(&mut records, options.skip_first, &mut remarks)?;
 
-        let may_repeat = layout.has_header && !options.all_rows && field::is_telling(first.texts());
+        let may_repeat = layout.has_header && !options.all_rows;
+        let is_telling = field::is_telling(first.texts());
         // With one column, an empty line is NULL if a row follows.
         let mut gap = None;
         let mut totals = Totals::default();
@@ -176,9 +180,13 @@ impl CsvFile {
                     return Err(self.wrong_width(&record, &mut records));
                 }
             }
-            if may_repeat && self.repeats_header(&record)? {
-                remarks.add(Remark::RepeatedHeader, None, line, "");
-                continue;
+            if may_repeat && self.has_names_of_header(&record) {
+                if is_telling {
+                    self.check_order_of_header(&record)?;
+                    remarks.add(Remark::RepeatedHeader, None, line, "");
+                    continue;
+                }
+                remarks.add(Remark::LikeHeader, None, line, &record.shown());
             }
 
             if first_width.is_none() && is_ruler(&record) {
@@ -235,20 +243,25 @@ impl CsvFile {
         }
     }
 
-    /// Returns true if a row is the header again. Fails if it has the names in another order.
-    fn repeats_header(&self, record: &Record) -> Result<bool> {
-        let mut names = self.first.texts().enumerate();
-        if names.all(|(at, name)| field::repeats(record.field(at).0, name)) {
-            return Ok(true);
-        }
-        if has_all(&self.first, record) && has_all(record, &self.first) {
+    fn repeats_header(&self, record: &Record) -> bool {
+        self.first.texts().enumerate().all(|(at, name)| field::repeats(record.field(at).0, name))
+    }
+
+    /// True when a row has the names of the header, in any order.
+    fn has_names_of_header(&self, record: &Record) -> bool {
+        self.repeats_header(record) || has_all(&self.first, record) && has_all(record, &self.first)
+    }
+
+    /// Fails if a repeated header has its names in another order.
+    fn check_order_of_header(&self, record: &Record) -> Result<()> {
+        if !self.repeats_header(record) {
             bail!(
                 "line {} repeats the header in another order: import each part by itself, or use \
                  --all-rows if the line is data",
                 record.line
             );
         }
-        Ok(false)
+        Ok(())
     }
 
     /// True for a text as two stray quotes in one column would leave it.
