@@ -80,12 +80,22 @@ def wait_until(directory: Path, *command: object, prints: str = "", times: int =
     sys.exit(f"{' '.join(words)} did not succeed. The servers said:\n{(directory / 'log').read_text()}")
 
 
-class Quire:
-    """Three nodes. `command` runs one, up to its word `serve`."""
+def start_relay(directory: Path, running: contextlib.ExitStack, relay: str, address: str, target: str) -> None:
+    """Lets the Go program `relay` add 0.5 ms to each round trip from `address` to `target`."""
+    running.enter_context(server(directory, relay, "-relay", address, "-at", target))
 
-    def __init__(self, directory: Path, running: contextlib.ExitStack, *command: object) -> None:
+
+class Quire:
+    """Three nodes. `command` runs one, up to its word `serve`. With `relay`, each is behind a delay."""
+
+    def __init__(self, directory: Path, running: contextlib.ExitStack, *command: object, relay: str = "") -> None:
         self.directory, self.running, self.command = directory, running, command
-        self.addresses = free_addresses(3)
+        free = free_addresses(6)
+        self.addresses = free[:3]
+        self.listening = free[3:] if relay else self.addresses
+        if relay:
+            for address, target in zip(self.addresses, self.listening, strict=True):
+                start_relay(directory, running, relay, address, target)
         self.members = ",".join(self.addresses)
         self.flags = ["-store", "dqlite", "-at", self.members]
         self.nodes = [self.start(node) for node in range(3)]
@@ -93,6 +103,7 @@ class Quire:
 
     def start(self, node: int) -> Process:
         flags = ["--dir", node, "--address", self.addresses[node], "--cluster", self.members]
+        flags += ["--listen", self.listening[node]]
         return self.running.enter_context(server(self.directory, *self.command, "serve", *flags))
 
     def run(self, words: str) -> None:
@@ -115,11 +126,13 @@ class Quire:
         return max(running, key=lambda node: self.metric(node, "quire_is_leader"))
 
 
-def quire(program: Path, is_concurrent: bool) -> Start:
+def quire(program: Path, *settings: str, relay: str = "") -> Start:
+    """Each setting is a command for the database, such as `concurrent on`."""
+
     def start(directory: Path, running: contextlib.ExitStack) -> list[str]:
-        cluster = Quire(directory, running, program.resolve())
-        if is_concurrent:
-            cluster.turn_concurrent_on()
+        cluster = Quire(directory, running, program.resolve(), relay=relay)
+        for command in ("database create", *settings):
+            cluster.run(f"{command} peers")
         return cluster.flags
 
     return start
@@ -160,7 +173,7 @@ def etcd(directory: Path, running: contextlib.ExitStack) -> list[str]:
     return ["-store", "etcd", "-at", ",".join(clients)]
 
 
-def postgres(directory: Path, running: contextlib.ExitStack) -> list[str]:
+def postgres(directory: Path, running: contextlib.ExitStack, relay: str = "") -> list[str]:
     # Debian keeps the server's programs outside of PATH.
     initdb = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
     if initdb is None:
@@ -174,8 +187,10 @@ def postgres(directory: Path, running: contextlib.ExitStack) -> list[str]:
     def run(program: str, *flags: str) -> None:
         subprocess.run([programs / program, *flags], check=True, cwd=directory, user=user, stdout=subprocess.DEVNULL)
 
-    ports = free_ports(3)
-    primary = f"postgres://bench@127.0.0.1:{ports[0]}/postgres?sslmode=disable"
+    *ports, relayed = free_ports(4)
+    if relay:
+        start_relay(directory, running, relay, f"127.0.0.1:{relayed}", f"127.0.0.1:{ports[0]}")
+    primary = f"postgres://bench@127.0.0.1:{relayed if relay else ports[0]}/postgres?sslmode=disable"
     run("initdb", "--pgdata=0", "--username=bench", "--auth=trust", "--no-sync")
     with open(directory / "0/postgresql.conf", "a") as settings:
         # With the default of 1 s, transfers between hot accounts would mostly wait for deadlocks to be noticed.

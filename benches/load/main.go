@@ -16,6 +16,7 @@ import (
 	"math"
 	"math/rand"
 	"os"
+	"sort"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,6 +26,7 @@ import (
 
 const (
 	openingBalance = 1_000
+	pageReads      = 20
 	warmUp         = 300 * time.Millisecond
 )
 
@@ -32,6 +34,9 @@ var (
 	accounts = flag.Int("accounts", 100_000, "the rows of the table of accounts")
 	seconds  = flag.Float64("seconds", 2, "the measured time of each workload")
 	steps    = flag.Bool("steps", false, "before and after each workload, print an empty line and wait for one")
+
+	// Each client of each workload draws other keys.
+	seeds atomic.Int64
 
 	payload = strings.Repeat("x", 100)
 
@@ -75,9 +80,24 @@ var workloads = map[string]workload{
 	"read": func(c client, random *rand.Rand) func() error {
 		return func() error { return c.read(1 + random.Intn(*accounts)) }
 	},
-	"transfer":       transfers(math.MaxInt, 0),
-	"transfer-pause": transfers(math.MaxInt, time.Millisecond),
-	"transfer-hot":   transfers(10, 0),
+	// A web page makes its queries one after the other, outside of a transaction.
+	"page": func(c client, random *rand.Rand) func() error {
+		return func() error {
+			for i := 0; i < pageReads; i++ {
+				if err := c.read(1 + random.Intn(*accounts)); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
+	},
+	"tpcb":            transactions(tpcb, 0),
+	"tpcb-pause":      transactions(tpcb, time.Millisecond),
+	"readwrite":       transactions(readWrite, 0),
+	"readwrite-pause": transactions(readWrite, time.Millisecond/2),
+	"transfer":        transfers(math.MaxInt, 0),
+	"transfer-pause":  transfers(math.MaxInt, time.Millisecond),
+	"transfer-hot":    transfers(10, 0),
 }
 
 func transfers(amongMax int, pause time.Duration) workload {
@@ -96,6 +116,8 @@ type result struct {
 	Workload string  `json:"workload"`
 	Rate     float64 `json:"rate"`
 	Retries  float64 `json:"retries_per_operation"`
+	// The time of an operation includes its retries.
+	P99 float64 `json:"p99_ms"`
 	// With those before and after the measured time.
 	committed int64
 }
@@ -119,11 +141,14 @@ func step() {
 // measure counts the operations that end within the measured time, after the warm-up.
 func measure(s store, draw workload, clients int, count int64) (result, error) {
 	var begun, committed, conflicts atomic.Int64
-	var stopped atomic.Bool
+	var isMeasured, stopped atomic.Bool
 	var running sync.WaitGroup
 	failures := make(chan error, clients)
-	work := func(c client, random *rand.Rand) {
+	latencies := make([][]time.Duration, clients)
+	work := func(number int, c client) {
 		defer running.Done()
+		random := rand.New(rand.NewSource(seeds.Add(1)))
+		began := time.Now()
 		for operation, attempt := draw(c, random), 0; !stopped.Load(); {
 			if attempt == 0 && count > 0 && begun.Add(1) > count {
 				return
@@ -131,7 +156,10 @@ func measure(s store, draw workload, clients int, count int64) (result, error) {
 			switch err := operation(); {
 			case err == nil:
 				committed.Add(1)
-				operation, attempt = draw(c, random), 0
+				if isMeasured.Load() {
+					latencies[number] = append(latencies[number], time.Since(began))
+				}
+				operation, attempt, began = draw(c, random), 0, time.Now()
 			case errors.Is(err, errConflict):
 				conflicts.Add(1)
 				backoff(attempt, random)
@@ -155,11 +183,12 @@ func measure(s store, draw workload, clients int, count int64) (result, error) {
 	step()
 	running.Add(clients)
 	for i, c := range connections {
-		go work(c, rand.New(rand.NewSource(int64(i))))
+		go work(i, c)
 	}
 	if count == 0 {
 		time.Sleep(warmUp)
 	}
+	isMeasured.Store(true)
 	start, committedBefore, conflictsBefore := time.Now(), committed.Load(), conflicts.Load()
 	if count == 0 {
 		time.Sleep(time.Duration(*seconds * float64(time.Second)))
@@ -175,11 +204,24 @@ func measure(s store, draw workload, clients int, count int64) (result, error) {
 	if len(failures) > 0 {
 		return result{}, <-failures
 	}
-	measured := result{Rate: operations / elapsed, committed: committed.Load()}
+	measured := result{Rate: operations / elapsed, P99: percentile99(latencies), committed: committed.Load()}
 	if operations > 0 {
 		measured.Retries = retries / operations
 	}
 	return measured, nil
+}
+
+// percentile99 returns the milliseconds that 99% of the operations of all clients do not exceed.
+func percentile99(ofClients [][]time.Duration) float64 {
+	var all []time.Duration
+	for _, latencies := range ofClients {
+		all = append(all, latencies...)
+	}
+	if len(all) == 0 {
+		return 0
+	}
+	sort.Slice(all, func(a, b int) bool { return all[a] < all[b] })
+	return all[len(all)*99/100].Seconds() * 1000
 }
 
 func must[T any](value T, err error) T {
@@ -193,7 +235,11 @@ func main() {
 	kind := flag.String("store", "dqlite", "dqlite (also for Quire), postgres, sqlite or etcd")
 	at := flag.String("at", "", "the store's addresses, URL or file")
 	leader := flag.Int("kill", 0, "instead of workloads: kill this process under writes, and time the gap")
+	relayed := flag.String("relay", "", "instead of workloads: listen at this address, and pass all on to -at with a delay")
 	flag.Parse()
+	if *relayed != "" {
+		relay(*relayed, *at)
+	}
 
 	var s store
 	if *kind == "etcd" {
@@ -206,7 +252,8 @@ func main() {
 		fmt.Println(must(s.(sqlStore).failOver(*leader)).Seconds())
 	}
 
-	var transferred int64
+	// By the first word of the workloads.
+	committed := map[string]int64{}
 	for _, argument := range flag.Args() {
 		parts := strings.Split(argument+":0", ":")
 		name := parts[0]
@@ -214,20 +261,37 @@ func main() {
 		if !known {
 			log.Fatalf("unknown workload %q", name)
 		}
+		family, _, _ := strings.Cut(name, "-")
+		_, hasRun := committed[family]
+		if database, hasSQL := s.(sqlStore); hasSQL && !hasRun {
+			must(0, database.run(fixtures()[family].create...))
+		}
 		measured, err := measure(s, draw, must(strconv.Atoi(parts[1])), must(strconv.ParseInt(parts[2], 10, 64)))
 		if errors.Is(err, errUnsupported) {
 			continue
 		} else if err != nil {
 			log.Fatalf("%s: %v", argument, err)
 		}
-		if strings.HasPrefix(name, "transfer") {
-			transferred += measured.committed
-		}
+		committed[family] += measured.committed
 		measured.Workload = argument
 		must(0, json.NewEncoder(os.Stdout).Encode(measured))
 	}
+	verify(s, committed)
+}
 
-	// A rate counts only if the store did the work.
+// verify ends the program unless the store did the work, because only then does a rate count.
+func verify(s store, committed map[string]int64) {
+	for family, tables := range fixtures() {
+		if count := committed[family]; count > 0 {
+			var isRight bool
+			must(0, s.(sqlStore).db.QueryRow(tables.check, count).Scan(&isRight))
+			if !isRight {
+				log.Fatalf("the tables of %s do not show its %d transactions", family, count)
+			}
+		}
+	}
+
+	transferred := committed["transfer"]
 	money, recorded, err := s.totals()
 	must(0, err)
 	opening := int64(*accounts) * openingBalance

@@ -19,13 +19,13 @@ var ctx = context.Background()
 // A dialect is all that differs between the SQL stores.
 type dialect struct {
 	generatedKey string
-	begin        string
+	serializable string
 	isConflict   func(error) bool
 }
 
 var sqliteDialect = dialect{
 	generatedKey: "INTEGER PRIMARY KEY",
-	begin:        "BEGIN",
+	serializable: "BEGIN",
 	isConflict: func(err error) bool {
 		var refusal dqlite.Error
 		return errors.As(err, &refusal) && refusal.Code&0xff == dqlite.ErrBusy ||
@@ -35,10 +35,12 @@ var sqliteDialect = dialect{
 
 var postgresDialect = dialect{
 	generatedKey: "BIGINT PRIMARY KEY GENERATED ALWAYS AS IDENTITY",
-	begin:        "BEGIN ISOLATION LEVEL SERIALIZABLE",
+	serializable: "BEGIN ISOLATION LEVEL SERIALIZABLE",
 	isConflict: func(err error) bool {
 		var refusal *pq.Error
-		return errors.As(err, &refusal) && refusal.Code.Class().Name() == "transaction_rollback"
+		// At READ COMMITTED, two clients can delete and insert one key. sysbench tries again, too.
+		return errors.As(err, &refusal) &&
+			(refusal.Code.Class().Name() == "transaction_rollback" || refusal.Code.Name() == "unique_violation")
 	},
 }
 
@@ -70,14 +72,17 @@ func openSQL(kind, at string) (store, error) {
 }
 
 func (s sqlStore) load() error {
-	for _, statement := range []string{
-		"CREATE TABLE IF NOT EXISTS item(id " + s.generatedKey + ", value TEXT)",
-		"CREATE TABLE IF NOT EXISTS transfer(id " + s.generatedKey + ", source INTEGER, target INTEGER, amount INTEGER)",
+	return s.run(
+		"CREATE TABLE IF NOT EXISTS item(id "+s.generatedKey+", value TEXT)",
+		"CREATE TABLE IF NOT EXISTS transfer(id "+s.generatedKey+", source INTEGER, target INTEGER, amount INTEGER)",
 		"CREATE TABLE account(id INTEGER PRIMARY KEY, balance INTEGER NOT NULL)",
-		fmt.Sprintf(`WITH RECURSIVE n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < %d)
-			INSERT INTO account SELECT id, %d FROM n`, *accounts, openingBalance),
+		fill("account", *accounts, fmt.Sprint(openingBalance)),
 		"ANALYZE account",
-	} {
+	)
+}
+
+func (s sqlStore) run(statements ...string) error {
+	for _, statement := range statements {
 		if _, err := s.db.Exec(statement); err != nil {
 			return fmt.Errorf("%s: %w", statement, err)
 		}
@@ -95,6 +100,7 @@ type sqlClient struct {
 	dialect
 	conn                      *sql.Conn
 	add, balance, pay, record *sql.Stmt
+	byText                    map[string]*sql.Stmt
 }
 
 func (s sqlStore) connect() (client, error) {
@@ -105,6 +111,7 @@ func (s sqlStore) connect() (client, error) {
 	return sqlClient{
 		dialect: s.dialect,
 		conn:    conn,
+		byText:  map[string]*sql.Stmt{},
 		add:     must(conn.PrepareContext(ctx, "INSERT INTO item(value) VALUES ($1)")),
 		balance: must(conn.PrepareContext(ctx, "SELECT balance FROM account WHERE id = $1")),
 		pay:     must(conn.PrepareContext(ctx, "UPDATE account SET balance = balance + $1 WHERE id = $2")),
@@ -113,6 +120,13 @@ func (s sqlStore) connect() (client, error) {
 }
 
 func (c sqlClient) close() error { return c.conn.Close() }
+
+func (c sqlClient) prepare(text string) *sql.Stmt {
+	if c.byText[text] == nil {
+		c.byText[text] = must(c.conn.PrepareContext(ctx, text))
+	}
+	return c.byText[text]
+}
 
 // A request is one round trip.
 type request func() error
@@ -138,8 +152,8 @@ func (c sqlClient) classify(err error) error {
 	return err
 }
 
-func (c sqlClient) transaction(pause time.Duration, body ...request) error {
-	for _, next := range append(append([]request{c.send(c.begin)}, body...), c.send("COMMIT")) {
+func (c sqlClient) transaction(begin string, pause time.Duration, body ...request) error {
+	for _, next := range append(append([]request{c.send(begin)}, body...), c.send("COMMIT")) {
 		time.Sleep(pause)
 		if err := next(); err != nil {
 			// This fails if the error has ended the transaction already.
@@ -157,7 +171,7 @@ func (c sqlClient) insertMany(rows int) error {
 	for i := range inserts {
 		inserts[i] = execute(c.add, payload)
 	}
-	return c.transaction(0, inserts...)
+	return c.transaction(c.serializable, 0, inserts...)
 }
 
 func (c sqlClient) read(account int) error {
@@ -166,7 +180,7 @@ func (c sqlClient) read(account int) error {
 }
 
 func (c sqlClient) transfer(from, to int, pause time.Duration) error {
-	return c.transaction(pause,
+	return c.transaction(c.serializable, pause,
 		func() error { return c.read(from) },
 		execute(c.pay, -1, from),
 		execute(c.pay, 1, to),
