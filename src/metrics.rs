@@ -94,6 +94,7 @@ metrics! {
     sessions: Gauge = Gauge::default, "Sessions of clients";
     transactions_open: Gauge = Gauge::default, "Open transactions of clients";
     busy: Counter = Counter::default, "Writers that waited in full for the write slot, and failed";
+    lease_reads: Counter = Counter::default, "Reads that relied on the lease, and asked no quorum";
     replays: Counter = Counter::default, "Times that a transaction ran again at head";
     conflicts: Counter = Counter::default, "Transactions that could not write: error 517";
     slot_fallbacks: Series<Counter> = counters, "Concurrent transactions that held the write slot";

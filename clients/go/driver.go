@@ -119,7 +119,7 @@ type connector struct {
 	addresses  []string
 	database   string
 	timeout    time.Duration
-	readLevel  uint64
+	readLevel  *uint64 // nil for the level of the database.
 	helloFlags atomic.Uint64
 	files      credentialFiles
 	tls        *tls.Config // nil for plain text.
@@ -134,7 +134,8 @@ type connector struct {
 func (c *connector) applySetting(setting string) (valid bool) {
 	switch key, value, _ := strings.Cut(setting, "="); key {
 	case "read":
-		c.readLevel, valid = map[string]uint64{"linearizable": 0, "lease": 1, "local": 2}[value]
+		c.readLevel = new(uint64)
+		*c.readLevel, valid = map[string]uint64{"linearizable": 0, "lease": 1, "local": 2}[value]
 	case "create":
 		var flags uint64
 		flags, valid = map[string]uint64{"true": 0, "false": helloNoCreate}[value]

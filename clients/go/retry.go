@@ -155,8 +155,8 @@ func (c *conn) ensureSocket(ctx context.Context, r request) (err error) {
 
 // openDatabase also restores the settings that the connection had on its previous socket.
 func (c *conn) openDatabase(s *socket) (err error) {
-	if level := c.connector.readLevel; level != 0 {
-		request := newFrame(requestReadLevel).putWord(level).putWord(0).finish()
+	if level := c.connector.readLevel; level != nil {
+		request := newFrame(requestReadLevel).putWord(*level).putWord(0).finish()
 		if _, err := s.call(request, answerEmpty); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ pub(super) const SUBJECTS: [(&str, &[&str]); 8] = [
             "migrate",
             "schema",
             "concurrent",
+            "reads",
             "changes",
             "replicas",
         ],

@@ -217,6 +217,10 @@ impl Session {
         self.database.store().id()
     }
 
+    pub(crate) fn database(&self) -> &Database {
+        &self.database
+    }
+
     pub fn set_number(&mut self, number: u64) {
         self.number = number;
     }

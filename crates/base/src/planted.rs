@@ -86,6 +86,10 @@ bugs! {
     LeaseForgotten = "lease-forgotten",
     /// A lease read relies on no member that may end its lease early.
     LeaseWaived = "lease-waived",
+    /// A follower that the leader's port refuses still waits out the short lease.
+    ShortLeaseCut = "short-lease-cut",
+    /// A lease read relies on no short lease that was not renewed in time.
+    ShortLeaseOutlived = "short-lease-outlived",
     /// An answer is sent only when every version that it depends on is applied.
     AnswerBeforeDebt = "answer-before-debt",
     /// A reader begins on the applied version, never on the head.

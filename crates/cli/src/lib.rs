@@ -34,7 +34,7 @@ use access::users;
 use args::LogArgs;
 use backup::{backups, history, restore};
 use cluster::{digest, health, members, sessions, top};
-use data::{concurrent, database, dump, export, import, migrate, replicas, schema};
+use data::{concurrent, database, dump, export, import, migrate, reads, replicas, schema};
 use events::{erasures, leases, logs, projections};
 use process::{CommandError, block_on, block_on_detached};
 use run::{bench, config, up};
@@ -74,6 +74,8 @@ pub enum Command {
     Schema(schema::SchemaCommand),
     /// Let the transactions of a database run side by side, if its programs repeat them
     Concurrent(users::AdminArgs<concurrent::ConcurrentCommand>),
+    /// Choose the read level of a database's clients that name none
+    Reads(users::AdminArgs<reads::ReadsCommand>),
     /// Turn the recording of a database's changes on or off
     Changes(users::AdminArgs<users::ChangesCommand>),
     /// Choose who may keep embedded replicas of a database
@@ -131,6 +133,7 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<ExitCode,
         Command::Migrate(args) => block_on(migrate::run(&args, args.target()?, node.functions))??,
         Command::Schema(command) => block_on(schema::run(&command))??,
         Command::Concurrent(args) => block_on(args.run(concurrent::run))??,
+        Command::Reads(args) => block_on(args.run(reads::run))??,
         Command::Changes(args) => block_on(args.run(users::changes))??,
         Command::Replicas(args) => block_on(args.run(replicas::run))??,
 

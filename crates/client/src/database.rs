@@ -49,7 +49,9 @@ use quire_base::{Freshness, ReadLevel, limits};
 pub struct Database {
     pub(super) client: Client,
     name: Arc<str>,
-    level: Freshness,
+    /// `None`: the level of the database.
+    level: Option<ReadLevel>,
+    staleness_max: Option<Duration>,
     from: ReadFrom,
     pub(super) timeout: Duration,
     /// Set only in the handle of a [`Session`](super::Session).
@@ -82,8 +84,16 @@ impl Shape {
 impl Database {
     pub(super) fn new(client: Client, name: &str, timeout: Duration) -> Database {
         let from = client.inner.options.read_from;
-        let (name, level) = (name.into(), Freshness::default());
-        Database { client, name, level, from, timeout, last_writes: None }
+        let name = name.into();
+        Database {
+            client,
+            name,
+            level: None,
+            staleness_max: None,
+            from,
+            timeout,
+            last_writes: None,
+        }
     }
 
     /// Returns the database's name.
@@ -91,9 +101,10 @@ impl Database {
         &self.name
     }
 
-    /// Sets the read level.
+    /// Sets the read level. Without one, reads are linearizable unless `quire reads lease` has
+    /// changed the level of the database.
     pub fn read_level(mut self, level: ReadLevel) -> Database {
-        self.level.level = level;
+        self.level = Some(level);
         self
     }
 
@@ -105,7 +116,7 @@ impl Database {
 
     /// Sets the maximum age of the data that a local read may show. 0 allows any age.
     pub fn max_staleness(mut self, age: Duration) -> Database {
-        self.level.staleness_max = (!age.is_zero()).then_some(age);
+        self.staleness_max = (!age.is_zero()).then_some(age);
         self
     }
 
@@ -127,7 +138,7 @@ impl Database {
     pub(super) fn call(&self, effect: Effect, opens_transaction: bool) -> Call<'_> {
         Call {
             database: Some(&self.name),
-            level: self.level,
+            level: self.level.map(|level| Freshness { level, staleness_max: self.staleness_max }),
             effect,
             from: self.from,
             opens_transaction,

@@ -123,7 +123,6 @@ pub use quire_base::ReadLevel;
 
 use crate::wire::{Request, Response, ScheduleAction};
 use metrics::Counters;
-use quire_base::Freshness;
 use retry::attempt::{Effect, unexpected};
 use retry::call::{Call, Inner, Target};
 use retry::op::Op;
@@ -405,7 +404,7 @@ impl Client {
     fn call(&self, effect: Effect, deadline: Instant) -> Call<'static> {
         Call {
             database: None,
-            level: Freshness::default(),
+            level: None,
             effect,
             from: ReadFrom::Leader,
             opens_transaction: false,

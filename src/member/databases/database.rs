@@ -19,7 +19,7 @@ use crate::sqlite::{
     Surplus, TempSpace, TimeLimit, Value, View,
 };
 use quire_base::memory::Account;
-use quire_base::{DatabaseName, Env, Permission, limits};
+use quire_base::{DatabaseName, Env, Permission, ReadLevel, limits};
 use quire_store::pages::{Removal, Store};
 
 use super::concurrency::Concurrency;
@@ -89,6 +89,8 @@ pub struct Database {
     watched: Mutex<Option<((u64, u64), NextVersion)>>,
     /// In the node's own database: the rows of `foreign_keys_off`, and their version.
     pub(crate) keys_off: Mutex<Option<(u64, CachedRows)>>,
+    /// The level for clients that name none, and the version of `_quire` that it was read from.
+    pub(crate) read_level: Mutex<Option<(u64, ReadLevel)>>,
 }
 
 pub(crate) type CachedRows = Arc<[Vec<Value>]>;
@@ -183,6 +185,7 @@ impl Database {
             slow: Shapes::new(),
             watched: Mutex::default(),
             keys_off: Mutex::default(),
+            read_level: Mutex::default(),
         })
     }
 

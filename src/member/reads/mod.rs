@@ -36,7 +36,7 @@ pub(crate) use waivers::Waivers;
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
 /// Time limit of [`Reads::outwait_election`].
-const ELECTION_WAIT_MAX: Duration = Duration::from_millis(200);
+const ELECTION_WAIT_MAX: Duration = Duration::from_millis(400);
 
 /// A quorum round has two forms. The *cheap round* only asks the fastest voters for their term.
 /// *openraft's round* asks all voters. A round waits this long for the cheap round, and then
@@ -194,7 +194,10 @@ impl Reads {
     pub(crate) async fn check_level(&self, level: Freshness) -> Result<(), Failure> {
         match level.level {
             ReadLevel::Local => self.confirm_local(level.staleness_max).await,
-            ReadLevel::Lease if self.lease_holds() => Ok(()),
+            ReadLevel::Lease if self.lease_holds() => {
+                self.shared.metrics.lease_reads.inc();
+                Ok(())
+            }
             ReadLevel::Lease | ReadLevel::Linearizable => self.confirm().await,
         }
     }
@@ -250,8 +253,10 @@ impl Reads {
         // In this order, `now - age` is not after the request that the quorum has answered.
         let (clock, now) = (&self.shared.env.clock, self.shared.now());
         let Some(age) = self.shared.core.quorum_age(term) else { return false };
+        // A suspension would also hide the end of a short lease.
+        let relied_on = age.max(self.waivers.short_lease());
         self.waivers.allow_lease(term, age, now)
             && age < self.shared.options.lease.min(without_drift(granted))
-            && self.awake.lock().for_the_last(age, clock.asleep(), clock.monotonic())
+            && self.awake.lock().for_the_last(relied_on, clock.asleep(), clock.monotonic())
     }
 }

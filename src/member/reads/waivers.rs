@@ -3,12 +3,17 @@
 //!
 //! While no client asks for such reads, the leader *waives* the lease. A follower with a waiver
 //! ends its lease when the leader refuses a connection, and campaigns. The pre-vote succeeds only
-//! if a quorum has done the same. Before its next lease read, the leader takes the waivers back.
+//! if a quorum has done the same.
 //!
-//! *Invariant*: a lease read relies on no answer of a member that may have had a waiver when it
-//! answered. A member of 0.14 gives no waiver and takes none.
+//! Before its next lease read, the leader takes the waivers back. It does so only for a short time,
+//! the *short lease*, and renews that while clients read. If the leader dies, its followers wait out
+//! the short lease, and then have their waivers again.
+//!
+//! *Invariant*: a lease read relies on no answer of a member that may have had a waiver at any time
+//! since it answered. A leader of 0.15 takes the waivers back for good, and so does any leader from
+//! a follower of 0.15. A member of 0.14 gives no waiver and takes none.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,17 +26,21 @@ use tokio::time::{sleep, timeout};
 
 use super::super::shared::{ANSWER_MAX, Shared};
 use crate::raft::calls::CallError;
+use crate::raft::config::without_drift;
 use crate::raft::connection::ConnectError;
 use crate::raft::messages::{Inquiry, PeerRefusal, Question};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
-use quire_base::{MemberInfo, NodeId};
+use quire_base::{MemberInfo, NodeId, millis};
 
 /// Time without a lease read after which the leader waives the lease.
 const UNUSED_FOR: Duration = Duration::from_secs(10);
 
 /// The leader repeats its notice, because a member forgets it at a restart.
 const REPEAT_EVERY: Duration = Duration::from_millis(500);
+
+/// Renewals within the time of one short lease.
+const RENEWALS: u32 = 4;
 
 /// A dying process may close its connections before its port.
 const PROBES: usize = 3;
@@ -49,6 +58,8 @@ struct WaiverNotice {
     term: u64,
     number: u64,
     is_waived: bool,
+    /// Time after which a waiver that is taken back counts again. `None` from a leader of 0.15.
+    short_lease: Option<Duration>,
 }
 
 impl WaiverNotice {
@@ -56,7 +67,8 @@ impl WaiverNotice {
         let term = self.term.to_le_bytes();
         let number = self.number.to_le_bytes();
         let is_waived = [u8::from(self.is_waived)];
-        [&term[..], &number, &is_waived].concat().into()
+        let short_lease = self.short_lease.map(|lease| millis(lease).to_le_bytes());
+        [&term[..], &number, &is_waived, short_lease.as_slice().as_flattened()].concat().into()
     }
 
     fn decode(body: &[u8]) -> Result<WaiverNotice, Malformed> {
@@ -65,6 +77,11 @@ impl WaiverNotice {
             term: reader.u64()?,
             number: reader.u64()?,
             is_waived: reader.u8()? == 1,
+            short_lease: if reader.is_empty() {
+                None
+            } else {
+                Some(Duration::from_millis(reader.u64()?))
+            },
         })
     }
 }
@@ -74,8 +91,8 @@ impl WaiverNotice {
 struct Given {
     /// The last notice that this member has made.
     notice: WaiverNotice,
-    /// Members that may have a waiver of this term.
-    holders: BTreeSet<NodeId>,
+    /// Each member that got a notice in this term, with the time from which it may have a waiver.
+    holders: BTreeMap<NodeId, Duration>,
     /// Time of the last return of a waiver.
     returned_at: Duration,
     /// Time until which lease reads are expected.
@@ -87,14 +104,22 @@ struct Given {
 struct Held {
     /// The newest notice that this member has received.
     notice: WaiverNotice,
+    /// Time at which that notice arrived.
+    received_at: Duration,
     /// Term in which this member has ended its lease. It stays ended for that term.
     used_in: u64,
 }
 
 impl Held {
-    /// True if this member has a waiver for `term`, and has not used it.
-    fn may_end_lease(&self, term: u64) -> bool {
-        self.notice.term == term && self.notice.is_waived && self.used_in < term
+    /// Returns the time from which this member has a waiver for `term`, unless a further notice
+    /// arrives. `None` if it will get none, or has used it.
+    fn waived_from(&self, term: u64) -> Option<Duration> {
+        if self.notice.term != term || self.used_in >= term {
+            return None;
+        }
+        let is_waived = self.notice.is_waived || planted(Bug::ShortLeaseCut);
+        let wait = if is_waived { Duration::ZERO } else { self.notice.short_lease? };
+        self.received_at.checked_add(wait)
     }
 }
 
@@ -126,6 +151,11 @@ impl Waivers {
         tokio::join!(self.give_and_take_back(), self.watch_leader());
     }
 
+    /// Returns the time for which this leader takes waivers back, in whole milliseconds.
+    pub(super) fn short_lease(&self) -> Duration {
+        Duration::from_millis(millis(self.shared.options.lease / 2))
+    }
+
     /// Returns true if a lease read in `term` may rely on a quorum that has answered a request of
     /// `age` ago. That is so if no member of the quorum can end its lease early. Also notes that
     /// lease reads are wanted.
@@ -147,13 +177,14 @@ impl Waivers {
         if given.returned_at + age > now {
             return false;
         }
-        if given.holders.is_empty() {
+        let has_waiver = |from: &Duration| *from <= now && !planted(Bug::ShortLeaseOutlived);
+        if !given.holders.values().any(has_waiver) {
             return true;
         }
 
         // A holder does no harm if it has been silent for so long that it is not in the quorum.
         let may_be_in_quorum = |(id, silence): (NodeId, Option<Duration>)| {
-            given.holders.contains(&id)
+            given.holders.get(&id).is_some_and(has_waiver)
                 && silence.is_some_and(|silence| silence <= age + self.shared.options.lease)
         };
         !self.shared.core.silences().into_iter().any(may_be_in_quorum)
@@ -163,17 +194,23 @@ impl Waivers {
     async fn give_and_take_back(&self) {
         loop {
             let (view, changed) = self.shared.core.watch_view();
+            let began = self.shared.now();
+            let mut interval = REPEAT_EVERY;
             if view.leads {
                 let mut others = view.members;
                 others.retain(|member| member.id != self.shared.id);
                 let notice = self.next_notice(view.term, &mut others);
                 join_all(others.iter().map(|member| self.send(member, notice))).await;
+                if !notice.is_waived {
+                    interval = self.short_lease() / RENEWALS;
+                }
             }
 
+            let pause = (began + interval).saturating_sub(self.shared.now());
             tokio::select! {
                 biased;
                 is_running = changed => if !is_running { return },
-                _ = timeout(REPEAT_EVERY, self.wanted.notified()) => {}
+                _ = timeout(pause, self.wanted.notified()) => {}
             }
         }
     }
@@ -186,25 +223,38 @@ impl Waivers {
             given.holders.clear();
         }
 
-        let is_waived = given.wanted_until <= self.shared.now();
-        given.notice = WaiverNotice { term, number: given.notice.number + 1, is_waived };
+        let now = self.shared.now();
+        let is_waived = given.wanted_until <= now;
+        let number = given.notice.number + 1;
+        given.notice =
+            WaiverNotice { term, number, is_waived, short_lease: Some(self.short_lease()) };
 
-        if is_waived {
-            // A member counts as a holder before the notice leaves, because its answer may be lost.
-            others.retain(|member| member.votes());
-            given.holders.extend(others.iter().map(|member| member.id));
-        } else {
-            others.retain(|member| given.holders.contains(&member.id));
+        // A member counts as a holder before the notice leaves, because its answer may be lost.
+        others.retain(|member| member.votes() || given.holders.contains_key(&member.id));
+        for member in others {
+            if is_waived {
+                given.holders.insert(member.id, Duration::ZERO);
+            } else {
+                given.holders.entry(member.id).or_insert(self.end_of_short_lease(now));
+            }
         }
         given.notice
+    }
+
+    /// Returns the time until which the leader may rely on a notice that leaves at `sent_at`.
+    fn end_of_short_lease(&self, sent_at: Duration) -> Duration {
+        sent_at + without_drift(self.short_lease())
     }
 
     /// Sends `notice` to `member`, and notes if the member has returned its waiver.
     async fn send(&self, member: &MemberInfo, notice: WaiverNotice) {
         let network = &self.shared.network;
         let body = notice.encode();
+        // A frozen member must not hold up the renewals for the others.
+        let limit = if notice.is_waived { ANSWER_MAX } else { self.short_lease() / 2 };
+        let sent_at = self.shared.now();
         let inquiry =
-            network.inquire_with(member.id, &member.address, Inquiry::Waiver, body, ANSWER_MAX);
+            network.inquire_with(member.id, &member.address, Inquiry::Waiver, body, limit);
         let has_no_waiver = match inquiry.await {
             Ok(answer) => answer[..] == [0],
             // The member knows no waivers, or has just started.
@@ -215,8 +265,12 @@ impl Waivers {
 
         if has_no_waiver && !notice.is_waived {
             let mut given = self.given.lock();
-            given.holders.remove(&member.id);
-            given.returned_at = self.shared.now();
+            let now = self.shared.now();
+            let before = given.holders.insert(member.id, self.end_of_short_lease(sent_at));
+            let is_renewed_in_time = before.is_some_and(|end| now < end);
+            if !is_renewed_in_time {
+                given.returned_at = now;
+            }
         }
     }
 
@@ -225,7 +279,10 @@ impl Waivers {
         let notice = WaiverNotice::decode(body).map_err(PeerRefusal::new)?;
 
         let mut held = self.held.lock();
-        held.notice = held.notice.max(notice);
+        if notice > held.notice {
+            held.notice = notice;
+            held.received_at = self.shared.now();
+        }
         // A waiver that was used cannot be returned: the lease stays ended for its term.
         let has_waiver = held.notice.is_waived || held.used_in >= notice.term;
         Ok(vec![u8::from(has_waiver)].into())
@@ -236,14 +293,14 @@ impl Waivers {
         self.disconnected.notify_one();
     }
 
-    /// Begins an election at once if the leader's process has died, and this member has a waiver.
+    /// If the leader's process has died, begins an election as soon as this member has a waiver.
     async fn watch_leader(&self) {
         loop {
             self.suspect.send_replace(None);
             self.disconnected.notified().await;
 
             let view = self.shared.core.view();
-            if !self.held.lock().may_end_lease(view.term) {
+            if self.held.lock().waived_from(view.term).is_none() {
                 continue;
             }
             let Some((leader, address)) = view.leader else { continue };
@@ -252,7 +309,8 @@ impl Waivers {
             if !self.refuses_connections(leader, &address).await {
                 continue;
             }
-            // The leader may have taken the waiver back during the probes.
+            self.outwait_short_lease(view.term).await;
+            // A leader behind a firewall may have taken the waiver back meanwhile.
             if !self.use_waiver(view.term) {
                 continue;
             }
@@ -264,6 +322,14 @@ impl Waivers {
             let followers: Vec<NodeId> =
                 voters.map(|member| member.id).filter(|id| *id != leader).collect();
             self.campaign_in_turn(view.term, &followers).await;
+        }
+    }
+
+    async fn outwait_short_lease(&self, term: u64) {
+        let end = self.held.lock().waived_from(term);
+        if let Some(left) = end.and_then(|end| end.checked_sub(self.shared.now())) {
+            // If the leader's settings make it longer, the election timeout comes first.
+            sleep(left.min(self.shared.options.lease)).await;
         }
     }
 
@@ -289,7 +355,7 @@ impl Waivers {
     /// Marks the waiver for `term` as used. Returns false if this member has none.
     fn use_waiver(&self, term: u64) -> bool {
         let mut held = self.held.lock();
-        if !held.may_end_lease(term) {
+        if held.waived_from(term).is_none_or(|from| self.shared.now() < from) {
             return false;
         }
         held.used_in = term;
@@ -314,5 +380,24 @@ impl Waivers {
             }
         }
         false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A leader of 0.15 names no short lease, and relies on the whole one.
+    #[test]
+    fn a_waiver_comes_back_only_if_the_leader_says_so() {
+        let ms = Duration::from_millis;
+        let notice =
+            WaiverNotice { term: 3, number: 9, is_waived: false, short_lease: Some(ms(200)) };
+        let waived_from = |body: &[u8]| {
+            let notice = WaiverNotice::decode(body).unwrap();
+            Held { notice, received_at: ms(1000), used_in: 0 }.waived_from(3)
+        };
+        assert_eq!(waived_from(&notice.encode()), Some(ms(1200)));
+        assert_eq!(waived_from(&notice.encode()[..17]), None);
     }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::access::{Denied, Need};
 use crate::member::database::Database;
 use crate::member::session::{Answer, Outlook, WAITED_TOO_LONG};
-use crate::member::{Failure, Session};
+use crate::member::{Failure, Session, lease_reads};
 use crate::server::admin::Operation;
 use crate::sqlite::Retention;
 use crate::sqlite::connection::Described;
@@ -34,7 +34,8 @@ const LOGGED_BYTES_MAX: usize = 1000;
 #[derive(Clone, Copy, Default)]
 pub(crate) struct SessionOptions {
     pub replica: Replica,
-    pub level: Freshness,
+    /// `None`: the level of the database.
+    pub level: Option<Freshness>,
     /// Creates a missing database, if the client's role allows that.
     pub creates: bool,
     /// See [`Session::serve_single_request`].
@@ -75,6 +76,8 @@ pub(crate) struct ClientSession {
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
     is_read_only: bool,
+    /// Set once the client has named a read level.
+    has_own_level: bool,
     /// Generation of the rules of access that gave the session its permission.
     rules: Option<u64>,
     /// Time that other sessions have waited for this session's transaction, as measured at the end
@@ -109,7 +112,7 @@ impl ClientSession {
         let is_new = creates && member.catalog().by_name(name).is_none();
         let creation = is_new.then(|| Operation::create_database(name.as_str()));
         let database = if term.is_none() {
-            let found = Box::pin(member.find_on_follower(name, level)).await?;
+            let found = Box::pin(member.find_on_follower(name, level.unwrap_or_default())).await?;
             found.ok_or_else(|| Failure::NoDatabase(name.clone()))?
         } else if let Some(creation) = creation.filter(|creation| client.has(creation.need)) {
             client.audit(&creation);
@@ -121,13 +124,21 @@ impl ClientSession {
         let account = record.account().clone();
         let mut session = Session::with(member.clone(), database, Permission::Read, account);
         session.set_number(record.number());
-        session.set_level(level);
+        session.set_level(level.unwrap_or_default());
         if is_single_request {
             session.serve_single_request();
         }
-        let (is_read_only, rules, waited) = (false, None, Duration::ZERO);
-        let mut opened =
-            ClientSession { session, client, record, replica, term, is_read_only, rules, waited };
+        let mut opened = ClientSession {
+            session,
+            client,
+            record,
+            replica,
+            term,
+            is_read_only: false,
+            has_own_level: level.is_some(),
+            rules: None,
+            waited: Duration::ZERO,
+        };
         opened.check_role()?;
         Ok(opened)
     }
@@ -261,6 +272,7 @@ impl ClientSession {
     /// Describes the first statement of `sql`, and returns its length.
     pub(crate) async fn describe(&mut self, sql: &str) -> Result<(Described, usize), ClientError> {
         self.check_role()?;
+        self.follow_level_of_database();
         let is_plain = self.is_plain();
         let mut described = self.session.describe(sql).await;
         if is_plain && self.met_replacement(&described) {
@@ -275,6 +287,7 @@ impl ClientSession {
         sink: S,
     ) -> Result<(Described, S), ClientError> {
         self.check_role()?;
+        self.follow_level_of_database();
         let described = self.session.describe_columns(sql, sink).await;
         described.map_err(|failure| self.log_if_denied(sql, failure))
     }
@@ -287,6 +300,7 @@ impl ClientSession {
     fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<(), Denied> {
         self.check_role()?;
         self.roll_back_if_overdue();
+        self.follow_level_of_database();
         self.record.begin(sql);
         self.set_request_id(once);
         Ok(())
@@ -295,6 +309,15 @@ impl ClientSession {
     fn after_statement<T>(&mut self, sql: &str, ran: Result<T, Failure>) -> Result<T, ClientError> {
         self.waited = self.session.waited();
         ran.map_err(|failure| self.log_if_denied(sql, failure))
+    }
+
+    /// Gives a client without a level of its own that of the database, as it is now.
+    fn follow_level_of_database(&mut self) {
+        if !self.has_own_level {
+            // If the setting cannot be read, the default is the safe level.
+            let level = lease_reads::level_of(self.client.member(), self.database());
+            self.session.set_level(level.unwrap_or_default());
+        }
     }
 
     fn set_request_id(&mut self, once: Option<Once>) {
@@ -388,6 +411,7 @@ impl ClientSession {
     }
 
     pub(crate) fn set_level(&mut self, level: Freshness) {
+        self.has_own_level = true;
         self.session.set_level(level);
     }
 

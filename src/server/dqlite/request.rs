@@ -302,10 +302,10 @@ impl DqliteConnection {
             return Response::failure(code::ERROR, "unknown read level");
         };
         let bound = Duration::from_millis(max_staleness_ms);
-        self.options.level =
-            Freshness { level, staleness_max: (!bound.is_zero()).then_some(bound) };
+        let level = Freshness { level, staleness_max: (!bound.is_zero()).then_some(bound) };
+        self.options.level = Some(level);
         if let Some(open) = &mut self.open {
-            open.session.set_level(self.options.level);
+            open.session.set_level(level);
         }
         Response::Empty
     }

@@ -50,7 +50,7 @@ impl SessionDatabase {
     ) -> Result<Arc<SessionDatabase>, Problem> {
         let json = JsonSession::open(&call.client, name, options).await?;
         let once = key.map(|key| key.once(call, json.session.database_id())).transpose()?;
-        let state = State { json, level: options.level.level, failed: None };
+        let state = State { json, level: options.level.unwrap_or_default().level, failed: None };
         Ok(Arc::new(SessionDatabase { state: tokio::sync::Mutex::new(state), once }))
     }
 

@@ -60,6 +60,9 @@ const MAIN: &str = "main";
 
 /// Endings of a database's name in a path. libSQL's clients permit no options in a URL's query.
 const LOCAL: &str = "@local";
+
+/// Suffix of a name that asks for that read level, whatever the level of the database is.
+const LINEARIZABLE: &str = "@linearizable";
 const EXTENDED_CODES: &str = "@extended_codes";
 
 /// Pause between two attempts to reach a leader.
@@ -415,7 +418,7 @@ impl RequestParts {
     /// Returns the database of the path, which may be no valid name.
     pub(crate) fn database_text(&self) -> &str {
         let name = self.name_without_codes();
-        name.strip_suffix(LOCAL).unwrap_or(name)
+        name.strip_suffix(LOCAL).or(name.strip_suffix(LINEARIZABLE)).unwrap_or(name)
     }
 
     pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
@@ -428,11 +431,13 @@ impl RequestParts {
 
     /// Returns the options that the path asks for. Only `main` is created by its first use.
     pub(crate) fn session_options(&self) -> SessionOptions {
-        let (replica, level) = match self.is_local() {
-            true => (Replica::ReadOnly, ReadLevel::Local.into()),
-            false => (Replica::Leader, ReadLevel::Linearizable.into()),
+        let (replica, level) = if self.is_local() {
+            (Replica::ReadOnly, Some(ReadLevel::Local.into()))
+        } else {
+            let is_named = self.name_without_codes().ends_with(LINEARIZABLE);
+            (Replica::Leader, is_named.then_some(ReadLevel::Linearizable.into()))
         };
-        let creates = self.name_without_codes() == MAIN;
+        let creates = replica == Replica::Leader && self.database_text() == MAIN;
         SessionOptions { replica, level, creates, is_single_request: false }
     }
 

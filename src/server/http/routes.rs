@@ -13,6 +13,7 @@ mod concurrent;
 mod console;
 mod events;
 mod files;
+mod lease_reads;
 mod naming;
 mod query;
 mod replicas;
@@ -119,6 +120,10 @@ fn of_database() -> Rows {
             ],
         ),
         ("/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
+        (
+            "/lease-reads",
+            vec![get(lease_reads::show), put(lease_reads::turn_on), delete(lease_reads::turn_off)],
+        ),
         (
             "/file",
             vec![get(files::get_file), put(files::put_file).options(&options::OF_WHOLE_DATABASE)],

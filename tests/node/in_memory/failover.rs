@@ -50,12 +50,16 @@ async fn a_follower_holds_the_question_for_the_leader_until_it_knows() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn followers_wait_out_the_lease_after_a_lease_read() {
+async fn followers_wait_out_the_short_lease_after_a_lease_read() {
     let (trio, leader) = settled().await;
     trio.member(leader).check_level(ReadLevel::Lease.into()).await.unwrap();
     until("the lease", || trio.member(leader).lease_holds().then_some(())).await;
+    for _ in 0..200 {
+        sleep(Duration::from_millis(10)).await;
+        assert!(trio.member(leader).lease_holds(), "the lease was not renewed in time");
+    }
     let took = fail_over(&trio, leader).await;
-    assert!(took > LEASE, "{took:?}");
+    assert!(took > LEASE / 4 && took < LEASE * 2 / 3, "{took:?}");
 }
 
 /// A firewall rejects the connections of one follower for a while.

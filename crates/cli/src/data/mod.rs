@@ -7,6 +7,7 @@ pub(crate) mod export;
 pub mod files;
 pub(crate) mod import;
 pub(crate) mod migrate;
+pub(crate) mod reads;
 pub(crate) mod replicas;
 pub(crate) mod schema;
 pub(crate) mod sql_dump;

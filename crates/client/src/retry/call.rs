@@ -52,7 +52,7 @@ impl Target {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call<'a> {
     pub(crate) database: Option<&'a str>,
-    pub(crate) level: Freshness,
+    pub(crate) level: Option<Freshness>,
     pub(crate) effect: Effect,
     /// Members that may serve the call, if it is a read.
     pub(crate) from: ReadFrom,

@@ -81,7 +81,7 @@ pub(crate) struct Connection {
     create: bool,
     database: Option<(String, u32)>,
     extension: Extension,
-    level: Freshness,
+    level: Option<Freshness>,
     /// Prepared statements, least recently used first.
     statements: VecDeque<Prepared>,
     last_answer_at: Instant,
@@ -201,7 +201,7 @@ impl Connection {
             create: true,
             database: None,
             extension: Extension::NotAsked,
-            level: Freshness::default(),
+            level: None,
             statements: VecDeque::new(),
             last_answer_at: Instant::now(),
             timer: Box::pin(sleep_until(deadline)),
@@ -227,7 +227,7 @@ impl Connection {
         self.database.as_ref().map(|(name, _)| name.as_str())
     }
 
-    pub(crate) fn level(&self) -> Freshness {
+    pub(crate) fn level(&self) -> Option<Freshness> {
         self.level
     }
 
@@ -441,7 +441,7 @@ impl Connection {
     pub(crate) async fn prepare_for(
         &mut self,
         database: Option<&str>,
-        level: Freshness,
+        level: Option<Freshness>,
         create: bool,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
@@ -458,13 +458,18 @@ impl Connection {
                 other => return Ok(Some(other)),
             };
         }
-        if level != self.level && matches!(self.extension, Extension::Present(_)) {
+        // No request takes a level back. So after one, a call without a level gets the strictest.
+        let level = level.or(self.level.map(|_| Freshness::default()));
+        if let Some(level) = level
+            && Some(level) != self.level
+            && matches!(self.extension, Extension::Present(_))
+        {
             // The server reads `max_staleness_ms` = 0 as "no limit", so a limit is at least 1 ms.
             let millis = |max: Duration| u64::try_from(max.as_millis()).unwrap_or(u64::MAX).max(1);
             let max_staleness_ms = level.staleness_max.map_or(0, millis);
             let request = Request::ReadLevel { level: level.level.code(), max_staleness_ms };
             match self.request(&request, deadline).await? {
-                Response::Empty => self.level = level,
+                Response::Empty => self.level = Some(level),
                 other => return Ok(Some(other)),
             }
         }

@@ -51,7 +51,7 @@ pub(crate) struct Pool {
 pub(crate) struct Wanted<'a> {
     pub(crate) address: &'a Arc<str>,
     pub(crate) database: Option<&'a str>,
-    pub(crate) level: Freshness,
+    pub(crate) level: Option<Freshness>,
     /// True when the member may serve reads without being the leader.
     pub(crate) follower: bool,
 }

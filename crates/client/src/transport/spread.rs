@@ -38,7 +38,7 @@ impl Inner {
         collect: Option<usize>,
     ) -> Result<Option<CallAnswer>, DriverError> {
         let Target::Leader(leaders) = &self.target else { return Ok(None) };
-        let spares = match call.level.level {
+        let spares = match call.level.unwrap_or_default().level {
             ReadLevel::Local => true,
             ReadLevel::Linearizable => false,
             ReadLevel::Lease => return Ok(None),

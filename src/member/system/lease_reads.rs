@@ -1,0 +1,71 @@
+//! The databases whose clients read by lease, unless they name another level.
+//!
+//! *Invariant*: the setting belongs to a database's id. So it follows a rename, and no other
+//! database inherits it with the name. In doubt, a read is linearizable.
+
+use std::sync::{Arc, LazyLock};
+
+use crate::member::database::Database;
+use crate::member::{Failure, Member};
+use crate::sqlite::{SqlError, Value};
+use quire_base::{DatabaseId, DatabaseName, ReadLevel};
+
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS lease_reads(database INTEGER PRIMARY KEY)";
+
+static SYSTEM: LazyLock<DatabaseName> = LazyLock::new(DatabaseName::system);
+
+/// Returns the level for clients that name none. Reads it once for each version of `_quire`.
+pub(crate) fn level_of(member: &Member, database: &Database) -> Result<ReadLevel, SqlError> {
+    let Some(system) = member.catalog().by_name(&SYSTEM).filter(|_| !database.is_outdated()) else {
+        return Ok(ReadLevel::Linearizable);
+    };
+
+    // The version is taken first, so the row is at least as new.
+    let version = system.applied().version;
+    if let Some((_, level)) = database.read_level.lock().filter(|(of, _)| *of == version) {
+        return Ok(level);
+    }
+    let Some(system) = member.find_database(&SYSTEM) else { return Ok(ReadLevel::Linearizable) };
+    let rows = system.read_all(&member.memory().open_account(), &find(database.store().id()))?;
+
+    let level = if rows.is_empty() { ReadLevel::Linearizable } else { ReadLevel::Lease };
+    *database.read_level.lock() = Some((version, level));
+    Ok(level)
+}
+
+fn find(id: DatabaseId) -> String {
+    format!("SELECT 1 FROM lease_reads WHERE database = {}", id.cast_signed())
+}
+
+/// On the leader: makes `lease` the level of a database.
+pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
+    if member.has_member_before_0_16().await {
+        let why = "a member runs a version before 0.16, which would ignore this setting: upgrade \
+                   all members first";
+        return Err(Failure::Refused(why.to_owned()));
+    }
+    change(member, name, "INSERT OR IGNORE INTO lease_reads VALUES(?)").await
+}
+
+pub(crate) async fn turn_off(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
+    change(member, name, "DELETE FROM lease_reads WHERE database = ?").await
+}
+
+async fn change(member: &Arc<Member>, name: &DatabaseName, sql: &str) -> Result<(), Failure> {
+    let id = member.existing(name).await?.id();
+    super::write(member, CREATE, sql, vec![Value::Integer(id.cast_signed())]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_stored_sample_has_one_database() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let sample = include_str!("../../../cluster-tests/data/lease-reads-1.sql");
+        connection.execute_batch(&format!("{sample}{CREATE}")).unwrap();
+        let is_on = |id| connection.prepare(&find(id)).unwrap().exists([]).unwrap();
+        assert_eq!([is_on(7), is_on(8)], [true, false]);
+    }
+}
