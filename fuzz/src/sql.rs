@@ -45,6 +45,8 @@ pub fn one(data: &[u8]) {
         0 => tame(&String::from_utf8_lossy(input.rest())),
         _ => statements(&mut input, &sandbox),
     };
+    let redacted = sql::redact::redact(&format!("SELECT '{SECRET}', {sql}"));
+    assert!(!redacted.contains(SECRET) || sql.contains(SECRET), "{redacted}");
     world.run(&sql, &outside, &sandbox);
     world.check(&sql);
 }

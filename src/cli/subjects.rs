@@ -20,7 +20,7 @@ pub(super) const SUBJECTS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Backups", &["backup", "archive", "history", "restore", "salvage"]),
-    ("The cluster", &["cluster", "health", "top", "sessions", "digest"]),
+    ("The cluster", &["cluster", "health", "top", "sessions", "statements", "digest"]),
     ("Access", &["user", "access", "cert"]),
     ("Events", &["events", "leases", "projections", "erasures"]),
     ("In place of dqlite", &["import-dqlite", "export-dqlite", "compare-dqlite"]),

@@ -34,6 +34,7 @@ mod reader;
 mod replay;
 mod route;
 mod slot;
+mod usage;
 mod work;
 
 use std::sync::Arc;
@@ -58,7 +59,9 @@ use no_rows::NoRows;
 use once::OnceTransaction;
 use pending::PendingVersions;
 use route::Kind;
+pub(crate) use usage::Usage;
 use work::Work;
+pub(crate) use work::shape_of;
 
 /// Reason for the rollback of a transaction that has reached one of its time limits.
 pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
@@ -137,6 +140,7 @@ pub struct Session {
     request: Option<Request>,
     /// Request id of the open transaction.
     once: Option<OnceTransaction>,
+    usage: Usage,
 }
 
 impl Session {
@@ -175,6 +179,7 @@ impl Session {
             reading: None,
             request: None,
             once: None,
+            usage: Usage::default(),
         }
     }
 
@@ -219,6 +224,11 @@ impl Session {
 
     pub(crate) fn database(&self) -> &Database {
         &self.database
+    }
+
+    /// Returns what the statements have cost since the last call.
+    pub(crate) fn take_usage(&mut self) -> Usage {
+        std::mem::take(&mut self.usage)
     }
 
     pub fn set_number(&mut self, number: u64) {
@@ -592,6 +602,7 @@ impl Session {
         if done.needs_own_connection {
             return Ok(Attempt::Elsewhere(Route::Own, work));
         }
+        self.usage.add(&done);
         pending.add(done.pending);
         self.count(&work.sql, done.ran);
         Ok(Attempt::Answer(Answer::Done(done.result?, work.sink)))
@@ -657,7 +668,7 @@ impl<S> Answer<S> {
         }
     }
 
-    fn ran(&self) -> Ran {
+    pub(crate) fn ran(&self) -> Ran {
         match self {
             Answer::Done(ran, _) => *ran,
             Answer::More(_) => Ran::default(),

@@ -129,6 +129,8 @@ pub struct Connection {
     counters: Arc<SeededCounters>,
     /// Counters after the last statement. `None` if that statement was read-only or did not run.
     ran: Cell<Option<Ran>>,
+    /// Set once a client's statement has gone through a table or an index without a key.
+    has_scanned: Cell<bool>,
     commit_veto: CommitVeto,
     /// SQLite's `PRAGMA schema_version` that the cached statements were prepared on.
     schema_version: AtomicI64,
@@ -160,6 +162,7 @@ impl Connection {
     /// statements are checked against `permission`.
     pub fn lend(&self, account: &Arc<Account>, permission: Permission) {
         self.guard.set_permission(permission);
+        self.has_scanned.set(false);
         self.heap.charge(Some(account));
     }
 
@@ -534,6 +537,7 @@ impl Connection {
         // Concurrent transactions need to know what the holder of the slot does: see `order.rs`.
         self.report_statement(sql, params)?;
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
+        self.note_scan(statement);
         if let Some(reporter) = &self.numbering.reporter
             && (ran.is_err() || Verb::of(sql) == Verb::Rollback)
         {
@@ -590,6 +594,17 @@ impl Connection {
     /// read-only or did not run.
     pub fn take_ran(&self) -> Option<Ran> {
         self.ran.take()
+    }
+
+    fn note_scan(&self, statement: &mut Statement) {
+        if statement.take_has_scanned() {
+            self.has_scanned.set(true);
+        }
+    }
+
+    /// Returns true if a statement has made a full scan since the last call.
+    pub(crate) fn take_has_scanned(&self) -> bool {
+        self.has_scanned.take()
     }
 
     pub fn is_shared(&self) -> bool {

@@ -102,6 +102,14 @@ impl Statement {
         unsafe { ffi::sqlite3_stmt_isexplain(self.0) != 0 }
     }
 
+    /// Returns true if SQLite has stepped through a table or an index without a key to search for,
+    /// since the last call.
+    pub(crate) fn take_has_scanned(&mut self) -> bool {
+        let steps = ffi::SQLITE_STMTSTATUS_FULLSCAN_STEP;
+        // SAFETY: the statement is open, because it is not null.
+        !self.0.is_null() && unsafe { ffi::sqlite3_stmt_status(self.0, steps, 1) } != 0
+    }
+
     fn bytes(&self) -> usize {
         if self.0.is_null() {
             return 0;

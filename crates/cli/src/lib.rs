@@ -33,7 +33,7 @@ use std::process::ExitCode;
 use access::users;
 use args::LogArgs;
 use backup::{backups, history, restore};
-use cluster::{digest, health, members, sessions, top};
+use cluster::{digest, health, members, sessions, statements, top};
 use data::{concurrent, database, dump, export, import, migrate, reads, replicas, schema};
 use events::{erasures, leases, logs, projections};
 use process::{CommandError, block_on, block_on_detached};
@@ -99,6 +99,8 @@ pub enum Command {
     Top(top::TopArgs),
     /// List the clients' sessions, or end one
     Sessions(sessions::SessionsArgs),
+    /// Show which statements of a database take the most time
+    Statements(statements::StatementsArgs),
     /// Compare the members' copies of a database
     Digest(digest::DigestArgs),
 
@@ -146,6 +148,7 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<ExitCode,
         Command::Health(args) => block_on(health::run(&args))??,
         Command::Top(args) => block_on_detached(top::run(&args))??,
         Command::Sessions(args) => block_on(sessions::run(&args))??,
+        Command::Statements(args) => block_on(statements::run(&args))??,
         Command::Digest(args) => block_on(digest::run(&args))??,
 
         Command::User(args) => {

@@ -140,6 +140,7 @@ impl Session {
                 Slice { own, sink, read, took: clock.monotonic().saturating_sub(began) }
             };
             let (slice, is_displaced) = threads.run(job, permit.take(), cancel, read).await?;
+            self.usage.has_scanned |= slice.own.connection().take_has_scanned();
             let is_stopped = |error: &SqlError| error.primary() == ffi::SQLITE_INTERRUPT;
             if !is_displaced || !slice.read.as_ref().is_err_and(is_stopped) {
                 return Ok(slice);

@@ -76,6 +76,7 @@ impl Session {
         self.is_long |= !was_quick;
         self.database.note_quick(shape, was_quick && done.result.is_ok());
 
+        self.usage.add(&done);
         pending.add(done.pending);
         self.count(&work.sql, done.ran);
         self.after_once(work.request.is_some(), commits);
@@ -109,6 +110,7 @@ impl Session {
             return Box::pin(self.read_own(own, Some(query), &cancel, sink)).await;
         };
 
+        self.usage.has_scanned |= own.connection().take_has_scanned();
         self.own = Some(own);
         self.after_own(&work.sql, ran.as_ref().err(), pending);
         Ok(Answer::Done(ran?, work.sink))
@@ -149,6 +151,7 @@ impl Session {
         let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
         if has_old_snapshot {
             self.member.metrics().conflicts.inc();
+            self.usage.has_conflicted = true;
         }
         if let Some(error) = error {
             self.contention.note_error(error);

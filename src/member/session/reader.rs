@@ -94,6 +94,7 @@ impl Session {
         reader: Borrowed,
         ran: Result<Ran, SqlError>,
     ) -> Result<Attempt<S>, Failure> {
+        self.usage.has_scanned |= reader.connection.take_has_scanned();
         let notes = reader.connection.notes();
         self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
         self.database.return_reader(reader);

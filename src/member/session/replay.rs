@@ -264,6 +264,7 @@ impl Session {
         };
 
         self.member.metrics().conflicts.inc();
+        self.usage.has_conflicted = true;
         self.contention.note_conflict();
         self.abort(&why, pending);
         Err(error.into())

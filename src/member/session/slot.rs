@@ -2,6 +2,10 @@
 //!
 //! *Invariant*: a session with the permission `Read` never gets the slot.
 
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::poll_immediate;
 use rusqlite::ffi;
 
 use crate::sqlite::{Cancel, SqlError};
@@ -75,12 +79,13 @@ impl Session {
     ) -> Result<(), Failure> {
         self.wait_for_window(cancel).await?;
 
+        let (member, level) = (self.member.clone(), self.level);
         let slot = self.wait_for_slot(cancel);
         // Checking the read level may need an answer from a quorum. The check runs during the wait
         // for the slot, so that it delays other sessions as little as possible.
         let checked = async {
             match verb {
-                Verb::Begin => pending.check_level(&self.member, self.level).await,
+                Verb::Begin => pending.check_level(&member, level).await,
                 _ => Ok(()),
             }
         };
@@ -96,26 +101,29 @@ impl Session {
         Ok(())
     }
 
-    /// Waits for the write slot. The future does not borrow the session's connection.
-    pub(super) fn wait_for_slot<'a>(
-        &'a self,
-        cancel: &'a Cancel,
-    ) -> impl Future<Output = Result<SlotGuard, Failure>> + 'a {
+    pub(super) async fn wait_for_slot(&mut self, cancel: &Cancel) -> Result<SlotGuard, Failure> {
         debug_assert!(self.permission != Permission::Read, "a reader never gets the slot");
 
         let clock = &self.member.env().clock;
         let metrics = self.member.metrics();
-        let slot = self.database.take_slot(self.number, self.busy_timeout, cancel);
-        async move {
-            let began = clock.monotonic();
-            let slot = slot.await;
-            let waited = clock.monotonic().saturating_sub(began);
-            metrics.write_slot_wait_seconds.observe(waited.as_secs_f64());
-            if matches!(slot, Err(Failure::Busy)) {
-                metrics.busy.inc();
+        let mut taking = pin!(self.database.take_slot(self.number, self.busy_timeout, cancel));
+        let mut waited = Duration::ZERO;
+        let slot = match poll_immediate(&mut taking).await {
+            Some(slot) => slot,
+            None => {
+                let began = clock.monotonic();
+                let slot = taking.await;
+                waited = clock.monotonic().saturating_sub(began);
+                *self.usage.slot_wait.get_or_insert_default() += waited;
+                slot
             }
-            slot
+        };
+
+        metrics.write_slot_wait_seconds.observe(waited.as_secs_f64());
+        if matches!(slot, Err(Failure::Busy)) {
+            metrics.busy.inc();
         }
+        slot
     }
 
     /// Waits until the database may have one more pending transaction. Fails if this node does not

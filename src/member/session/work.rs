@@ -24,7 +24,7 @@ const SMALL_BYTES_MAX: usize = 64 << 10;
 
 /// Returns [`sql::fingerprint`]. Programs repeat their statements, and a plain hash is much
 /// cheaper.
-fn shape_of(sql: &str) -> u64 {
+pub(crate) fn shape_of(sql: &str) -> u64 {
     thread_local! {
         static RECENT: [Cell<(u64, u64)>; 256] = const { [const { Cell::new((0, 0)) }; 256] };
     }
@@ -90,6 +90,7 @@ pub(crate) struct Done {
     pub pending: PendingVersions,
     /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
+    pub has_scanned: bool,
 }
 
 impl<S> Work<S> {
@@ -247,7 +248,14 @@ impl Done {
             _ => noted,
         };
 
-        Done { result, ran, pending: PendingVersions::of(connection), needs_own_connection }
+        let pending = PendingVersions::of(connection);
+        Done {
+            result,
+            ran,
+            pending,
+            needs_own_connection,
+            has_scanned: connection.take_has_scanned(),
+        }
     }
 }
 

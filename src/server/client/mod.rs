@@ -1,7 +1,8 @@
 //! The rules for clients of all protocols. A [`Client`] is admitted, counted and audited. Its
 //! [`ClientSession`] runs its SQL within its role and its limits. `memory` charges requests and
 //! results, `records` lists the sessions for operators, and `timing` measures statements.
-//! `listing` leaves the tables of request ids out of lists of tables.
+//! `statistics` has the totals of each statement. `listing` leaves the tables of request ids out of
+//! lists of tables.
 //!
 //! *Invariant*: a protocol runs SQL only through a [`ClientSession`].
 
@@ -10,6 +11,7 @@ mod listing;
 pub(super) mod memory;
 pub(super) mod records;
 mod session;
+mod statistics;
 mod timing;
 
 pub(super) use admission::{Client, ClientError, Protocol};

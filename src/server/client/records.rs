@@ -32,11 +32,13 @@ use quire_client::wire::sessions::{
 };
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
+use super::statistics::Statistics;
 use super::timing::{SlowStatement, Timing};
 
 pub struct SessionRecords {
     open: Mutex<Registry>,
     timing: Timing,
+    pub(crate) statistics: Statistics,
 }
 
 #[derive(Default)]
@@ -104,7 +106,11 @@ impl Ended {
 impl SessionRecords {
     /// Creates an empty list. Statements that take `slow_after` or longer are logged.
     pub fn new(member: &Member, slow_after: Option<Duration>) -> Arc<SessionRecords> {
-        Arc::new(SessionRecords { open: Mutex::default(), timing: Timing::new(member, slow_after) })
+        Arc::new(SessionRecords {
+            open: Mutex::default(),
+            timing: Timing::new(member, slow_after),
+            statistics: Statistics::new(member.env().clock.clone()),
+        })
     }
 
     /// Returns the numbers of sessions and of open transactions.
@@ -216,7 +222,10 @@ impl SessionRecord {
     }
 
     pub fn begin(&self, sql: &str) {
-        let now = self.clock.monotonic();
+        self.begin_at(sql, self.clock.monotonic());
+    }
+
+    pub(super) fn begin_at(&self, sql: &str, now: Duration) {
         let shown = sql.get(..sql.floor_char_boundary(limits::STATEMENT_SHOWN_BYTES_MAX));
         let mut state = self.state.lock();
         state.statement.clear();

@@ -23,6 +23,7 @@ use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, sql};
 use super::admission::{Client, ClientError};
 use super::listing::without_request_ids;
 use super::records::{Ended, SessionRecord};
+use super::statistics::{Call, Sample, text_of_batch};
 
 /// Reason in the client's errors after an operator has ended its session.
 pub(crate) const BY_OPERATOR: &str = "an operator ended it";
@@ -83,6 +84,8 @@ pub(crate) struct ClientSession {
     /// Time that other sessions have waited for this session's transaction, as measured at the end
     /// of the last statement. Only later waiting counts against the limit for an idle transaction.
     waited: Duration,
+    /// The last request, as the statistics know it.
+    call: Option<Call>,
 }
 
 impl std::ops::Deref for ClientSession {
@@ -138,6 +141,7 @@ impl ClientSession {
             has_own_level: level.is_some(),
             rules: None,
             waited: Duration::ZERO,
+            call: None,
         };
         opened.check_role()?;
         Ok(opened)
@@ -206,17 +210,16 @@ impl ClientSession {
         cancel: &Cancel,
     ) -> Result<Ran, ClientError> {
         let values = params()?;
-        self.before_statement(sql, once)?;
+        let began = self.before_statement(sql, once)?;
         let member = self.client.member().clone();
         let term = member.leading_term().ok().filter(|_| self.may_repeat(sql));
-        let (clock, began) = (&member.env().clock, member.env().clock.monotonic());
         let mut ran = self.session.exec(sql, values, cancel).await;
         // `NotLeader` means that the statement was not executed, so a retry is safe. If this node
         // soon leads again in the same term, the client sees only a delay. After `commit_timeout`,
         // the client would not wait for the retry.
         if term.is_some()
             && matches!(ran, Err(Failure::NotLeader))
-            && clock.monotonic().saturating_sub(began) < member.options().commit_timeout
+            && self.now().saturating_sub(began) < member.options().commit_timeout
         {
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
@@ -224,6 +227,7 @@ impl ClientSession {
                 ran = self.session.exec(sql, params()?, cancel).await;
             }
         }
+        self.count_call(sql, began, ran.as_ref().map(|_| 0));
         self.after_statement(sql, ran)
     }
 
@@ -236,9 +240,10 @@ impl ClientSession {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, ClientError> {
-        self.before_statement(sql, once)?;
+        let began = self.before_statement(sql, once)?;
         let filtered = without_request_ids(sql, self.client.protocol);
         let answer = self.session.query(&filtered, params, cancel, sink).await;
+        self.count_call(sql, began, answer.as_ref().map(|answer| answer.ran().rows));
         self.after_statement(sql, answer)
     }
 
@@ -248,7 +253,12 @@ impl ClientSession {
         sink: S,
     ) -> Result<Answer<S>, ClientError> {
         self.check_role()?;
+        let began = self.now();
         let answer = self.session.next_rows(cancel, sink).await;
+        let sample = self.take_sample(began, answer.as_ref().map(|answer| answer.ran().rows));
+        if let Some(call) = &mut self.call {
+            self.client.context.sessions.statistics.add_slice(call, sample);
+        }
         self.after_statement("", answer)
     }
 
@@ -261,8 +271,10 @@ impl ClientSession {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, ClientError> {
-        self.before_statement(sql_at(0).unwrap_or_default(), once)?;
+        let began = self.before_statement(sql_at(0).unwrap_or_default(), once)?;
+        let script = text_of_batch(&statements);
         let answer = self.session.batch(statements, cancel, sink).await;
+        self.count_call(&script, began, answer.as_ref().map(|_| 0));
         // An error begins like "statement 2 of the batch".
         let number = |failure: &Failure| failure.to_string().split(' ').nth(1)?.parse().ok();
         let failed: usize = answer.as_ref().err().and_then(number).unwrap_or(1);
@@ -297,13 +309,34 @@ impl ClientSession {
         self.record.finish(self.in_transaction());
     }
 
-    fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<(), Denied> {
+    fn now(&self) -> Duration {
+        self.client.member().env().clock.monotonic()
+    }
+
+    /// Returns the time at which the statement begins.
+    fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<Duration, Denied> {
         self.check_role()?;
         self.roll_back_if_overdue();
         self.follow_level_of_database();
-        self.record.begin(sql);
+        let began = self.now();
+        self.record.begin_at(sql, began);
         self.set_request_id(once);
-        Ok(())
+        Ok(began)
+    }
+
+    /// Adds a request to the statistics. `returned` has the number of its rows.
+    fn count_call(&mut self, sql: &str, began: Duration, returned: Result<u64, &Failure>) {
+        let sample = self.take_sample(began, returned);
+        self.call = self.client.context.sessions.statistics.count(self.database_id(), sql, &sample);
+    }
+
+    fn take_sample(&mut self, began: Duration, returned: Result<u64, &Failure>) -> Sample {
+        Sample {
+            time: self.now().saturating_sub(began),
+            rows_returned: returned.unwrap_or(0),
+            has_failed: returned.is_err(),
+            usage: self.session.take_usage(),
+        }
     }
 
     fn after_statement<T>(&mut self, sql: &str, ran: Result<T, Failure>) -> Result<T, ClientError> {
@@ -322,7 +355,7 @@ impl ClientSession {
 
     fn set_request_id(&mut self, once: Option<Once>) {
         let Some(Once { id, age, sent_after, position, retention }) = once else { return };
-        let since = |sent| self.client.member().env().clock.monotonic().saturating_sub(sent);
+        let since = |sent| self.now().saturating_sub(sent);
         let age = age.saturating_add(sent_after.map_or(Duration::ZERO, since));
         self.session.set_request_within(id, age, position, retention);
     }

@@ -18,6 +18,7 @@ mod naming;
 mod query;
 mod replicas;
 mod state;
+mod statements;
 
 use crate::server::hrana;
 
@@ -119,6 +120,7 @@ fn of_database() -> Rows {
                 delete(changes::turn_off).options(&options::OF_WHOLE_DATABASE),
             ],
         ),
+        ("/statements", vec![get(statements::list), delete(statements::reset)]),
         ("/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
         (
             "/lease-reads",

@@ -91,6 +91,7 @@ impl Connection {
         let until = cursor.until;
         let slice = || self.transcriber.run_step(sink, &self.ran, |sink| cursor.read_slice(sink));
         let read = self.stop.watch_until(until, cancel, slice);
+        self.note_scan(cursor.query.statement());
         self.follow_transaction();
         let read = self.within_time(read.map_err(|error| self.explain(error)))?;
 

@@ -69,6 +69,7 @@ impl Connection {
             zeroes_freed: Cell::new(false),
             foreign_keys_uncertain: Cell::new(false),
             cursor: RefCell::default(),
+            has_scanned: Cell::new(false),
             ran: Cell::new(None),
             commit_veto: CommitVeto::default(),
         };

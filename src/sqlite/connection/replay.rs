@@ -148,6 +148,7 @@ impl Replay<'_> {
 
         // The client knows of only one run, so `changes()` and the like must not count the second.
         connection.seed(&counters);
+        connection.has_scanned.set(false);
         replayed
     }
 

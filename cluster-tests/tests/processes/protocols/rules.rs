@@ -2,6 +2,8 @@
 //! which only the row's limit is low. Each refusal must name its reason.
 
 mod adapters;
+mod levels;
+mod statistics;
 
 use std::time::Duration;
 
@@ -15,6 +17,8 @@ use serde_json::{Value, json};
 
 use adapters::Feature::{self, Remote, RequestIds, Transactions};
 use adapters::{Adapter, PROTOCOLS, Protocol, Target};
+use levels::reads_get_the_level_of_their_database;
+use statistics::{statements_are_counted_without_their_values, waits_and_conflicts_are_counted};
 
 const SHORT: Duration = Duration::from_millis(300);
 const NEVER: Duration = Duration::from_secs(600);
@@ -57,6 +61,9 @@ table! {
     an_operator_ends_a_transaction [Transactions];
     a_request_with_an_id_runs_once [RequestIds];
     a_statement_is_measured_once [];
+    statements_are_counted_without_their_values [];
+    waits_and_conflicts_are_counted [Transactions];
+    reads_get_the_level_of_their_database [];
 }
 
 async fn a_client_without_a_role_is_refused(case: &Case) -> Result<()> {

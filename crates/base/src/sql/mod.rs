@@ -11,6 +11,8 @@
 pub mod lexer;
 #[doc(hidden)]
 pub mod pragma;
+#[doc(hidden)]
+pub mod redact;
 
 use lexer::{Token, is_any, offset, scan, token};
 use pragma::Pragma;

@@ -6,4 +6,5 @@ pub mod members;
 mod name;
 mod roles;
 pub(super) mod sessions;
+pub(super) mod statements;
 pub(super) mod top;

@@ -1,0 +1,23 @@
+//! What a session's statements have cost, beyond their time.
+
+use std::time::Duration;
+
+use super::work::Done;
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Usage {
+    /// Includes the rows that triggers and foreign keys have changed.
+    pub rows_changed: u64,
+    /// Set if SQLite has gone through a table or an index without a key to search for.
+    pub has_scanned: bool,
+    /// The time for which other sessions had the write slot that this one needed.
+    pub slot_wait: Option<Duration>,
+    pub has_conflicted: bool,
+}
+
+impl Usage {
+    pub(super) fn add(&mut self, done: &Done) {
+        self.rows_changed += done.result.as_ref().map_or(0, |ran| ran.total_changes);
+        self.has_scanned |= done.has_scanned;
+    }
+}

@@ -1,0 +1,252 @@
+//! The totals of each statement, for `quire statements`. They are kept in this member's memory.
+//!
+//! *Invariant*: a text is kept only without its values, and only once SQLite has run it. In a text
+//! that SQLite refuses, a value may lack its quotes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Serialize, Serializer};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::member::session::{Usage, shape_of};
+use crate::sqlite::BatchStatement;
+use quire_base::sql::redact::redact;
+use quire_base::{Clock, DatabaseId};
+
+/// Limit of the statements of all databases together.
+const STATEMENTS_MAX: usize = 2000;
+
+/// Limit of [`Table::by_shape`].
+const SHAPES_MAX: usize = 4 * STATEMENTS_MAX;
+
+/// Only this much of a text tells it from others.
+const READ_BYTES_MAX: usize = 16 << 10;
+
+/// A longer text is shown without its middle.
+const SHOWN_BYTES_MAX: usize = 1000;
+
+const NEVER_SUCCEEDED: &str = "(statements that have not succeeded before)";
+
+/// A database, and a hash of a text.
+type Key = (DatabaseId, u64);
+
+/// One request, or one more slice of its rows.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Sample {
+    pub time: Duration,
+    pub rows_returned: u64,
+    pub has_failed: bool,
+    pub usage: Usage,
+}
+
+/// A call that is counted. Its later slices are added to the same totals.
+#[derive(Clone, Copy)]
+pub(super) struct Call {
+    key: Key,
+    has_scanned: bool,
+}
+
+#[derive(Clone, Default, Serialize)]
+pub(crate) struct Totals {
+    statement: String,
+    /// Unix time of the first call that is counted here, in seconds.
+    since: u64,
+    calls: u64,
+    errors: u64,
+    #[serde(rename = "seconds", serialize_with = "as_seconds")]
+    time: Duration,
+    rows_returned: u64,
+    rows_changed: u64,
+    full_scans: u64,
+    slot_waits: u64,
+    #[serde(rename = "slot_wait_seconds", serialize_with = "as_seconds")]
+    slot_wait: Duration,
+    conflicts: u64,
+}
+
+fn as_seconds<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_f64(time.as_secs_f64())
+}
+
+impl Totals {
+    fn add(&mut self, sample: &Sample) {
+        self.errors += u64::from(sample.has_failed);
+        self.time += sample.time;
+        self.rows_returned += sample.rows_returned;
+        self.rows_changed += sample.usage.rows_changed;
+        self.full_scans += u64::from(sample.usage.has_scanned);
+        self.conflicts += u64::from(sample.usage.has_conflicted);
+        if let Some(wait) = sample.usage.slot_wait {
+            self.slot_waits += 1;
+            self.slot_wait += wait;
+        }
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    /// By the hash of the text without its values.
+    totals: BTreeMap<Key, Totals>,
+    /// That key for each known [shape](shape_of), which is much cheaper to compute.
+    by_shape: BTreeMap<Key, Key>,
+}
+
+impl Table {
+    /// Returns `None` if the key has no totals.
+    fn count(&mut self, key: Key, sample: &Sample) -> Option<Call> {
+        let totals = self.totals.get_mut(&key)?;
+        totals.calls += 1;
+        totals.add(sample);
+        Some(Call { key, has_scanned: sample.usage.has_scanned })
+    }
+
+    /// Forgets the quarter of the statements that has taken the least time.
+    fn make_room(&mut self) {
+        let mut by_time: Vec<_> = self.totals.iter().map(|(key, it)| (it.time, *key)).collect();
+        by_time.sort_unstable();
+        for (_, key) in by_time.iter().take(STATEMENTS_MAX / 4) {
+            self.totals.remove(key);
+        }
+    }
+}
+
+pub(crate) struct Statistics {
+    table: Mutex<Table>,
+    clock: Arc<dyn Clock>,
+}
+
+impl Statistics {
+    pub(super) fn new(clock: Arc<dyn Clock>) -> Statistics {
+        Statistics { table: Mutex::default(), clock }
+    }
+
+    pub(super) fn count(&self, database: DatabaseId, sql: &str, sample: &Sample) -> Option<Call> {
+        let sql = &sql[..sql.floor_char_boundary(READ_BYTES_MAX)];
+        let shape = (database, shape_of(sql));
+        let known = {
+            let mut table = self.table.lock();
+            table.by_shape.get(&shape).copied().and_then(|key| table.count(key, sample))
+        };
+        known.or_else(|| self.count_new_shape(shape, &redact(sql), sample))
+    }
+
+    #[cold]
+    fn count_new_shape(&self, shape: Key, text: &str, sample: &Sample) -> Option<Call> {
+        let key_of = |text: &str| (shape.0, xxh3_64(text.to_ascii_lowercase().as_bytes()));
+        let own_key = key_of(text);
+        let mut table = self.table.lock();
+        // A COMMIT that ends in a conflict was understood, too.
+        let is_understood = !sample.has_failed || sample.usage.has_conflicted && text == "COMMIT";
+        let (key, text) = if is_understood || table.totals.contains_key(&own_key) {
+            if table.by_shape.len() >= SHAPES_MAX {
+                table.by_shape.clear();
+            }
+            table.by_shape.insert(shape, own_key);
+            (own_key, text)
+        } else {
+            (key_of(NEVER_SUCCEEDED), NEVER_SUCCEEDED)
+        };
+
+        if !table.totals.contains_key(&key) {
+            if table.totals.len() >= STATEMENTS_MAX {
+                table.make_room();
+            }
+            let since = self.clock.unix().as_secs();
+            table.totals.insert(key, Totals { statement: shown(text), since, ..Totals::default() });
+        }
+        table.count(key, sample)
+    }
+
+    pub(super) fn add_slice(&self, call: &mut Call, mut sample: Sample) {
+        sample.usage.has_scanned &= !call.has_scanned;
+        call.has_scanned |= sample.usage.has_scanned;
+        if let Some(totals) = self.table.lock().totals.get_mut(&call.key) {
+            totals.add(&sample);
+        }
+    }
+
+    /// Returns the statements of a database, first those that have taken the most time.
+    pub(crate) fn list(&self, database: DatabaseId) -> Vec<Totals> {
+        let keys = (database, 0)..=(database, u64::MAX);
+        let mut all: Vec<Totals> =
+            self.table.lock().totals.range(keys).map(|(_, totals)| totals.clone()).collect();
+        all.sort_by_key(|totals| std::cmp::Reverse(totals.time));
+        all
+    }
+
+    pub(crate) fn reset(&self, database: DatabaseId) {
+        self.table.lock().totals.retain(|(of, _), _| *of != database);
+    }
+}
+
+/// Returns a batch as a script, as far as [`Statistics::count`] reads it.
+pub(super) fn text_of_batch(statements: &[BatchStatement]) -> String {
+    let mut script = String::new();
+    for same in statements.chunk_by(|one, next| one.sql == next.sql) {
+        let sql = &same[0].sql;
+        script.push_str(&sql[..sql.floor_char_boundary(READ_BYTES_MAX)]);
+        // An open comment would end within a later statement, perhaps in the middle of a string.
+        let has_open_comment = sql.contains("/*") && quire_base::sql::check_script(sql).is_err();
+        if script.len() >= READ_BYTES_MAX || sql.len() > READ_BYTES_MAX || has_open_comment {
+            break;
+        }
+        script.push_str("\n;");
+    }
+    script
+}
+
+/// The end of a long query says more than its list of columns.
+fn shown(text: &str) -> String {
+    if text.len() <= SHOWN_BYTES_MAX {
+        return text.to_owned();
+    }
+    let start = &text[..text.floor_char_boundary(SHOWN_BYTES_MAX / 2)];
+    let end = &text[text.ceil_char_boundary(text.len() - SHOWN_BYTES_MAX / 2)..];
+    format!("{start} .. {end}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Stopped;
+
+    impl Clock for Stopped {
+        fn monotonic(&self) -> Duration {
+            Duration::ZERO
+        }
+        fn unix(&self) -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    /// A program makes up a new name in each query.
+    #[test]
+    fn a_flood_of_texts_is_bounded_and_leaves_the_costly_ones() {
+        let statistics = Statistics::new(Arc::new(Stopped));
+        let slow = Sample { time: Duration::from_secs(1), ..Sample::default() };
+        statistics.count(1, &format!("SELECT {} FROM t", "é".repeat(2000)), &slow);
+        for number in 0..SHAPES_MAX + 10 {
+            statistics.count(2, &format!("SELECT c{number}"), &Sample::default());
+        }
+
+        let [kept] = &statistics.list(1)[..] else { panic!("the costly statement is gone") };
+        assert!(kept.statement.ends_with("é FROM t") && kept.statement.len() <= 1004);
+        let table = statistics.table.lock();
+        assert!(table.totals.len() <= STATEMENTS_MAX && table.by_shape.len() <= SHAPES_MAX);
+    }
+
+    #[test]
+    fn an_open_comment_in_a_batch_uncovers_no_string() {
+        let batch = ["SELECT a /* open", "SELECT '*/ secret'"].map(|sql| BatchStatement {
+            sql: sql.to_owned(),
+            params: Vec::new(),
+            changes: None,
+            may_return: true,
+        });
+        assert_eq!(redact(&text_of_batch(&batch)), "SELECT a");
+    }
+}

@@ -1,0 +1,35 @@
+//! `/db/NAME/statements`: where the time of a database's clients goes.
+
+use serde_json::json;
+
+use crate::access::Need;
+use crate::member::Failure;
+use crate::server::admin::Operation;
+use crate::server::http::problem::{Answer, json};
+use crate::server::http::request::HttpRequest;
+use quire_base::Permission;
+
+pub(super) async fn list(call: HttpRequest) -> Answer {
+    let name = call.database()?;
+    call.client.require(Need::On(name.as_str(), Permission::Admin)).await?;
+    let here = || async {
+        let store = call.member().catalog().by_name(&name);
+        let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;
+        let statements = call.context().sessions.statistics.list(store.id());
+        Ok(json(&json!({ "node": call.member().id(), "statements": statements })))
+    };
+    if call.is_local() { here().await } else { call.at_leader(here).await }
+}
+
+pub(super) async fn reset(call: HttpRequest) -> Answer {
+    let name = call.database()?;
+    let act = Operation::on_database(name.as_str(), Permission::Admin, "reset the statistics of");
+    call.client.require(act.need).await?;
+    call.at_leader(|| async {
+        let store = call.member().existing(&name).await?;
+        call.client.audit(&act);
+        call.context().sessions.statistics.reset(store.id());
+        Ok(json(&json!({})))
+    })
+    .await
+}
