@@ -12,7 +12,7 @@
 mod rounds;
 mod waivers;
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use futures::FutureExt;
 use futures::channel::oneshot;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::{Failure, Leader, Shared};
 use crate::raft::config::without_drift;
@@ -73,6 +73,8 @@ impl Reads {
     pub(crate) async fn run_rounds(self: Arc<Self>) {
         let mut terms = TermRounds::new(self.shared.log.clone(), self.shared.network.clone());
         let mut last = 0;
+        // A new timer that is the next to expire costs a system call. Postponing this one does not.
+        let mut terms_are_late = pin!(sleep(TERMS_ALONE_MAX));
         loop {
             let waiting = self.rounds.gather(last).await;
             last = waiting.len();
@@ -81,7 +83,9 @@ impl Reads {
             // the commit index before it can apply entries and answer. Only openraft's round sends
             // the commit index to followers.
             let terms = (!waiting.iter().any(|reader| reader.is_remote)).then_some(&mut terms);
-            let index = timeout(limit, self.round(terms)).await.ok().flatten();
+            terms_are_late.as_mut().reset(Instant::now() + TERMS_ALONE_MAX);
+            let round = self.round(terms, terms_are_late.as_mut());
+            let index = timeout(limit, round).await.ok().flatten();
             for reader in waiting {
                 // An error means that the reader has stopped waiting.
                 let _ = reader.tell.send(index.ok_or(Failure::NotLeader));
@@ -92,16 +96,25 @@ impl Reads {
     /// Runs one quorum round, and waits until its index is applied. With `terms`, first tries the
     /// cheap round, which asks the fastest voters for their term. If that fails or is slow,
     /// openraft's round follows, which asks all voters.
-    async fn round(&self, terms: Option<&mut TermRounds>) -> Option<u64> {
+    async fn round(
+        &self,
+        terms: Option<&mut TermRounds>,
+        terms_are_late: Pin<&mut Sleep>,
+    ) -> Option<u64> {
         let by_openraft = async { self.shared.core.read_index().await.ok() };
         let by_terms = async {
             let term = self.leader.leading_term().ok()?;
             terms?.read_index(term, &self.shared.core.other_voters(term)?).await
         };
         let mut by_terms = pin!(by_terms.fuse());
-        let index = match timeout(TERMS_ALONE_MAX, &mut by_terms).await {
-            Ok(Some(index)) => index,
-            Ok(None) | Err(_) => tokio::select! {
+        let in_time = tokio::select! {
+            biased;
+            index = &mut by_terms => index,
+            () = terms_are_late => None,
+        };
+        let index = match in_time {
+            Some(index) => index,
+            None => tokio::select! {
                 biased;
                 Some(index) = by_terms => index,
                 applied = by_openraft => return applied,
@@ -163,7 +176,7 @@ impl Reads {
             biased;
             _ = leadership.wait_for(|now| now.leader.as_ref().is_some_and(|it| it.0 != old)) => {}
             _ = suspect.wait_for(Option::is_none) => {}
-            () = tokio::time::sleep(ELECTION_WAIT_MAX) => {}
+            () = sleep(ELECTION_WAIT_MAX) => {}
         }
     }
 

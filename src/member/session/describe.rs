@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::sqlite::connection::Described;
 use crate::sqlite::{Cancel, RowSink, SqlError};
-use quire_base::sql;
+use quire_base::sql::{self, Verb};
 
 use super::super::Failure;
 use super::super::database::{Borrowed, Database};
@@ -139,6 +139,9 @@ impl Session {
     pub(super) async fn will_write<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
         if work.kind != Kind::ProbablyRead {
             return Ok(work.kind == Kind::Write || begins_writing(&work.sql));
+        }
+        if work.verb == Verb::Select && work.request.is_none() {
+            return Ok(false);
         }
         let described = if !sql::is_read_only(&work.sql)
             && let Some(described) = self.describe_before_snapshot(&work.sql).await

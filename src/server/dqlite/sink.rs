@@ -107,16 +107,16 @@ impl RowSink for Box<RowsSink> {
 
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         self.make_room(values)?;
-        let shown: smallvec::SmallVec<[ValueRef<'_>; 16]> = values
-            .iter()
-            .zip(&self.declared)
-            .map(|(value, declared)| match *value {
+        // `collect` would copy the whole array for each row.
+        let mut shown = smallvec::SmallVec::<[ValueRef<'_>; 16]>::new();
+        for (value, declared) in values.iter().zip(&self.declared) {
+            shown.push(match *value {
                 ValueRef::Text(text) if !self.takes_nul && text.contains(&0) => {
                     ValueRef::Blob(text)
                 }
                 value => declared.convert(value),
-            })
-            .collect();
+            });
+        }
         self.begin_message();
         let RowsSink { encoder, out, .. } = &mut **self;
         match encoder.row(out, &shown) {

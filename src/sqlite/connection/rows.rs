@@ -162,7 +162,8 @@ pub(super) fn hash_value(hash: &mut Xxh3, value: ValueRef<'_>) {
         ValueRef::Blob(blob) => (4, blob),
         _ => (5, &[]),
     };
-    hash.update(&[code]);
-    hash.update(&(bytes.len() as u64).to_le_bytes());
+    let mut head = [code; 9];
+    head[1..].copy_from_slice(&(bytes.len() as u64).to_le_bytes());
+    hash.update(&head);
     hash.update(bytes);
 }
