@@ -493,7 +493,7 @@ impl Connection {
             // The transcript supplies the rowids, with the statement's other inputs.
             let step =
                 |sink: &mut dyn RowSink| self.step_text(sql, params, surplus, sink).map(Some);
-            let ran = self.transcriber.run_step(sink, &self.ran, step)?;
+            let ran = self.transcriber.run_step(sink, self, step)?;
             Ok(ran.unwrap_or_default())
         } else if let Some(numbered) = &numbered {
             let mut inputs = Inputs::new(Some(numbered.first_rowid));

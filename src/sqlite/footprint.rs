@@ -61,6 +61,8 @@ pub(super) struct Footprint {
     /// The table of an UPDATE that only adds to one row. It depends on whether that row exists.
     pub added_to: Option<TableId>,
     pub may_read_clock: bool,
+    /// Set if it uses a function such as `json_each` or `pragma_user_version` as a table.
+    pub has_virtual_table: bool,
     /// Set for a write that takes values from other rows, or changes rows that SQLite's update hook
     /// does not report.
     pub has_hidden_effects: bool,
@@ -135,7 +137,8 @@ impl Footprint {
         sql: &str,
     ) -> rusqlite::Result<Option<Footprint>> {
         let Some(program) = explain(raw, sql)? else { return Ok(None) };
-        if roots.has_virtual_table && program.iter().any(|it| it.opcode == "VOpen") {
+        let has_virtual_table = program.iter().any(|it| it.opcode == "VOpen");
+        if roots.has_virtual_table && has_virtual_table {
             return Ok(None);
         }
 
@@ -143,7 +146,7 @@ impl Footprint {
             let name = it.p4.split('(').next().unwrap_or_default();
             it.opcode == "Function" && CLOCKS.contains(&name)
         });
-        let mut footprint = Footprint { may_read_clock, ..Footprint::default() };
+        let mut footprint = Footprint { may_read_clock, has_virtual_table, ..Footprint::default() };
 
         // Each trigger and each action of a foreign key has a program of its own, from address 0.
         let mut reads_other_rows = false;

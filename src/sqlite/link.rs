@@ -14,6 +14,8 @@ use parking_lot::Mutex;
 use quire_base::planted::{Bug, planted};
 use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
 
+use super::loaded::LoadedPages;
+
 /// Offset in page 1 of the schema version, which SQLite calls the schema cookie.
 const SCHEMA_COOKIE_OFFSET: usize = 40;
 
@@ -77,6 +79,7 @@ pub struct Link {
     failed: AtomicBool,
     /// Set when the running statement has committed and published a new version.
     committed: AtomicBool,
+    pub(super) loaded: LoadedPages,
 }
 
 impl Link {
@@ -95,6 +98,7 @@ impl Link {
             holds: AtomicBool::new(false),
             failed: AtomicBool::new(false),
             committed: AtomicBool::new(false),
+            loaded: LoadedPages::default(),
         })
     }
 

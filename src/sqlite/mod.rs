@@ -24,6 +24,7 @@ mod insert;
 pub(crate) mod json;
 mod layout;
 pub(crate) mod link;
+mod loaded;
 pub(crate) mod pragma;
 pub(crate) mod preupdate;
 mod query;

@@ -189,6 +189,7 @@ impl MainFile {
         if offset == PROBE_OFFSET && out.len() == PROBE_BYTES {
             return self.probe(out);
         }
+        self.link.loaded.note_loaded(page);
         let written = self.written.as_ref().and_then(|written| written.page(page));
         let found = match written {
             Some(body) => {
@@ -231,6 +232,7 @@ impl MainFile {
         } else if now.is_some() {
             out.iter_mut().for_each(|byte| *byte = !*byte);
             self.cached = now;
+            self.link.loaded.note_emptied();
         }
         Ok(true)
     }
@@ -244,6 +246,7 @@ impl MainFile {
             return Err(self.fail(PagesError::Refused("SQLite did not write one whole page")));
         }
         self.thaw();
+        self.link.loaded.note_written(page);
         let bytes_max = self.link.transaction_bytes_max();
         let written = self.written()?;
         let kept = written.write(page, data);

@@ -11,6 +11,8 @@ fn bugs_of_replays_and_waivers_are_found() {
         ("answer-not-compared", "commits_are_a_serial_order", "differs from SQLite"),
         ("rowid-taken", "commits_are_a_serial_order", "differs from SQLite"),
         ("rowid-taken", "a_rowid_that_another_writer_took", "COMMIT: Ok"),
+        ("changed-read-skipped", "commits_are_a_serial_order", "differs from SQLite"),
+        ("written-page-unlisted", "a_page_that_a_commit_left", "COMMIT: Ok"),
         ("lease-waived", "followers_wait_for_no_lease", "stale lease read"),
         ("short-lease-cut", "followers_wait_out_the_short_lease", "stale lease read"),
         ("short-lease-outlived", "followers_wait_out_the_short_lease", "stale lease read"),

@@ -3,6 +3,7 @@
 
 mod conflicts;
 mod rowids;
+mod skipped;
 
 use std::time::Duration;
 

@@ -102,6 +102,10 @@ bugs! {
     // Replays.
     /// A replay compares each answer with the one that the client got.
     AnswerNotCompared = "answer-not-compared",
+    /// A replay leaves out a query only if its pages are unchanged.
+    ChangedReadSkipped = "changed-read-skipped",
+    /// Those pages include the ones that the connection's last commit has left in its cache.
+    WrittenPageUnlisted = "written-page-unlisted",
     /// A replay uses a reserved rowid only if no other writer has taken it.
     RowidTaken = "rowid-taken",
 

@@ -89,7 +89,7 @@ impl Connection {
         note_blocking();
 
         let until = cursor.until;
-        let slice = || self.transcriber.run_step(sink, &self.ran, |sink| cursor.read_slice(sink));
+        let slice = || self.transcriber.run_step(sink, self, |sink| cursor.read_slice(sink));
         let read = self.stop.watch_until(until, cancel, slice);
         self.note_scan(cursor.query.statement());
         self.follow_transaction();

@@ -5,15 +5,17 @@
 //! concurrent transaction. docs/decisions/0060-validate-by-replay.md has the reasons.
 //!
 //! *Invariant*: private pages are never published. A transaction that goes on after a replay has
-//! run each statement at head, with the same answer. After a conflict, nothing of a replay is kept.
+//! run each statement at head, with the same answer, except queries whose pages are the same there.
+//! After a conflict, nothing of a replay is kept.
 
 use rusqlite::ffi;
 
 use quire_base::planted::{Bug, planted};
-use quire_base::sql;
+use quire_base::sql::{self, Verb};
 use quire_store::pages::Snapshot;
 
 use super::super::inputs::ReplayTime;
+use super::super::link::schema_cookie;
 use super::answer_hash::{AnswerHasher, Outcome, is_stop};
 use super::targets::Standing;
 use super::transcript::{Step, Transcript};
@@ -154,10 +156,16 @@ impl Replay<'_> {
 
     /// Begins the transaction again at head, and runs its statements there.
     fn attempt(&mut self, writers: OtherWriters) -> (Result<Replayed, SqlError>, Remains) {
+        let was_private = self.connection.link.is_private();
         let old_snapshot = match self.begin_again() {
             Ok(snapshot) => snapshot,
             Err(error) => return (Err(error), Remains::Nothing),
         };
+
+        // Only a concurrent transaction is sure to hold the slot, so that head stays as it is.
+        if was_private && let Some(old) = &old_snapshot {
+            self.transcript.unchanged_pages = self.count_unchanged_pages(old);
+        }
 
         let replayed = self.run_in_time(writers);
         if matches!(replayed, Ok(Replayed::Equal)) {
@@ -173,6 +181,13 @@ impl Replay<'_> {
             Ok(()) => (replayed, Remains::Open),
             Err(error) => (Err(error), Remains::Nothing),
         }
+    }
+
+    /// Must be called before the first read at head, which empties SQLite's cache.
+    fn count_unchanged_pages(&self, old: &Snapshot) -> Option<usize> {
+        let link = &self.connection.link;
+        let has_same_schema = schema_cookie(old).ok()? == link.newest_schema().ok()?;
+        has_same_schema.then(|| link.loaded.count_unchanged(old))
     }
 
     /// Rolls back, and begins a plain transaction with the settings and counters of the client's
@@ -240,11 +255,23 @@ impl Replay<'_> {
         };
         let mut schema_version = None;
         let mut is_overtaken = timing == Timing::Backdated;
+        let mut unchanged_pages = self.transcript.unchanged_pages;
 
         for (number, step) in self.transcript.steps.iter_mut().enumerate() {
             if step.answer.is_nothing() {
                 // The client has learned nothing from this statement.
                 continue;
+            }
+
+            if Verb::of(&step.sql) == Verb::Select {
+                if let Some(count) = unchanged_pages
+                    && skip_query(connection, step, count)?
+                {
+                    continue;
+                }
+            } else if sql::control(&step.sql).is_none() {
+                // Later queries may see what this statement writes, and that can differ at head.
+                unchanged_pages = None;
             }
 
             // Equal answers do not prove that a rowid is free: REPLACE would overwrite its row.
@@ -291,6 +318,31 @@ impl Replay<'_> {
             Ok(())
         })
     }
+}
+
+/// Returns true if a query need not run, because its answer depends only on unchanged pages. The
+/// query then counts as made at head.
+fn skip_query(
+    connection: &Connection,
+    step: &Step,
+    unchanged_pages: usize,
+) -> Result<bool, SqlError> {
+    let has_same_pages = step.pages.is_some_and(|pages| pages <= unchanged_pages);
+    if !has_same_pages || step.answer.has_failed() || step.inputs.original_time().is_some() {
+        return Ok(false);
+    }
+
+    connection.before_statement(&step.sql)?;
+    if !connection.link.holds_version() {
+        // The query would have taken the transaction's snapshot.
+        connection.ask(|| connection.read_schema_version())?;
+    }
+    // A virtual table can answer from the file's header, or from its own memory.
+    if connection.footprint(&step.sql)?.is_none_or(|footprint| footprint.has_virtual_table) {
+        return Ok(false);
+    }
+    connection.report_statement(&step.sql, &step.params)?;
+    Ok(true)
 }
 
 /// Runs one statement with its recorded inputs, and compares the answer with the client's.

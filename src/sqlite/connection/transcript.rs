@@ -7,7 +7,7 @@
 //! *Invariant*: private pages are never published. If the transcript ends without a replay, they
 //! are rolled back.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use quire_base::limits;
@@ -29,6 +29,8 @@ pub(super) struct Transcript {
     pub goes_on: bool,
     /// The version on which the statements have run first. It is known once a replay has begun.
     pub snapshot: Option<u64>,
+    /// Number of the first loaded pages that head has too. `None` unless the schema is the same.
+    pub unchanged_pages: Option<usize>,
     /// `PRAGMA defer_foreign_keys`, as a replay has found it. Each rollback resets that setting.
     pub defers_foreign_keys: bool,
     /// The session's counters at BEGIN.
@@ -56,6 +58,8 @@ pub(super) struct Step {
     /// The reserved rowids of an INSERT.
     pub claim: Option<Claim>,
     pub answer: AnswerHash,
+    /// Number of [loaded pages](super::super::loaded) at its end. `None` if it had no snapshot.
+    pub pages: Option<usize>,
 }
 
 impl Transcript {
@@ -75,7 +79,7 @@ impl Transcript {
     fn run_last_step(
         &mut self,
         sink: &mut dyn RowSink,
-        wrote: &Cell<Option<Ran>>,
+        connection: &Connection,
         work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
     ) -> Result<Option<Ran>, SqlError> {
         let Some(hasher) = &mut self.hasher else { return work(sink) };
@@ -91,7 +95,8 @@ impl Transcript {
             Ok(Some(_)) => Outcome::Succeeded,
             Err(error) => Outcome::Failed(error),
         };
-        step.answer = hasher.digest(outcome, wrote.get());
+        step.answer = hasher.digest(outcome, connection.ran.get());
+        step.pages = connection.link.holds_version().then(|| connection.link.loaded.count());
 
         // The inputs keep the random bytes that the statement has drawn.
         let drawn = step.inputs.bytes() - bytes_before;
@@ -152,6 +157,7 @@ impl Transcriber {
             inputs: Inputs::new(None),
             claim: None,
             answer: AnswerHash::NOTHING,
+            pages: None,
         };
         if let Some(numbered) = numbered {
             step.inputs = Inputs::new(Some(numbered.first_rowid));
@@ -165,19 +171,18 @@ impl Transcriber {
     }
 
     /// Calls `work`, which runs a statement or its next slice, and returns `None` if more rows
-    /// follow. If the statement is recorded, hashes what `sink` gets. `wrote` is where the
-    /// connection leaves the counters of a statement that writes.
+    /// follow. If the statement is recorded, hashes what `sink` gets.
     pub(super) fn run_step(
         &self,
         sink: &mut dyn RowSink,
-        wrote: &Cell<Option<Ran>>,
+        connection: &Connection,
         work: impl FnOnce(&mut dyn RowSink) -> Result<Option<Ran>, SqlError>,
     ) -> Result<Option<Ran>, SqlError> {
         // The transcript leaves its cell meanwhile, because a rollback in `work` uses that cell.
         let recording = self.transcript.borrow_mut().take_if(|it| it.hasher.is_some());
         let Some(mut transcript) = recording else { return work(sink) };
 
-        let ran = transcript.run_last_step(sink, wrote, work);
+        let ran = transcript.run_last_step(sink, connection, work);
         self.put(transcript);
         ran
     }
@@ -221,6 +226,7 @@ impl Connection {
             is_concurrent,
             goes_on: false,
             snapshot: None,
+            unchanged_pages: None,
             defers_foreign_keys: false,
             counters: self.counters(),
             is_closed: false,

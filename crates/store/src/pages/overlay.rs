@@ -219,6 +219,12 @@ impl Overlay {
         self.stamps.make_room(version);
     }
 
+    /// True if it is known that `page` has not changed after `version`.
+    pub(crate) fn is_unchanged(&self, page: PageNo, version: u64) -> bool {
+        let last = self.chains.get(&page).and_then(|chain| chain.last());
+        last.is_none_or(|(at, _)| *at <= version) && self.stamps.is_unchanged(page, version)
+    }
+
     /// Returns the pages that changed after `version`, in no order and maybe twice. `None` if that
     /// is not known.
     pub(crate) fn changed_since(&self, version: u64) -> Option<Vec<PageNo>> {

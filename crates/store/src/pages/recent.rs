@@ -67,6 +67,11 @@ impl Stamps {
         }
     }
 
+    /// True if it is known that `page` has not changed after `version`.
+    pub(super) fn is_unchanged(&self, page: PageNo, version: u64) -> bool {
+        version >= self.floor && self.versions.get(&page).is_none_or(|at| *at <= version)
+    }
+
     /// Returns the pages that changed after `version`, or `None` if that is not known.
     pub(super) fn after(&self, version: u64) -> Option<impl Iterator<Item = PageNo>> {
         let later = self.versions.iter().filter(move |(_, at)| **at > version);

@@ -255,6 +255,12 @@ impl Snapshot {
         Some(pages)
     }
 
+    /// True if it is known that no later version, applied or pending, has written `page`.
+    #[doc(hidden)]
+    pub fn has_newest(&self, page: PageNo) -> bool {
+        self.store.overlay.read().is_unchanged(page, self.point.version)
+    }
+
     /// True when a new write transaction may begin on this snapshot.
     pub fn is_head(&self) -> bool {
         let state = self.store.state.lock();
