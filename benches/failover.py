@@ -3,27 +3,50 @@
 go-dqlite, and the elections of a healthy cluster on a busy machine. Needs the packages of peers.py."""
 
 import argparse
+import contextlib
 import os
 import statistics
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import stores
 
 SPINNERS_PER_CORE = 4
+LEASE_READ_SECONDS = 5
 
 
-def gap(load: str, quire: Path, disk: str) -> float:
-    with stores.scratch(disk) as place:
-        cluster = stores.Quire(*place, quire)
+def start(directory: Path, running: contextlib.ExitStack, quire: Path, has_leases: bool) -> stores.Quire:
+    cluster = stores.Quire(directory, running, quire)
+    if has_leases:
+        # After one such read, the leader expects more for 10 s.
+        cluster.run("database create leased")
+        cluster.run("sql --read lease leased VALUES(1)")
+        stopped = threading.Event()
+
+        def keep_reading() -> None:
+            while not stopped.wait(LEASE_READ_SECONDS):
+                cluster.run("sql --read lease leased VALUES(1)")
+
+        reader = threading.Thread(target=keep_reading)
+        reader.start()
+        running.callback(reader.join)
+        running.callback(stopped.set)
+    return cluster
+
+
+def gap(load: str, quire: Path, args: argparse.Namespace) -> float:
+    with stores.scratch(args.disk) as place:
+        cluster = start(*place, quire, args.leases)
         leader = cluster.nodes[cluster.leader()]
         return float(subprocess.check_output([load, *cluster.flags, "-accounts=1", f"-kill={leader.pid}"], timeout=60))
 
 
-def elections(load: str, quire: Path, disk: str, seconds: float) -> int:
-    with stores.scratch(disk) as (directory, running):
-        cluster = stores.Quire(directory, running, quire)
+def elections(load: str, quire: Path, args: argparse.Namespace) -> int:
+    seconds = args.busy_seconds
+    with stores.scratch(args.disk) as (directory, running):
+        cluster = start(directory, running, quire, args.leases)
         before = cluster.state(0)["term"]
         for _ in range(SPINNERS_PER_CORE * len(os.sched_getaffinity(0))):
             running.enter_context(stores.server(directory, sys.executable, "-c", "while True: pass"))
@@ -39,14 +62,15 @@ def elections(load: str, quire: Path, disk: str, seconds: float) -> int:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("builds", nargs=2, type=Path, metavar="QUIRE", help="the old build, then the new one")
+    parser.add_argument("--leases", action="store_true", help="let a client make lease reads meanwhile")
     parser.add_argument("--kills", type=int, default=15)
     parser.add_argument("--busy-seconds", type=float, default=30, help="of each of two rounds")
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     args = parser.parse_args()
     builds = [build.resolve() for build in args.builds]
     with stores.load_program() as load:
-        gaps = [[gap(load, build, args.disk) for build in builds] for _ in range(args.kills)]
-        busy = [[elections(load, build, args.disk, args.busy_seconds) for build in builds] for _ in range(2)]
+        gaps = [[gap(load, build, args) for build in builds] for _ in range(args.kills)]
+        busy = [[elections(load, build, args) for build in builds] for _ in range(2)]
     print("| Build | Median, ms | Longest, ms | Elections when busy |\n|---|---:|---:|---:|")
     for name, times, terms in zip(("old", "new"), zip(*gaps, strict=True), zip(*busy, strict=True), strict=True):
         print(f"| {name} | {statistics.median(times) * 1000:.0f} | {max(times) * 1000:.0f} | {sum(terms)} |")

@@ -15,9 +15,11 @@ use anyhow::{Context, Result, anyhow};
 use parking_lot::Mutex;
 use rusqlite::Connection;
 
+use quire_client::Value;
+
 use super::measure::{Figures, Sample};
 use super::workload::{
-    BANK, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    Data, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 const SYNCS: u64 = 100;
@@ -37,7 +39,6 @@ impl LocalFile {
         anyhow::ensure!(mode == "wal", "{}: no WAL, but {mode}", path.display());
         connection.execute_batch("PRAGMA synchronous=FULL")?;
         connection.execute_batch(&SCHEMA.join(";"))?;
-        connection.execute_batch(BANK)?;
         let data = Data::new(0, usize::from(u16::MAX));
         connection.execute_batch("BEGIN")?;
         for _ in 0..ROWS_BEFORE {
@@ -45,6 +46,10 @@ impl LocalFile {
         }
         connection.execute_batch("COMMIT")?;
         Ok(LocalFile { connection: Mutex::new(connection) })
+    }
+
+    pub(crate) fn add_tables(&self, script: &str) -> Result<()> {
+        Ok(self.connection.lock().execute_batch(script)?)
     }
 
     /// Runs `workload` for the time `length`, and measures it. Each of the `threads` threads takes
@@ -111,24 +116,43 @@ impl LocalFile {
                 std::hint::black_box(text);
                 Ok(())
             }
-            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => {
+            Workload::Page => {
+                (0..PAGE_READS).try_for_each(|_| self.operate(Workload::Select, data))
+            }
+            Workload::Transfer
+            | Workload::TransferPause
+            | Workload::TransferHot
+            | Workload::Tpcb
+            | Workload::TpcbPause
+            | Workload::Readwrite
+            | Workload::ReadwritePause => {
                 let pause = || std::thread::sleep(workload.pause().unwrap_or_default());
                 pause();
                 let connection = self.connection.lock();
                 connection.prepare_cached("BEGIN IMMEDIATE")?.execute([])?;
-                for (sql, params) in data.transfer(workload).into_iter().chain([("COMMIT", vec![])])
+                for (sql, params) in
+                    data.transaction(workload).into_iter().chain([("COMMIT", vec![])])
                 {
                     pause();
-                    connection
-                        .prepare_cached(sql)?
-                        .query(rusqlite::params_from_iter(params))?
-                        .next()?;
+                    let mut statement = connection.prepare_cached(sql)?;
+                    let mut rows = statement
+                        .query(rusqlite::params_from_iter(params.iter().map(to_sqlite)))?;
+                    while rows.next()?.is_some() {}
                 }
                 Ok(())
             }
             // A ping measures only a round trip to a server, so there is nothing to do on a file.
             Workload::Ping => Ok(()),
         }
+    }
+}
+
+/// The workloads have only integers and texts.
+fn to_sqlite(value: &Value) -> rusqlite::types::Value {
+    match value {
+        Value::Integer(integer) => (*integer).into(),
+        Value::Text(text) => text.to_string().into(),
+        _ => rusqlite::types::Value::Null,
     }
 }
 
@@ -158,9 +182,16 @@ mod tests {
     fn every_workload_runs_on_a_local_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = LocalFile::create(&dir.path().join("local.db")).unwrap();
-        for workload in
-            [Workload::Insert, Workload::Txn100, Workload::Select, Workload::TransferHot]
-        {
+        for workload in [
+            Workload::Insert,
+            Workload::Txn100,
+            Workload::Select,
+            Workload::TransferHot,
+            Workload::Page,
+            Workload::Tpcb,
+            Workload::Readwrite,
+        ] {
+            file.add_tables(workload.tables().unwrap_or_default()).unwrap();
             let figures = file.run(workload, 3, 1, Duration::from_millis(30)).unwrap();
             assert!(figures.rate_per_s > 0.0 && figures.p99_us >= figures.p50_us, "{figures:?}");
         }

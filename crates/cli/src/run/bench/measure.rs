@@ -11,11 +11,13 @@ const LATENCY_NS_MAX: u64 = 60_000_000_000;
 
 pub(crate) struct Sample {
     latencies_ns: Histogram<u64>,
+    /// Times that a transaction has run again.
+    pub retries: u64,
 }
 
 impl Sample {
     pub(crate) fn new() -> anyhow::Result<Sample> {
-        Ok(Sample { latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)? })
+        Ok(Sample { latencies_ns: Histogram::new_with_bounds(1, LATENCY_NS_MAX, 3)?, retries: 0 })
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {
@@ -26,6 +28,7 @@ impl Sample {
     pub(crate) fn add(&mut self, other: &Sample) {
         // `add` cannot fail, because both histograms have the same bounds.
         let _ = self.latencies_ns.add(&other.latencies_ns);
+        self.retries += other.retries;
     }
 
     pub(crate) fn figures(&self, elapsed: Duration) -> Figures {
@@ -34,6 +37,7 @@ impl Sample {
             rate_per_s: self.latencies_ns.len() as f64 / elapsed.as_secs_f64(),
             p50_us: us(0.5),
             p99_us: us(0.99),
+            retries_per_operation: self.retries as f64 / self.latencies_ns.len().max(1) as f64,
         }
     }
 }
@@ -45,6 +49,7 @@ pub(crate) struct Figures {
     pub p50_us: f64,
     /// Latency in microseconds that 99 % of the operations do not exceed.
     pub p99_us: f64,
+    pub retries_per_operation: f64,
 }
 
 impl Figures {
@@ -55,6 +60,7 @@ impl Figures {
             rate_per_s: of(|f| f.rate_per_s)?,
             p50_us: of(|f| f.p50_us)?,
             p99_us: of(|f| f.p99_us)?,
+            retries_per_operation: of(|f| f.retries_per_operation)?,
         })
     }
 }

@@ -1,6 +1,6 @@
 //! `quire bench`: speed of a cluster, compared with one local SQLite file that syncs every commit.
 //!
-//! A *case* is a workload with a number of clients, and for `select` a read level. A *round*
+//! A *case* is a workload with a number of clients, and for reads a read level. A *round*
 //! measures every case once: on the cluster, and right afterwards on the local file. So other load
 //! on the machine affects both measurements alike. Cases that differ only in the read level share
 //! one local measurement, and `ping` has none. The results are medians over the rounds. Each client
@@ -10,10 +10,12 @@
 
 mod baseline;
 mod measure;
+mod published;
 mod remote;
 mod report;
 mod workload;
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -33,7 +35,7 @@ use quire_base::ReadLevel;
 use baseline::LocalFile;
 use measure::Figures;
 use report::Measurement;
-use workload::{Case, TRANSFER_CLIENTS, Workload};
+use workload::{Case, Workload};
 
 /// Time limit for the start of the cluster that the benchmark creates if `--server` is not given.
 const START_MAX: Duration = Duration::from_secs(60);
@@ -46,11 +48,11 @@ pub struct BenchArgs {
     /// Operations to measure [default: all; with --check those that have a minimum]
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
     workload: Vec<Workload>,
-    /// Numbers of concurrent clients [default: 1,8,64,256; for transfers 32]
+    /// Numbers of concurrent clients [default: 1,8,64,256; for transfers 32; for page, tpcb and readwrite 1,16]
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',',
           value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: Vec<u16>,
-    /// Read levels of `select` [default: all]
+    /// Read levels of `select` and `page` [default: all]
     #[arg(long, value_name = "LEVELS", value_delimiter = ',')]
     read: Vec<ReadLevel>,
     /// Length of each measurement, in seconds
@@ -188,12 +190,11 @@ fn cases(args: &BenchArgs) -> Vec<Case> {
     let mut cases = Vec::new();
     for workload in workloads.iter().copied() {
         let levels: Vec<Option<ReadLevel>> = match workload {
-            Workload::Select => levels.iter().copied().map(Some).collect(),
+            Workload::Select | Workload::Page => levels.iter().copied().map(Some).collect(),
             _ => vec![None],
         };
         let clients = match &args.clients[..] {
-            [] if workload.is_transfer() => &[TRANSFER_CLIENTS][..],
-            [] => &[1, 8, 64, 256],
+            [] => workload.usual_clients(),
             given => given,
         };
         for level in levels {
@@ -222,8 +223,9 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
     let length = Duration::from_secs_f64(args.seconds);
     let file = Arc::new(LocalFile::create(&scratch.join("local.db"))?);
     remote::prepare(addresses).await?;
-    if cases.iter().any(|case| case.workload.is_transfer()) {
-        remote::prepare_transfers(addresses).await?;
+    for script in cases.iter().filter_map(|case| case.workload.tables()).collect::<BTreeSet<_>>() {
+        file.add_tables(script)?;
+        remote::add_tables(addresses, script).await?;
     }
     let bar = progress(cases.len() * usize::from(args.rounds));
     let mut rounds = Measurements::default();
@@ -299,11 +301,11 @@ mod tests {
     #[test]
     fn cases_are_what_was_asked_for() {
         let all = cases_of(&[]);
-        assert_eq!(all.len(), 4 * (1 + 1 + 1 + 3 + 1) + 3);
+        assert_eq!(all.len(), 4 * (1 + 1 + 1 + 3 + 1) + 3 + 2 * (3 + 1 + 1) + 2);
         let one = cases_of(&["--workload", "select", "--clients", "8", "--read", "lease"]);
         let level = Some(ReadLevel::Lease);
         assert_eq!(one, [Case { workload: Workload::Select, level, clients: 8 }]);
         assert_eq!(cases_of(&["--check"]).len(), 4);
-        assert_eq!(cases_of(&["--check", "--clients", "2"]).len(), 10);
+        assert_eq!(cases_of(&["--check", "--clients", "2"]).len(), 17);
     }
 }

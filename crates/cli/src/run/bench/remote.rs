@@ -9,11 +9,11 @@ use anyhow::{Context, Result, anyhow, bail};
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
 
-use quire_client::{Client, Database, DriverError, Options, Session, Statement, Value, params};
+use quire_client::{Client, Database, DriverError, Options, Session, Statement, params, sql};
 
 use super::measure::{Figures, Sample};
 use super::workload::{
-    BANK, Case, Data, INSERT, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
+    Case, Data, INSERT, PAGE_READS, ROWS_BEFORE, SCHEMA, SELECT, TRANSACTION_ROWS, Workload,
 };
 
 /// Name of the benchmark's database. Each run of the benchmark recreates the table `bench` there.
@@ -48,9 +48,9 @@ pub(crate) async fn prepare(addresses: &[String]) -> Result<()> {
     Ok(())
 }
 
-pub(crate) async fn prepare_transfers(addresses: &[String]) -> Result<()> {
+pub(crate) async fn add_tables(addresses: &[String], script: &str) -> Result<()> {
     let database = client(addresses, 1)?.database(DATABASE);
-    database.execute_batch(BANK).await.map(drop).context("preparing the accounts")
+    database.execute_batch(script).await.map(drop).context("preparing the tables")
 }
 
 /// Runs `case` for the time `length`. Returns the rate and latencies, and the number of failed
@@ -106,7 +106,8 @@ enum Operation {
     Batch100(Database),
     Select(Statement),
     Ping(Client),
-    Transfer(Database, Workload),
+    Page(Statement),
+    Concurrent(Database, Workload),
 }
 
 struct WorkerResult {
@@ -126,12 +127,17 @@ impl Worker {
             Workload::Batch100 => Operation::Batch100(database),
             Workload::Select => Operation::Select(database.prepare(SELECT).await?),
             Workload::Ping => Operation::Ping(client),
-            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => {
-                Operation::Transfer(database, case.workload)
-            }
+            Workload::Page => Operation::Page(database.prepare(SELECT).await?),
+            Workload::Transfer
+            | Workload::TransferPause
+            | Workload::TransferHot
+            | Workload::Tpcb
+            | Workload::TpcbPause
+            | Workload::Readwrite
+            | Workload::ReadwritePause => Operation::Concurrent(database, case.workload),
         };
         let mut worker = Worker { operation, data };
-        worker.operate().await.with_context(|| case.workload.name())?;
+        worker.operate(&mut 0).await.with_context(|| case.workload.name())?;
         Ok(worker)
     }
 
@@ -139,7 +145,7 @@ impl Worker {
         let mut done = WorkerResult { sample: Sample::new()?, errors: 0, last_error: None };
         while Instant::now() < deadline {
             let start = Instant::now();
-            match self.operate().await {
+            match self.operate(&mut done.sample.retries).await {
                 Ok(()) => done.sample.record(start.elapsed()),
                 Err(error) => {
                     done.errors += 1;
@@ -151,13 +157,22 @@ impl Worker {
         Ok(done)
     }
 
-    async fn operate(&mut self) -> Result<(), DriverError> {
+    async fn operate(&mut self, retries: &mut u64) -> Result<(), DriverError> {
         let data = &self.data;
         match &mut self.operation {
             Operation::Insert(insert) => insert.execute(params![data.text()]).await.map(drop),
             Operation::Select(select) => select.query(params![data.key()]).await.map(drop),
             Operation::Ping(client) => client.ping().await,
-            Operation::Transfer(database, workload) => transfer(database, *workload, data).await,
+            Operation::Page(select) => {
+                for _ in 0..PAGE_READS {
+                    select.query(params![data.key()]).await?;
+                }
+                Ok(())
+            }
+            Operation::Concurrent(database, workload) => {
+                *retries += concurrent(database, *workload, data).await?;
+                Ok(())
+            }
             Operation::Batch100(database) => {
                 let row = |_| (INSERT, params![data.text()]);
                 database.batch((0..TRANSACTION_ROWS).map(row)).await.map(drop)
@@ -173,28 +188,37 @@ impl Worker {
     }
 }
 
-/// The driver repeats the transfer after a conflict.
-async fn transfer(database: &Database, workload: Workload, data: &Data) -> Result<(), DriverError> {
-    let statements = &data.transfer(workload);
+/// The driver repeats the transaction after a conflict. Returns how often it has done so.
+async fn concurrent(
+    database: &Database,
+    workload: Workload,
+    data: &Data,
+) -> Result<u64, DriverError> {
+    let statements = &data.transaction(workload);
     let pause = move || async move {
         if let Some(pause) = workload.pause() {
             tokio::time::sleep(pause).await;
         }
     };
     pause().await;
-    let run = |mut transaction: quire_client::Transaction| async move {
-        for (number, (sql, params)) in statements.iter().enumerate() {
-            pause().await;
-            let params: Vec<Value> = params.iter().copied().map(Value::Integer).collect();
-            match number {
-                0 => drop(transaction.query(sql, params).await?),
-                _ => drop(transaction.execute(sql, params).await?),
+    let mut runs = 0;
+    let run = |mut transaction: quire_client::Transaction| {
+        runs += 1;
+        async move {
+            for (text, params) in statements {
+                pause().await;
+                if sql::is_read_only(text) {
+                    transaction.query(text, params.clone()).await?;
+                } else {
+                    transaction.execute(text, params.clone()).await?;
+                }
             }
+            pause().await;
+            Ok::<(), DriverError>(())
         }
-        pause().await;
-        Ok(())
     };
-    database.concurrent_transaction(run).await
+    database.concurrent_transaction(run).await?;
+    Ok(runs - 1)
 }
 
 async fn transaction(session: &mut Session, data: &Data) -> Result<(), DriverError> {

@@ -42,6 +42,7 @@ struct ResultLine<'a> {
     local_rate_per_s: Option<f64>,
     ratio_to_local: Option<f64>,
     errors: u64,
+    retries_per_operation: f64,
 }
 
 pub(crate) fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Vec<String>> {
@@ -63,6 +64,7 @@ pub(crate) fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Ve
         local_rate_per_s: outcome.local.map(|local| tenth(local.rate_per_s)),
         ratio_to_local: outcome.ratio().map(|ratio| (ratio * 1000.0).round() / 1000.0),
         errors: outcome.errors,
+        retries_per_operation: (outcome.cluster.retries_per_operation * 1000.0).round() / 1000.0,
     };
     let lines = std::iter::once(disk).chain(outcomes.iter().map(line));
     lines.map(|line| Ok(serde_json::to_string(&line)?)).collect()
@@ -73,8 +75,17 @@ fn tenth(value: f64) -> f64 {
 }
 
 pub(crate) fn table(outcomes: &[Measurement], disk: Figures) -> String {
-    let titles =
-        ["workload", "clients", "per second", "p50", "p99", "local per second", "ratio", "errors"];
+    let titles = [
+        "workload",
+        "clients",
+        "per second",
+        "p50",
+        "p99",
+        "local per second",
+        "ratio",
+        "errors",
+        "retries",
+    ];
     let mut table = with_header(titles);
     for outcome in outcomes {
         let workload = match outcome.case.level {
@@ -90,6 +101,7 @@ pub(crate) fn table(outcomes: &[Measurement], disk: Figures) -> String {
             outcome.local.map_or_else(dash, |local| format!("{:.0}", local.rate_per_s)),
             outcome.ratio().map_or_else(dash, |ratio| format!("{ratio:.2}")),
             if outcome.errors == 0 { dash() } else { outcome.errors.to_string() },
+            format!("{:.0}%", outcome.cluster.retries_per_operation * 100.0),
         ];
         let right = |text: String| Cell::new(text).set_alignment(CellAlignment::Right);
         table.add_row(std::iter::once(Cell::new(workload)).chain(cells.into_iter().map(right)));
@@ -169,7 +181,7 @@ mod tests {
     use super::{Case, Figures, Measurement, Workload, check, checked_cases, json};
 
     fn figures(rate_per_s: f64) -> Figures {
-        Figures { rate_per_s, p50_us: 100.04, p99_us: 900.0 }
+        Figures { rate_per_s, p50_us: 100.04, p99_us: 900.0, retries_per_operation: 0.25 }
     }
 
     fn outcomes(cluster: f64, local: f64) -> Vec<Measurement> {
@@ -205,7 +217,8 @@ mod tests {
         assert_eq!(
             lines[1],
             "{\"workload\":\"insert\",\"clients\":64,\"rate_per_s\":600.0,\"p50_us\":100.0,\
-             \"p99_us\":900.0,\"local_rate_per_s\":1000.0,\"ratio_to_local\":0.6,\"errors\":0}"
+             \"p99_us\":900.0,\"local_rate_per_s\":1000.0,\"ratio_to_local\":0.6,\"errors\":0,\
+             \"retries_per_operation\":0.25}"
         );
         assert!(lines[0].starts_with("{\"workload\":\"fdatasync\",\"clients\":1,"));
     }

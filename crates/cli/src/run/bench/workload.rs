@@ -8,6 +8,12 @@ use std::time::Duration;
 use clap::ValueEnum;
 
 use quire_base::{Randomness, ReadLevel, SplitMix};
+use quire_client::{Value, params};
+
+use super::published;
+
+/// A statement of a transaction, with its parameters.
+pub(super) type Step = (&'static str, Vec<Value>);
 
 pub(crate) const SCHEMA: [&str; 2] = [
     "CREATE TABLE IF NOT EXISTS bench(id INTEGER PRIMARY KEY, v TEXT NOT NULL)",
@@ -15,7 +21,7 @@ pub(crate) const SCHEMA: [&str; 2] = [
 ];
 
 /// Tables for transfers, with [`ACCOUNTS`] accounts.
-pub(crate) const BANK: &str = "DROP TABLE IF EXISTS account; DROP TABLE IF EXISTS transfer;
+const BANK: &str = "DROP TABLE IF EXISTS account; DROP TABLE IF EXISTS transfer;
     CREATE TABLE account(id INTEGER PRIMARY KEY, balance INTEGER NOT NULL);
     CREATE TABLE transfer(id INTEGER PRIMARY KEY, source INTEGER, target INTEGER, amount INTEGER);
     WITH n(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM n WHERE id < 100000)
@@ -24,8 +30,7 @@ pub(crate) const BANK: &str = "DROP TABLE IF EXISTS account; DROP TABLE IF EXIST
 const ACCOUNTS: u64 = 100_000;
 const HOT_ACCOUNTS: u64 = 10;
 
-/// Clients of a transfer, unless the user names others.
-pub(crate) const TRANSFER_CLIENTS: u16 = 32;
+pub(crate) const PAGE_READS: usize = 20;
 
 pub(crate) const INSERT: &str = "INSERT INTO bench(v) VALUES(?1)";
 
@@ -56,6 +61,16 @@ pub(crate) enum Workload {
     TransferPause,
     /// The same without pauses, among 10 accounts
     TransferHot,
+    /// 20 SELECTs by key, one after the other, as a web page makes them
+    Page,
+    /// pgbench's transaction, on 100,000 accounts, 100 tellers and 10 branches
+    Tpcb,
+    /// The same, with a pause of 1 ms before each request
+    TpcbPause,
+    /// sysbench's transaction of 14 queries and 4 writes, on 100,000 rows
+    Readwrite,
+    /// The same, with a pause of at least 0.5 ms before each request
+    ReadwritePause,
 }
 
 impl Workload {
@@ -69,23 +84,48 @@ impl Workload {
             Workload::Transfer => "transfer",
             Workload::TransferPause => "transfer-pause",
             Workload::TransferHot => "transfer-hot",
+            Workload::Page => "page",
+            Workload::Tpcb => "tpcb",
+            Workload::TpcbPause => "tpcb-pause",
+            Workload::Readwrite => "readwrite",
+            Workload::ReadwritePause => "readwrite-pause",
         }
     }
 
-    pub(crate) fn is_transfer(self) -> bool {
-        matches!(self, Workload::Transfer | Workload::TransferPause | Workload::TransferHot)
+    /// Returns the script that makes its tables, if it does not use the table `bench`.
+    pub(crate) fn tables(self) -> Option<&'static str> {
+        match self {
+            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => Some(BANK),
+            Workload::Tpcb | Workload::TpcbPause => Some(published::TPCB_TABLES),
+            Workload::Readwrite | Workload::ReadwritePause => Some(published::READ_WRITE_TABLE),
+            _ => None,
+        }
     }
 
-    /// Time that the client works before each request of a transfer.
+    /// Returns the numbers of clients, unless the user names others.
+    pub(crate) fn usual_clients(self) -> &'static [u16] {
+        match self {
+            Workload::Transfer | Workload::TransferPause | Workload::TransferHot => &[32],
+            Workload::Page | Workload::Tpcb | Workload::Readwrite => &[1, 16],
+            Workload::TpcbPause | Workload::ReadwritePause => &[16],
+            _ => &[1, 8, 64, 256],
+        }
+    }
+
+    /// Time that the client works before each request of a transaction.
     pub(crate) fn pause(self) -> Option<Duration> {
-        (self == Workload::TransferPause).then_some(Duration::from_millis(1))
+        match self {
+            Workload::TransferPause | Workload::TpcbPause => Some(Duration::from_millis(1)),
+            Workload::ReadwritePause => Some(Duration::from_micros(500)),
+            _ => None,
+        }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Case {
     pub workload: Workload,
-    /// Read level, for `select` only.
+    /// Read level, for `select` and `page` only.
     pub level: Option<ReadLevel>,
     pub clients: usize,
 }
@@ -107,25 +147,37 @@ impl Data {
         text
     }
 
-    /// Returns the statements between BEGIN and COMMIT, with their parameters. The first is a query.
-    pub(crate) fn transfer(&self, workload: Workload) -> [(&'static str, Vec<i64>); 4] {
+    /// Returns the statements between BEGIN and COMMIT, for a workload with tables of its own.
+    pub(super) fn transaction(&self, workload: Workload) -> Vec<Step> {
+        match workload {
+            Workload::Tpcb | Workload::TpcbPause => published::tpcb(self),
+            Workload::Readwrite | Workload::ReadwritePause => published::read_write(self),
+            Workload::TransferHot => self.transfer(HOT_ACCOUNTS),
+            _ => self.transfer(ACCOUNTS),
+        }
+    }
+
+    fn transfer(&self, among: u64) -> Vec<Step> {
         const PAY: &str = "UPDATE account SET balance = balance + ?1 WHERE id = ?2";
-        let among = if workload == Workload::TransferHot { HOT_ACCOUNTS } else { ACCOUNTS };
         let from = self.0.next_u64() % among;
         let to = (from + 1 + self.0.next_u64() % (among - 1)) % among;
         let [from, to] = [from, to].map(|index| index.cast_signed() + 1);
-        [
-            ("SELECT balance FROM account WHERE id = ?1", vec![from]),
-            (PAY, vec![-1, from]),
-            (PAY, vec![1, to]),
-            ("INSERT INTO transfer(source, target, amount) VALUES(?1, ?2, 1)", vec![from, to]),
+        vec![
+            ("SELECT balance FROM account WHERE id = ?1", params![from]),
+            (PAY, params![-1, from]),
+            (PAY, params![1, to]),
+            ("INSERT INTO transfer(source, target, amount) VALUES(?1, ?2, 1)", params![from, to]),
         ]
     }
 
     /// Returns the key of a random row among the first `ROWS_BEFORE` rows.
     pub(crate) fn key(&self) -> i64 {
-        let rows = ROWS_BEFORE.unsigned_abs();
-        i64::try_from(self.0.next_u64() % rows).unwrap_or_default() + 1
+        self.one_of(ROWS_BEFORE.unsigned_abs())
+    }
+
+    /// Returns a number from 1 to `count`.
+    pub(super) fn one_of(&self, count: u64) -> i64 {
+        (self.0.next_u64() % count).cast_signed() + 1
     }
 }
 
