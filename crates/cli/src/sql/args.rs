@@ -24,8 +24,9 @@ pub struct SqlArgs {
     pub guard_formulas: bool,
 
     /// Read level: linearizable, lease, or local (reads from the first server, leader or not)
-    #[arg(long, value_name = "LEVEL", default_value_t)]
-    pub read: ReadLevel,
+    /// [default: that of the database]
+    #[arg(long, value_name = "LEVEL")]
+    pub read: Option<ReadLevel>,
 
     /// Time limit of a statement
     #[arg(long, value_name = "TIME", value_parser = parse_wait, default_value = "30s")]
@@ -70,9 +71,15 @@ impl SqlArgs {
 
     pub(super) fn session(&self, database: &str) -> Result<Session> {
         let client = match (self.read, self.server.addresses().first()) {
-            (ReadLevel::Local, Some(first)) => Client::new([first], self.options())?.at(first)?,
+            (Some(ReadLevel::Local), Some(first)) => {
+                Client::new([first], self.options())?.at(first)?
+            }
             _ => self.server.client(self.options())?,
         };
-        Ok(client.database(database).read_level(self.read).session())
+        let database = client.database(database);
+        Ok(match self.read {
+            Some(level) => database.read_level(level).session(),
+            None => database.session(),
+        })
     }
 }

@@ -14,7 +14,6 @@ use rusqlite::{Connection, types};
 
 use crate::args::ServerArgs;
 use crate::output::table::Mode;
-use quire_client::ReadLevel;
 use quire_client::wire::{
     End, Frame, FrameDecoder, Params, Request, Response, RowsEncoder, ValueRef, code,
 };
@@ -163,7 +162,7 @@ impl Server {
             server: ServerArgs { server: vec![self.address.clone()] },
             mode,
             guard_formulas: false,
-            read: ReadLevel::Linearizable,
+            read: None,
             timeout: Duration::from_secs(10),
             file: None,
             create: false,
@@ -288,7 +287,7 @@ fn the_command_line() {
     let parse = |words: &[&str]| <Cli as clap::Parser>::try_parse_from(words).map(|cli| cli.sql);
     let args = parse(&["sql", "--server", "a:1,b:2", "--mode", "csv", "shop", "SELECT 1"]).unwrap();
     assert_eq!(args.server.addresses(), ["a:1", "b:2"]);
-    assert_eq!((args.mode, args.read), (Mode::Csv, ReadLevel::Linearizable));
+    assert_eq!((args.mode, args.read), (Mode::Csv, None));
     assert_eq!((args.database.as_str(), args.sql.as_deref()), ("shop", Some("SELECT 1")));
     assert_eq!(args.timeout, Duration::from_secs(30));
     for limit in ["120", "2m"] {
