@@ -436,3 +436,19 @@ async fn columns_in_another_order_than_the_header_are_named() -> Result<()> {
     }
     desk.check(NEW, "import --strict --columns a,b", "a,a\n1,2\n", Ok(("1,2", ""))).await
 }
+
+/// The file has no header, but one value of its first row is the name that `--columns` gives.
+#[tokio::test(flavor = "multi_thread")]
+async fn one_matching_word_proves_no_header() -> Result<()> {
+    let import = "import --columns id,paid";
+    let doubts = [
+        Doubt::new(NEW, "1,Paid\n2,Open\n", "header", "2,'Open'")
+            .by(import)
+            .or("--no-header", "1,'Paid' 2,'Open'"),
+        Doubt::new(NEW, "a,paid\nb,open\n", "header", "'b','open'").by(import),
+    ];
+    check_all("matching", &doubts).await?;
+
+    let renamed = format!("{import} --strict");
+    Desk::new("renamed").await?.check(NEW, &renamed, "nr,paid\n1,x\n", Ok(("1,'x'", ""))).await
+}

@@ -286,6 +286,12 @@ impl<'a> Sample<'a> {
             GAPS.contains(&text) || spelling::is_like_number(text)
         };
         let heads_data = || (0..first.width()).any(|it| !is_gap(it) && self.heads_data(at, it));
+        // `--columns` may rename a header, or name the columns of a file without one. A value can
+        // be the name of its column, as in `1001,Paid,19.99`.
+        if !options.columns.is_empty() && self.named(first) < first.filled().count() {
+            return (first.filled().any(is_data) || !heads_data()).then_some(Remark::Header);
+        }
+
         // The index of a data frame has no name either.
         let first_named = usize::from(self.begins_with_index());
         let lacks_a_value =

@@ -272,7 +272,7 @@ fn parse_date_format(text: &str) -> Result<(Option<String>, String), &'static st
         Some((column, SPREADSHEET)) => Ok((Some(column.to_owned()), SPREADSHEET.to_owned())),
         _ if !text.contains('%') => Err("write a form such as %d/%m/%Y"),
         Some((column, form)) => Ok((Some(column.to_owned()), form.to_owned())),
-        None if text.split('%').all(|part| part.len() <= 1) => {
+        None if text.split('%').all(|part| part.len() <= 1 && !matches!(part, "D" | "F" | "x")) => {
             Err("this form also fits numbers: name its column, as in day=%Y%m%d")
         }
         None => Ok((None, text.to_owned())),
