@@ -80,6 +80,14 @@ impl Sections {
                     );
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
+                if let Some(heading) = later_heading(text, cut) {
+                    let text = format!(
+                        "its down section is said to begin in line {line}, but its heading is in \
+                         line {}: the SQL between them would be skipped",
+                        line_at(text, heading)
+                    );
+                    sections.doubt = Some(Doubt { text, is_likely: true });
+                }
                 // All SQL up to the end of the file would be skipped.
                 let next = headings::next_section(text, cut);
                 if let Some(next) = markers::up_section_from(text, cut).or(next) {
@@ -196,6 +204,15 @@ pub(crate) fn blank(text: &str, ranges: &[Range<usize>]) -> String {
 fn splits_statement(text: &str, cut: usize) -> bool {
     !is_comment(text[cut..].trim_start())
         && sql::pieces(text).any(|piece| piece.start < cut && cut < piece.start + piece.text.len())
+}
+
+/// Returns the position of a heading such as `-- Rollback` below `cut`, if no comment marks `cut`.
+fn later_heading(text: &str, cut: usize) -> Option<usize> {
+    let line_above = text[..cut].trim_end().lines().last().unwrap_or_default();
+    if is_comment(line_above.trim_start()) || is_comment(text[cut..].trim_start()) {
+        return None;
+    }
+    headings::bare_suspect(text).map(|heading| heading.start).filter(|start| *start > cut)
 }
 
 fn is_comment(token: &str) -> bool {

@@ -153,3 +153,12 @@ fn a_named_down_section_hides_no_up_section() {
     assert!(sections.doubt.is_none());
     assert_eq!(statements(&sections), [UP]);
 }
+
+/// The file got another line after its down section was named.
+#[test]
+fn a_line_above_the_heading_begins_no_down_section() {
+    let text = format!("{UP};\n{UP};\n-- Rollback\n{DOWN};");
+    let doubt = |line| Sections::of("1.sql", &text, DownSection::FromLine(line)).doubt;
+    assert!(doubt(2).unwrap().text.contains("its heading is in line 3"));
+    assert!(doubt(3).is_none() && doubt(4).is_none());
+}

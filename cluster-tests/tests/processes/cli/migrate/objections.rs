@@ -74,6 +74,8 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
     let second = "V2__b.sql";
     for (sql, beside, words) in [
         ("UPDATE t SET n = :owner", None, "the parameter :owner would be NULL"),
+        ("INSERT INTO t VALUES (last_insert_rowid())", None, "last_insert_rowid() in line 1"),
+        ("UPDATE t SET n = changes()", None, "changes() in line 1 follows no such write"),
         ("UPDATE t SET n = $owner", None, "the parameter $owner would be NULL"),
         ("UPDATE t SET n = #owner", None, "the parameter # would be NULL"),
         ("UPDATE t SET n = ? RETURNING n", None, "the parameter ? would be NULL"),

@@ -90,6 +90,14 @@ impl Script<'_> {
                  earlier file"
             ))?;
         }
+        if self.is_released
+            && let Some((function, line)) = inherited_counter(text)
+        {
+            self.object(format!(
+                "{function}() in line {line} follows no such write in this file, so it would tell \
+                 of Quire's own history: use a query instead"
+            ))?;
+        }
         let is_of_play = comments().any(|comment| comment.contains("!Ups"));
         if is_of_play && lexer::tokens(text).any(|token| token.contains(";;")) {
             self.object("Play's escape ;; would stay as it is: write one semicolon".to_owned())?;
@@ -282,4 +290,23 @@ fn is_condition(comment: &str) -> bool {
         Some(first) => first.starts_with("precondition-") || first.starts_with("ignorelines:"),
         None => false,
     }
+}
+
+/// Finds a call of a counter that no earlier statement of the file has set. Returns its line, too.
+fn inherited_counter(text: &str) -> Option<(&'static str, usize)> {
+    let find = |function: &'static str, sets_it: fn(Verb) -> bool| {
+        for piece in sql::pieces(text) {
+            let verb = Verb::of(piece.text);
+            // A trigger or a view only stores the call.
+            if verb.counts_changes() && sql::calls(piece.text, function) {
+                return Some((function, piece.line));
+            }
+            if sets_it(verb) {
+                break;
+            }
+        }
+        None
+    };
+    find("last_insert_rowid", |verb| matches!(verb, Verb::Insert | Verb::With))
+        .or_else(|| find("changes", Verb::counts_changes))
 }
