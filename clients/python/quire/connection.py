@@ -51,6 +51,7 @@ class Connection:
     - `failover_timeout`: seconds for which a call is repeated after its first failure.
     - `foreign_keys`: enforces foreign keys. They are off by default, as in `sqlite3`.
     - `create`: creates a missing database. With false, a missing database is an error.
+    - `read`: the read level, `linearizable` or `lease`. The default is that of the database.
     - `ca_file`, `cert_file`, `key_file`: PEM files for TLS. `ssl_context` replaces all three.
     - `token_file` or `token`: the user's token.
 
@@ -70,6 +71,7 @@ class Connection:
         failover_timeout: float = 30.0,
         foreign_keys: bool = False,
         create: bool = True,
+        read: str | None = None,
         ca_file: Path | None = None,
         cert_file: Path | None = None,
         key_file: Path | None = None,
@@ -93,7 +95,7 @@ class Connection:
         files = dict(ca_file=ca_file, cert_file=cert_file, key_file=key_file, token_file=token_file)
         files = options | {key: path for key, path in files.items() if path is not None}
         credentials = Credentials(**files, token=token, ssl_context=ssl_context)
-        cluster = Cluster(given, failover_timeout, create, credentials)
+        cluster = Cluster(given, failover_timeout, create, credentials, read)
         self._session: Session | None = Session(cluster, database, settings)
         _connections.add(self)
 

@@ -15,6 +15,7 @@ from .link import DEFAULT_PORT, parse_address
 _URL_OPTIONS = {
     "timeout": float,
     "failover_timeout": float,
+    "read": str,
     "foreign_keys": util.asbool,
     "create": util.asbool,
     "isolation_level": str,

@@ -135,6 +135,8 @@ class Link:
                 members = [(nodes.read_u64(), nodes.read_text()) for _ in range(nodes.read_u64())]
                 cluster.set_members([address for _, address in members])
                 self._addresses |= {address for node, address in members if node == self.node_id}
+        if cluster.read is not None:
+            self.call(wire.encode_read_level(cluster.read))
         self.call(wire.encode_open(database))
         self._is_open = True
 
@@ -258,11 +260,15 @@ class Cluster:
         failover_timeout: float,
         create: bool = True,
         credentials: Credentials | None = None,
+        read: str | None = None,
     ):
+        if read not in (None, *wire.READ_LEVELS):
+            raise sqlite3.ProgrammingError(f"read={read!r} is not valid: use linearizable or lease")
         for address in addresses:
             parse_address(address)
         self.failover_timeout = failover_timeout
         self.create = create
+        self.read = read
         self._credentials = credentials or Credentials()
         self._given = addresses
         # The last leader is first. Addresses that failed are last.

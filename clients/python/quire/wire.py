@@ -22,7 +22,9 @@ FAILURE, NODE, NODES, RESULT, ROWS, EMPTY, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3,
 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
-_OUTCOME, _AUTH = 135, 146
+_READ_LEVEL, _OUTCOME, _AUTH = 129, 135, 146
+
+READ_LEVELS = "linearizable", "lease"
 
 # Flag of Hello: Open fails if the database is missing.
 _HELLO_NO_CREATE = 4
@@ -109,6 +111,10 @@ def encode_outcome(outcome: bytes) -> bytes:
 
 def encode_auth(token: str) -> bytes:
     return _encode_frame(_AUTH, _encode_text(token.encode()))
+
+
+def encode_read_level(level: str) -> bytes:
+    return _encode_frame(_READ_LEVEL, _U64.pack(READ_LEVELS.index(level)) + _ZERO)
 
 
 def encode_hello(create: bool) -> bytes:

@@ -31,6 +31,7 @@ fn the_go_driver() -> Result<()> {
 fn the_python_client() -> Result<()> {
     let quick = [
         "like_sqlite3",
+        "read_levels",
         "lost_messages",
         "concurrent",
         "retrying",
