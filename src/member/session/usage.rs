@@ -17,7 +17,11 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(super) fn add(&mut self, done: &Done) {
-        self.rows_changed += done.result.as_ref().map_or(0, |ran| ran.total_changes);
+        if let Ok(ran) = &done.result
+            && done.has_changed
+        {
+            self.rows_changed += ran.total_changes;
+        }
         self.has_scanned |= done.has_scanned;
     }
 }

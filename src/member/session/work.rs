@@ -91,6 +91,8 @@ pub(crate) struct Done {
     /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
     pub has_scanned: bool,
+    /// False if no row has changed. The stored result of a repeated request still has its counts.
+    pub has_changed: bool,
 }
 
 impl<S> Work<S> {
@@ -182,6 +184,7 @@ impl<S: RowSink> Work<S> {
             return None;
         }
 
+        let changes_before = connection.total_changes();
         let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
         let result = if !batch.is_empty() {
             connection.try_short_batch(request.as_ref(), batch, cancel, sink)?
@@ -190,12 +193,13 @@ impl<S: RowSink> Work<S> {
         } else {
             connection.try_short(sql, params, *surplus, cancel, sink)?
         };
-        Some(Done::collect(connection, result))
+        Some(Done::collect(connection, result, changes_before))
     }
 
     /// Runs the statement to its end, however long that takes. The sink holds all of its rows.
     pub(crate) fn write(&mut self, connection: &Connection) -> Done {
         self.sink.begin(Delivery::Hold);
+        let changes_before = connection.total_changes();
 
         connection.set_foreign_keys_uncertain(self.foreign_keys_uncertain);
         let result = match self.dropped_table() {
@@ -206,7 +210,7 @@ impl<S: RowSink> Work<S> {
         // Another session may use the connection next.
         connection.set_foreign_keys_uncertain(false);
 
-        Done::collect(connection, result)
+        Done::collect(connection, result, changes_before)
     }
 
     fn run(&mut self, connection: &Connection) -> Result<Ran, SqlError> {
@@ -237,7 +241,11 @@ impl<S: RowSink> Work<S> {
 
 impl Done {
     /// Takes from `connection` what it has noted about the statement that has just ended.
-    fn collect(connection: &Connection, result: Result<Ran, SqlError>) -> Done {
+    fn collect(
+        connection: &Connection,
+        result: Result<Ran, SqlError>,
+        changes_before: u64,
+    ) -> Done {
         let needs_own_connection =
             result.is_err() && connection.notes().needs_own_connection && connection.is_shared();
 
@@ -255,6 +263,7 @@ impl Done {
             pending,
             needs_own_connection,
             has_scanned: connection.take_has_scanned(),
+            has_changed: connection.total_changes() != changes_before,
         }
     }
 }

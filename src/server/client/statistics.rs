@@ -135,6 +135,10 @@ impl Statistics {
 
     #[cold]
     fn count_new_shape(&self, shape: Key, text: &str, sample: &Sample) -> Option<Call> {
+        // A client asks for its counters with an empty text.
+        if text.is_empty() {
+            return None;
+        }
         let key_of = |text: &str| (shape.0, xxh3_64(text.to_ascii_lowercase().as_bytes()));
         let own_key = key_of(text);
         let mut table = self.table.lock();

@@ -53,7 +53,7 @@ async fn a_follower_holds_the_question_for_the_leader_until_it_knows() {
 async fn followers_wait_out_the_short_lease_after_a_lease_read() {
     let (trio, leader) = settled().await;
     trio.member(leader).check_level(ReadLevel::Lease.into()).await.unwrap();
-    until("the lease", || trio.member(leader).lease_holds().then_some(())).await;
+    sleep(LEASE).await;
     for _ in 0..200 {
         sleep(Duration::from_millis(10)).await;
         assert!(trio.member(leader).lease_holds(), "the lease was not renewed in time");

@@ -17,8 +17,10 @@ use serde_json::{Value, json};
 
 use adapters::Feature::{self, Remote, RequestIds, Transactions};
 use adapters::{Adapter, PROTOCOLS, Protocol, Target};
-use levels::reads_get_the_level_of_their_database;
-use statistics::{statements_are_counted_without_their_values, waits_and_conflicts_are_counted};
+use statistics::{
+    a_repeated_request_changes_no_rows, statements_are_counted_without_their_values,
+    waits_and_conflicts_are_counted,
+};
 
 const SHORT: Duration = Duration::from_millis(300);
 const NEVER: Duration = Duration::from_secs(600);
@@ -62,8 +64,8 @@ table! {
     a_request_with_an_id_runs_once [RequestIds];
     a_statement_is_measured_once [];
     statements_are_counted_without_their_values [];
+    a_repeated_request_changes_no_rows [RequestIds];
     waits_and_conflicts_are_counted [Transactions];
-    reads_get_the_level_of_their_database [];
 }
 
 async fn a_client_without_a_role_is_refused(case: &Case) -> Result<()> {

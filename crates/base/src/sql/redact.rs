@@ -11,9 +11,21 @@ use super::{Verb, pieces};
 pub fn redact(sql: &str) -> String {
     // SQLite does not read what follows a NUL.
     let sql = sql.split('\0').next().unwrap_or_default();
-    let mut statements: Vec<String> = pieces(sql).map(|piece| redact_one(piece.text)).collect();
+    let mut statements: Vec<String> =
+        pieces(before_tcl_suffix(sql)).map(|piece| redact_one(piece.text)).collect();
     statements.dedup();
     statements.join("; ").replace(char::is_control, " ")
+}
+
+/// Cuts the text at a parameter such as `$a(key)`. SQLite takes a quote in those brackets as a part
+/// of the name, so our lexer could mistake each later string for SQL.
+fn before_tcl_suffix(sql: &str) -> &str {
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '_' || !c.is_ascii();
+    let brackets = tokens(sql).filter(|token| *token == "(");
+    let mut starts = brackets.map(|bracket| &sql[..offset(sql, bracket)]);
+    starts
+        .find(|start| start.trim_end_matches(is_in_name).ends_with(['$', ':', '@', '#']))
+        .unwrap_or(sql)
 }
 
 fn redact_one(statement: &str) -> String {
@@ -70,7 +82,7 @@ fn begins_value(before: &[&str], token: &str, next: &str) -> bool {
     let previous = before.last().copied().unwrap_or_default();
     let is_before_digit = next.starts_with(|c: char| c.is_ascii_digit());
     match token.as_bytes() {
-        [b'0'..=b'9' | b'\'' | b'?' | b'$' | b':' | b'@', ..] => true,
+        [b'0'..=b'9' | b'\'' | b'?' | b'$' | b':' | b'@' | b'#', ..] => true,
         [b'"', ..] => next != "." && !demands_name(before),
         [b'x' | b'X'] => next.starts_with('\''),
         [b'.'] => is_before_digit,
@@ -84,7 +96,7 @@ fn continues_value(previous: &str, token: &str) -> bool {
     let is_word = token.starts_with(|c: char| c.is_alphanumeric() || c == '_');
     match previous.as_bytes() {
         [b'x' | b'X'] => token.starts_with('\''),
-        [b'.' | b'-' | b'+' | b'?' | b':' | b'@'] => is_word,
+        [b'.' | b'-' | b'+' | b'?' | b':' | b'@' | b'#'] => is_word,
         [b'0'..=b'9', .., b'e' | b'E'] => matches!(token, "-" | "+"),
         [b'0'..=b'9', ..] => token == ".",
         _ => false,
@@ -106,7 +118,9 @@ fn shorten_list(text: &mut String) {
     for item in ["?", "(?)"] {
         if let Some(before) = text.strip_suffix(item)
             && let Some(list) = before.trim_end().strip_suffix(',').map(str::trim_end)
-            && list.ends_with(item)
+            && let Some(start) = list.strip_suffix(item)
+            // In `a = ?, ? = ?`, the first value is no item of a list.
+            && (item != "?" || start.trim_end().ends_with(['(', ',']))
         {
             text.truncate(list.len());
         }
@@ -133,6 +147,9 @@ mod tests {
             ("create table t(a DEFAULT s); PRAGMA key = s", "CREATE TABLE; PRAGMA KEY"),
             ("SAVEPOINT s; VALUES(1); VALUES(2); ATTACH s AS b", "SAVEPOINT; VALUES(?); ATTACH"),
             ("SELECT [a\u{1b}]\0 s", "SELECT [a ]"),
+            ("SELECT #a('), 's'", "SELECT ?"),
+            ("SELECT f($a(/*), '*/ s')", "SELECT f(?"),
+            (r#"UPDATE t SET "a"=1,"b"=2"#, r#"UPDATE t SET "a"=?,?=?"#),
             ("SELECT 'cut s", "SELECT ?"),
         ] {
             assert_eq!(redact(sql), shown);

@@ -19,7 +19,20 @@ async fn reads_by_lease(case: &Case, client: &mut Box<dyn Adapter>) -> Result<bo
     Ok(count().await? != before)
 }
 
-pub(super) async fn reads_get_the_level_of_their_database(case: &Case) -> Result<()> {
+/// This rule is no row of the table, because a lone node needs no lease.
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_get_the_level_of_their_database() -> Result<()> {
+    let cluster = Cluster::start(3).await?;
+    let address = cluster.address(cluster.wait_for_leader().await?).to_owned();
+    let admin =
+        Target { address, database: String::new(), token: None, trusted: cluster.client()? };
+    for case in Case::all(&admin, &[]).await? {
+        check_levels(&case).await.context(case.protocol.name)?;
+    }
+    Ok(())
+}
+
+async fn check_levels(case: &Case) -> Result<()> {
     let name = &case.user.database;
     let mut client = case.connect();
     ensure!(!reads_by_lease(case, &mut client).await?, "the default relies on a clock");

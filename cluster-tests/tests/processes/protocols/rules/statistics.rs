@@ -67,3 +67,11 @@ pub(super) async fn waits_and_conflicts_are_counted(case: &Case) -> Result<()> {
     let figures = json!({ "calls": 2, "errors": 1, "conflicts": 1, "slot_waits": 1 });
     has(&list(case).await?, "COMMIT", &figures)
 }
+
+pub(super) async fn a_repeated_request_changes_no_rows(case: &Case) -> Result<()> {
+    for _ in 0..3 {
+        let refusal = case.connect().send(INSERT, Some(7)).await?;
+        ensure!(refusal.is_none(), "{refusal:?}");
+    }
+    has(&list(case).await?, "INSERT INTO t VALUES(?)", &json!({ "calls": 3, "rows_changed": 1 }))
+}
