@@ -125,6 +125,31 @@ fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Alternativ
     lines.into_iter().map(Alternative::of_line).collect()
 }
 
+/// Returns the option for `line`, if a database with its name was dropped before its cluster was
+/// recovered. A plan has only one cluster, so the dropped database must be restored alone.
+fn option_after_recovery(line: &Line, name: &str, all: &[Line]) -> Option<Alternative> {
+    let earlier = || all.iter().filter(|it| line.descends_from(it.cluster()));
+    let was_given_name =
+        earlier().filter(|it| it.id() == line.id()).any(|it| is_named_on_purpose(it, name));
+    let is_rival = |it: &&Line| {
+        it.id() != line.id() && it.is_dropped() && it.database() == name && it.last_version() > 0
+    };
+    let dropped = earlier().rfind(is_rival).filter(|_| !was_given_name)?;
+
+    let mut option = Alternative::of_line(line);
+    option.description += &format!(
+        ". An earlier {name} was dropped before the recovery: restore that one alone, with {}",
+        Choice::last(dropped).option().flags
+    );
+    Some(option)
+}
+
+/// True if an operator is known to have given the database its name, by a rename or an import.
+fn is_named_on_purpose(line: &Line, name: &str) -> bool {
+    let was_renamed = line.pieces.iter().any(|it| it.file.name.database != name);
+    was_renamed || line.origin() == Some(Origin::Imported)
+}
+
 /// Fails with `why` if the operator has anything to choose.
 fn ask(options: Vec<Alternative>, why: impl FnOnce() -> String) -> Result<()> {
     if options.is_empty() {
@@ -221,10 +246,10 @@ pub async fn plan<'a>(
     ask(options, || {
         format!("{as_of} fits several histories, because {cause}. Give one line for each database")
     })?;
-    ask(plan.find_created_again(as_of, is_asked), || {
+    ask(plan.find_created_again(&survey.lines, as_of, is_asked), || {
         format!(
-            "{as_of} fits several histories, because a database was dropped, and a client has \
-             created it again. Give one line for each such name"
+            "{as_of} fits several histories, because a database was dropped, and a client may \
+             have created it again. Give one line for each such name"
         )
     })?;
 
@@ -298,19 +323,17 @@ impl<'a> Plan<'a> {
         None
     }
 
-    /// Returns the options for each name that a client has created after a drop. That database may
-    /// be empty, and the dropped one the one to restore.
+    /// Returns the options for each name that a client may have created after a drop. That database
+    /// may be empty, and the dropped one the one to restore. `all` are the lines of the place.
     fn find_created_again(
         &self,
+        all: &[Line],
         as_of: AsOf,
         is_asked: impl Fn(&Line) -> bool,
     ) -> Vec<Alternative> {
         let mut options = Vec::new();
         for (name, Choice { line, .. }) in &self.targets {
-            // A rename was an operator's will, and so was an import.
-            let was_renamed = line.pieces.iter().any(|it| it.file.name.database != *name);
-            let is_by_client = line.origin() == Some(Origin::Created) && !was_renamed;
-            if as_of != AsOf::Latest || !is_by_client || is_asked(line) {
+            if as_of != AsOf::Latest || is_named_on_purpose(line, name) || is_asked(line) {
                 continue;
             }
 
@@ -318,6 +341,8 @@ impl<'a> Plan<'a> {
             rivals.retain(|it| it.database() == *name && it.last_version() > 0);
             if !rivals.is_empty() {
                 options.extend(fork_options(rivals.into_iter().chain([*line])));
+            } else {
+                options.extend(option_after_recovery(line, name, all));
             }
         }
         options

@@ -319,3 +319,44 @@ async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<(
     }
     Ok(())
 }
+
+/// The archive does not say how the second database was made, as in 0.15. Or the first one has its
+/// line in the cluster from before a recovery. `restore --all` took the empty database.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {
+    for is_recovered in [false, true] {
+        let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+        run(&old, "database drop shop")?;
+        create(&old, "shop", []).await?;
+        settle(&old).await?;
+        if is_recovered {
+            recover(&mut old).await?;
+            settle(&old).await?;
+        }
+        old.kill(1)?;
+        if !is_recovered {
+            remove_files_of_facts(&place)?;
+        }
+
+        let new = start_another().await?;
+        let all = format!("restore --all {place} --as-of latest --no-archives");
+        let said = says(&new, &all, 1, &["created it again", "nothing was changed"])?;
+        if is_recovered {
+            let advice = said.split("alone, with ").nth(1).and_then(|rest| rest.lines().next());
+            run(&new, &format!("restore shop {place} {}", advice.unwrap_or_default()))?;
+            assert_eq!(rows(&new, "shop").await?, [1, 2]);
+        }
+    }
+    Ok(())
+}
+
+fn remove_files_of_facts(place: &str) -> Result<()> {
+    for entry in std::fs::read_dir(format!("{place}/_archive"))? {
+        let path = entry?.path();
+        if path.to_string_lossy().ends_with("-facts.json") {
+            std::fs::remove_file(path)?;
+        }
+    }
+    Ok(())
+}
