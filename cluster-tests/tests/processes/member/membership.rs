@@ -360,6 +360,9 @@ async fn a_leader_is_removed_and_the_last_voter_is_not() -> Result<()> {
             Ok(said.then_some(()))
         })
         .await?;
+        let backup = Request::Backup { name: "any".into() };
+        let answer = Raw::connect(cluster.address(leader)).await?.ask(&backup).await?;
+        ensure!(answer.failure().is_some_and(|(_, why)| why.contains("was removed")));
         // The removed node still runs, and does not disturb the cluster.
         insert(&cluster.client()?, value).await?;
         let client = cluster.client()?.at(cluster.address(leader))?;

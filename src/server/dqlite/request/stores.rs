@@ -97,6 +97,10 @@ impl DqliteConnection {
         with_digest: bool,
         out: &mut BytesMut,
     ) -> Result<Progress, Refusal> {
+        if with_digest {
+            // The backup of a removed member would pass for a current one.
+            self.client.check_belongs()?;
+        }
         self.client.member().try_to_catch_up().await;
         self.client.check_gate()?;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
