@@ -452,3 +452,10 @@ async fn one_matching_word_proves_no_header() -> Result<()> {
     let renamed = format!("{import} --strict");
     Desk::new("renamed").await?.check(NEW, &renamed, "nr,paid\n1,x\n", Ok(("1,'x'", ""))).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_named_decimal_mark_is_a_doubtful_separator() -> Result<()> {
+    let doubt =
+        Doubt::new(NEW, "1,5\n2,75\n", "separator", "1,5 2,75").by("import --decimal comma");
+    check_all("one_number", &[doubt.or("--separator tab", "1.5 2.75")]).await
+}

@@ -32,6 +32,8 @@ pub(super) struct Layout {
     pub titles: Vec<Record>,
     /// The warning if `has_header` is a guess that the first rows speak against.
     pub doubt: Option<Remark>,
+    /// True when the separator is a guess, and may be the decimal comma of the only column.
+    pub may_split_numbers: bool,
 }
 
 pub(super) fn separator_name(separator: u8) -> String {
@@ -73,6 +75,9 @@ pub(super) fn detect(
     let is_guess = !options.header && !options.no_header;
     Ok(Layout {
         doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
+        may_split_numbers: given.is_none()
+            && options.decimal == Some(Decimal::Comma)
+            && sample.may_split_numbers(titles + usize::from(has_header)),
         separator: sample.separator,
         first_line: first.map_or(above + 1, |row| row.line),
         has_header,
@@ -223,6 +228,16 @@ impl<'a> Sample<'a> {
 
     fn has_decimal_commas(&self) -> bool {
         self.texts().filter(|text| text.contains(',')).all(is_data)
+    }
+
+    /// True when each row from `first` on may be one number, as in `2,75`.
+    fn may_split_numbers(&self, first: usize) -> bool {
+        let is_number = |row: &Record| {
+            let text = row.texts().collect::<Vec<_>>().join(",");
+            spelling::number(&text, Some(Decimal::Comma)).is_some()
+        };
+        let rows = self.rows.get(first..).unwrap_or_default();
+        self.separator == b',' && self.width == 2 && !rows.is_empty() && rows.iter().all(is_number)
     }
 
     /// Counts the fields that name a column of the table.

@@ -38,6 +38,7 @@ pub enum Remark {
 
     Encoding,
     Zeros,
+    Separator,
     NoHeader,
     Header,
     Title,
@@ -161,6 +162,10 @@ impl Remark {
                 "--columns has a name of the header at another position, so its values went into \
                  another column",
                 "give --columns in the order of the file",
+            ),
+            Remark::Separator => (
+                "commas were read as separators, but may be the decimal marks of one column",
+                "--separator tab reads one column",
             ),
             Remark::NoHeader => {
                 ("the first row was stored, but may be a header", "use --header or --no-header")

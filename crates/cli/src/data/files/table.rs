@@ -134,6 +134,9 @@ impl CsvFile {
         for title in &layout.titles {
             remarks.add(Remark::Title, None, title.line, &title.shown());
         }
+        if layout.may_split_numbers {
+            remarks.add(Remark::Separator, None, first.line, "");
+        }
         if let Some(doubt) = layout.doubt {
             remarks.add(doubt, None, first.line, &first.shown());
         }

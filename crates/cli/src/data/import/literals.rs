@@ -93,9 +93,7 @@ impl Literals {
 /// A quick test that spares most statements the lexer. It may also say yes within a string.
 fn has_unusual_value(statement: &str) -> bool {
     let bytes = statement.as_bytes();
-    let is_after =
-        |sign: char| statement.match_indices(sign).any(|(at, _)| is_unusual(&bytes[at + 1..]));
-    is_after(',') || is_after('(')
+    (1..bytes.len()).any(|at| matches!(bytes[at - 1], b',' | b'(') && is_unusual(&bytes[at..]))
 }
 
 /// False when `text` begins with a value that each column stores as it reads: a word, a date, or a
