@@ -224,7 +224,7 @@ async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<V
             Vec::from_iter(piece.map(|piece| Choice::new(line, piece, version)))
         }
         AsOf::Time(ms) => {
-            let mut found = in_missing_files(line, ms);
+            let mut found = in_missing_files(line, ms)?;
             found.append(&mut in_segments(line, ms, keys).await?);
             found
         }
@@ -237,16 +237,24 @@ async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<V
 }
 
 /// Returns a version of each missing file that had the time `ms`. Its restore names that file.
-fn in_missing_files(line: &Line, ms: u64) -> Vec<Choice<'_>> {
+/// Fails if a backup has that version: the restore would succeed, but perhaps with a later commit.
+fn in_missing_files(line: &Line, ms: u64) -> Result<Vec<Choice<'_>>> {
     let mut found = Vec::new();
     let before_holes = spans(line).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
     for span in before_holes.filter(|it| it.last_ms <= ms) {
         let next = line.segments().find(|it| it.file.name.from > span.last_version);
         if let Some(next) = next.filter(|it| ms < it.file.name.earliest_ms) {
-            found.push(Choice::new(line, next, span.last_version + 1));
+            let before = span.last_version;
+            ensure!(
+                line.backups().all(|backup| backup.to != before + 1),
+                "a file is missing, so the archive does not know the version at that time: the \
+                 last version before it is {before}, and a backup has version {}",
+                before + 1
+            );
+            found.push(Choice::new(line, next, before + 1));
         }
     }
-    found
+    Ok(found)
 }
 
 /// Returns the versions that were the newest at the time `ms`. A wrong clock can make several.

@@ -535,3 +535,39 @@ async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()>
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
+
+/// The file with a wrong commit is lost, and a backup follows that commit. A restore to a time before
+/// the commit gave the backup.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
+    settle(&old).await?;
+    let before = moment().await;
+    let earlier_files = files(&place)?;
+    insert(&old, "shop", [3]).await?;
+    settle(&old).await?;
+    let mut lost = files(&place)?;
+    lost.retain(|it| !earlier_files.contains(it) && it.to_string_lossy().contains("_shop.log"));
+
+    // A new key makes a new backup.
+    let identity = old.scratch("identity");
+    let key = printed(&Command::new(program()?).args(["backup", "keygen", &identity]).output()?)?;
+    run(&old, &format!("backup encrypt {}", key.trim()))?;
+    insert(&old, "shop", [4]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+    lost.iter().try_for_each(fs::remove_file)?;
+
+    let new = start_another().await?;
+    let flags = format!("{place} --as-of {before} --identity {identity}");
+    for command in ["restore shop", "restore --all --no-archives"] {
+        says(
+            &new,
+            &format!("{command} {flags}"),
+            1,
+            &["a file is missing", "a backup has version"],
+        )?;
+    }
+    assert!(databases(&new).await?.is_empty());
+    Ok(())
+}
