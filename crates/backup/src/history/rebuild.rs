@@ -18,7 +18,7 @@ use quire_store::pages::{ChangedPage, PageNo, page_hash};
 
 use super::directory::{Line, Piece};
 use super::segment::{self, Record, read_head};
-use super::summary::spans;
+use super::summary::{show_time, spans};
 use crate::encryption::{Identities, KeyError};
 use crate::file::{BackupReader, read_header};
 use crate::format::Header;
@@ -305,6 +305,30 @@ async fn name_missing(line: &Line, after: Option<u64>) -> String {
     }
 }
 
+/// Names the times that lie between two segments of one version, and that no segment has. The lost
+/// file had no commit, but it may have had a rename.
+fn name_lost_times(line: &Line) -> Vec<String> {
+    let first_backup = line.backups().next().map_or(u64::MAX, |backup| backup.file.name.latest_ms);
+    let mut names: Vec<_> = line.segments().map(|segment| &segment.file.name).collect();
+    names.sort_by_key(|name| name.earliest_ms);
+    let Some(mut latest) = names.first().copied() else { return Vec::new() };
+
+    let mut faults = Vec::new();
+    for next in names {
+        if next.from == latest.to && next.earliest_ms > latest.latest_ms.max(first_backup) {
+            faults.push(format!(
+                "a file without commits is missing before {next}: for a time from {} to {}, restore \
+                 version {}",
+                show_time(latest.latest_ms), show_time(next.earliest_ms), next.from
+            ));
+        }
+        if next.latest_ms >= latest.latest_ms {
+            latest = next;
+        }
+    }
+    faults
+}
+
 /// Reads a file with all checks. If its content cannot be decrypted, this checks only its header.
 async fn check_file(piece: &Piece, keys: &Identities, can_read: bool) -> Result<()> {
     let file = &piece.file.place;
@@ -337,6 +361,7 @@ pub async fn verify(
             faults.push(name_missing(line, end).await);
         }
     }
+    faults.extend(name_lost_times(line));
 
     // Check each file alone.
     let mut sound = Vec::new();

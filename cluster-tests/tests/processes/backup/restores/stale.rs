@@ -571,3 +571,25 @@ async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()>
     assert!(databases(&new).await?.is_empty());
     Ok(())
 }
+
+/// The file for the time before a rename has no commit. `verify` passed without it, although a
+/// restore to that time failed.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_file_without_commits_is_named() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    settle(&old).await?;
+    let earlier_files = files(&place)?;
+    moment().await;
+    run(&old, "database rename shop store")?;
+    insert(&old, "store", [2]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    let verify = format!("archive verify --all {place}");
+    says(&new, &verify, 0, &[])?;
+    let mut lost = files(&place)?;
+    lost.retain(|it| !earlier_files.contains(it) && it.to_string_lossy().contains("_shop.log"));
+    lost.iter().try_for_each(fs::remove_file)?;
+    says(&new, &verify, 1, &["a file without commits is missing", "restore version 2"]).map(drop)
+}
