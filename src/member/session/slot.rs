@@ -79,7 +79,8 @@ impl Session {
     ) -> Result<(), Failure> {
         self.wait_for_window(cancel).await?;
 
-        let (member, level) = (self.member.clone(), self.level);
+        let member = self.member.clone();
+        let level = self.level;
         let slot = self.wait_for_slot(cancel);
         // Checking the read level may need an answer from a quorum. The check runs during the wait
         // for the slot, so that it delays other sessions as little as possible.

@@ -54,7 +54,8 @@ struct Totals {
 }
 
 pub(crate) async fn run(args: &StatementsArgs) -> Result<()> {
-    let (api, database) = (args.cluster.api(), &args.database);
+    let api = args.cluster.api();
+    let database = &args.database;
     let path = format!("/db/{database}/statements");
     if args.reset {
         api.call(Method::DELETE, &path, serde_json::Value::Null).await?;

@@ -198,8 +198,8 @@ async fn open_stream(call: &HttpRequest, log: &str) -> Answer {
     // The client may come from a member that was ahead of this one.
     call.catch_up().await?;
     call.unlist();
-    let (replica, level) = (Replica::Any, Some(ReadLevel::Local.into()));
-    let options = SessionOptions { replica, level, ..SessionOptions::default() };
+    let level = Some(ReadLevel::Local.into());
+    let options = SessionOptions { replica: Replica::Any, level, ..SessionOptions::default() };
     let db = SessionDatabase::open(call, &name, options, None).await?;
     let database = db.state.lock().await.json.session.database_id();
 
