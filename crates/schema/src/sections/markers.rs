@@ -109,6 +109,14 @@ pub(super) fn up_section_from(text: &str, start: usize) -> Option<usize> {
     Some(lexer::offset(text, line)).filter(|at| !sql::is_blank(&text[*at..]))
 }
 
+/// Returns the position of a down marker that follows SQL from `start` on. The SQL between two such
+/// markers may end with an up section, as in two joined files of tern.
+pub(super) fn second_down_from(text: &str, start: usize) -> Option<usize> {
+    let markers = text[start..].lines().filter(|line| is_down_line(line));
+    let mut positions = markers.map(|line| lexer::offset(text, line));
+    positions.find(|at| !sql::is_blank(&text[start..*at]))
+}
+
 /// What the markers of a file say. Positions are in bytes.
 #[derive(Default)]
 pub(super) struct Marked {
@@ -244,9 +252,7 @@ fn is_down_line(line: &str) -> bool {
 
 /// True when the down section at the start of `text` has SQL, and then another down marker.
 fn has_second_down(text: &str) -> bool {
-    let lines = text[..down_section_bytes(text)].lines().map(str::trim_start);
-    let mut markers = lines.filter(|line| is_down_line(line));
-    markers.any(|line| !sql::is_blank(&text[..lexer::offset(text, line)]))
+    second_down_from(&text[..down_section_bytes(text)], 0).is_some()
 }
 
 /// Returns the length of the down section at the start of `text`.

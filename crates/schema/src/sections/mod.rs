@@ -89,8 +89,10 @@ impl Sections {
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
                 // All SQL up to the end of the file would be skipped.
-                let next = headings::next_section(text, cut);
-                if let Some(next) = markers::up_section_from(text, cut).or(next) {
+                let next = markers::up_section_from(text, cut)
+                    .or_else(|| headings::next_section(text, cut))
+                    .or_else(|| markers::second_down_from(text, cut));
+                if let Some(next) = next {
                     let text = format!(
                         "its down section from line {line} would include another section in line \
                          {}: write `-- migrate:up` or `-- migrate:down` above each section instead",

@@ -154,6 +154,18 @@ fn a_named_down_section_hides_no_up_section() {
     assert_eq!(statements(&sections), [UP]);
 }
 
+/// tern has no up marker, so only the second down marker shows that two files were joined.
+#[test]
+fn a_named_down_section_hides_no_joined_file() {
+    let file = format!("{UP};\n---- create above / drop below ----\n{DOWN};\n");
+    for line in [2, 3] {
+        assert!(Sections::of("1.sql", &file, DownSection::FromLine(line)).doubt.is_none());
+        let joined = Sections::of("1.sql", &file.repeat(2), DownSection::FromLine(line));
+        let doubt = joined.doubt.unwrap();
+        assert!(doubt.text.contains("another section in line 5") && doubt.is_likely);
+    }
+}
+
 /// The file got another line after its down section was named.
 #[test]
 fn a_line_above_the_heading_begins_no_down_section() {
