@@ -10,6 +10,7 @@ mod places;
 mod settings;
 mod stale;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -173,15 +174,21 @@ async fn settle(cluster: &Cluster) -> Result<()> {
         archive["lag_seconds"] == 0.0
             && names.any(|name| is_listed(archive, &root.join(name)) == Some(true))
     };
+    // Each flush adds a file. After 16, a merge would replace the files that a test has listed.
+    let mut flushed = BTreeSet::new();
     wait_for("the archives", async || {
         let all = http.ok("GET /archives", "").await?["archives"].take();
         let all = all.as_array().context("archives")?;
         for archive in all.iter().filter(|it| it["database"] != "_quire") {
             let name = archive["database"].as_str().context("a name")?;
+            if flushed.contains(name) {
+                continue;
+            }
             // A recovered cluster has no files of a dropped database, and ends its archive.
             if http.send(&format!("POST /db/{name}/archive"), "").await?.status != 200 {
                 return Ok(None);
             }
+            flushed.insert(name.to_owned());
         }
         Ok(all.iter().all(is_settled).then_some(()))
     })
