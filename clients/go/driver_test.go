@@ -8,10 +8,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"math"
+	"net/http"
 	"os"
 	"os/exec"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -240,6 +243,41 @@ func TestAnyAddressLeadsToTheLeader(t *testing.T) {
 	expectError(t, err, context.DeadlineExceeded)
 	if errors.Is(err, ErrOutcomeUnknown) {
 		t.Fatalf("nothing was sent, but the error is %v", err)
+	}
+}
+
+func TestANamedReadLevelOverridesThatOfTheDatabase(t *testing.T) {
+	byDefault := newDatabase(t)
+	all, name := strings.Join(addresses, ","), fmt.Sprint("test", databases)
+	command := exec.Command(os.Getenv("QUIRE_BIN"), "reads", "lease", name, "--server", all)
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
+	}
+	counter := regexp.MustCompile(`\nquire_lease_reads_total \d+`)
+	leaseReads := func() string {
+		answer, err := http.Get("http://" + findLeader(t).address + "/metrics")
+		check(t, err)
+		defer answer.Body.Close()
+		metrics, err := io.ReadAll(answer.Body)
+		check(t, err)
+		return counter.FindString(string(metrics))
+	}
+	readsByLease := func(db *sql.DB) bool {
+		before := leaseReads()
+		var count int
+		check(t, db.QueryRow("SELECT count(*) FROM t").Scan(&count))
+		return leaseReads() != before
+	}
+
+	// The first reads wait for a round, until the followers have granted the lease.
+	for deadline := time.Now().Add(patience); !readsByLease(byDefault); {
+		if time.Now().After(deadline) {
+			t.Fatal("no read has relied on the lease")
+		}
+	}
+	strict := open(t, fmt.Sprintf("quire://%s/%s?read=linearizable", all, name))
+	for i := 0; i < 5; i++ {
+		expectEqual(t, readsByLease(strict), false)
 	}
 }
 
