@@ -22,6 +22,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
 
+/// A checkpoint writes a record of all databases. So after the last checkpoint, one that is due only
+/// to a pause or a drop waits [`IDLE`] for each this many databases.
+const DATABASES_PER_WAIT: usize = 5000;
+
 /// Time after which failed or blocked checkpoints are a concern.
 const LASTING: Duration = Duration::from_secs(5);
 
@@ -104,6 +108,7 @@ pub(crate) async fn keep(
     let mut clients_peak_bytes = 0;
     let mut trimmed = Duration::ZERO;
     let mut checkpointed = member.env().clock.monotonic();
+    let mut last_attempt = checkpointed;
     loop {
         tokio::select! {
             biased;
@@ -122,8 +127,8 @@ pub(crate) async fn keep(
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
         let of = member.clone();
-        let look = move || (of.catalog().applied().last, is_due(&of, tried));
-        let Some((applied, due)) = member.env().executor.blocking(look).await else {
+        let look = member.env().executor.blocking(move || Look::at(&of, tried));
+        let Some(Look { applied, due, has_dropped, databases }) = look.await else {
             let why = "the system starts no more threads, or one of them panicked";
             return member.catalog().node_end().fail(why);
         };
@@ -158,9 +163,12 @@ pub(crate) async fn keep(
             continue;
         }
         let old = now.saturating_sub(checkpointed) > limits::CHECKPOINT_EVERY;
-        if !idle && !short && !due && !old && !failures.is_retry_due(now) {
+        let has_waited = now.saturating_sub(last_attempt) >= record_wait(databases);
+        let is_welcome = (idle || has_dropped) && has_waited;
+        if !is_welcome && !short && !due && !old && !failures.is_retry_due(now) {
             continue;
         }
+        last_attempt = now;
         let done = member.checkpoint().await;
         failures.note(&member, done.as_ref().err(), now);
         if done.is_ok() {
@@ -177,8 +185,35 @@ pub(crate) async fn keep(
     }
 }
 
-/// Returns true if the overlay or the log is large enough for a checkpoint, or if a dropped
-/// database still has files.
+/// What the catalog says about the next checkpoint.
+struct Look {
+    applied: Option<LogId>,
+    due: bool,
+    /// True if a dropped database still has files.
+    has_dropped: bool,
+    databases: usize,
+}
+
+impl Look {
+    fn at(member: &Member, tried: Option<LogId>) -> Look {
+        let catalog = member.catalog();
+        let applied = catalog.applied().last;
+        Look {
+            applied,
+            due: is_due(member, tried),
+            has_dropped: catalog.has_files_to_remove(),
+            databases: catalog.count(),
+        }
+    }
+}
+
+/// Returns the least time from one checkpoint to the next, if nothing urges that one.
+fn record_wait(databases: usize) -> Duration {
+    let times = u32::try_from(databases / DATABASES_PER_WAIT).unwrap_or(u32::MAX);
+    IDLE.saturating_mul(times).min(limits::CHECKPOINT_EVERY)
+}
+
+/// Returns true if the overlay or the log is large enough for a checkpoint.
 ///
 /// Counts only what a new checkpoint can free. Otherwise checkpoints would run without pause.
 /// - Old page images that are kept for a reader do not count.
@@ -190,7 +225,6 @@ fn is_due(member: &Member, tried: Option<LogId>) -> bool {
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
     let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
     heap > limits.overlay_bytes
-        || member.catalog().has_files_to_remove()
         || spilled > limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX
         || log.bytes_since(from) > limits.log_keep_bytes
 }

@@ -82,7 +82,8 @@ fn some_code_has_one_place() {
         };
         only("unsafe {", place == "sqlite" || place == "dqlite");
         only("openraft::", place == "raft");
-        only("Instant::now()", place != "store" && place != "sqlite" || path.ends_with("tests.rs"));
+        let is_test = path.ends_with("tests.rs") || path.contains("/tests/");
+        only("Instant::now()", place != "store" && place != "sqlite" || is_test);
         only("tokio::", place != "store" && place != "sqlite" && !path.contains("/wire/"));
         only("rusqlite::", place != "raft");
     }

@@ -23,6 +23,11 @@ use crate::check::{BankOp, Event, ListOp, Outcome, RegisterOp, SetOp};
 /// The database that the workers use.
 pub const DATABASE: &str = "shop";
 
+/// Two more databases, so that a checkpoint has several folds, and a snapshot can keep files. The
+/// second one is written so rarely that a member's absence may or may not leave it unchanged.
+const NEIGHBOURS: [(&str, Duration); 2] =
+    [("busy", Duration::from_secs(1)), ("quiet", Duration::from_secs(15))];
+
 const KEYS: u64 = 3;
 pub const ACCOUNTS: u64 = 4;
 /// Initial balance of each account.
@@ -165,6 +170,11 @@ pub async fn clients(
     shared.ready.set(true);
     let operator = load.worker(100, false)?;
     let operating = tokio::task::spawn_local(async move { operator.operate().await });
+    let mut neighbours = Vec::new();
+    for (number, (name, pause)) in (101..).zip(NEIGHBOURS) {
+        let worker = load.worker(number, false)?;
+        neighbours.push(tokio::task::spawn_local(worker.write_neighbour(name, pause)));
+    }
     let mut tasks = Vec::new();
     for (number, kind) in [0, 0, 0, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 6, 6].into_iter().enumerate() {
         let worker = load.worker(number as u64 + 1, kind == 4)?;
@@ -175,6 +185,7 @@ pub async fn clients(
         task.await?;
     }
     operating.abort();
+    neighbours.iter().for_each(|task| task.abort());
     load.last_reads(&first).await;
     Ok(())
 }
@@ -259,6 +270,18 @@ impl Worker {
                 recovered.set(recovered.get() + 1);
             }
             sleep(Duration::from_millis(self.below(REST_MS))).await;
+        }
+    }
+
+    /// No history has these writes. The invariants compare the database on all members.
+    async fn write_neighbour(self, name: &str, pause: Duration) {
+        let database = self.cluster.database(name).timeout(CALL_MAX);
+        while !self.load.shared.stop.get() {
+            let sql = "CREATE TABLE IF NOT EXISTS t(n); INSERT INTO t VALUES(1)";
+            if let Err(error) = database.execute_batch(sql).await {
+                self.load.trace.note(|| format!("no write to {name}: {error}"));
+            }
+            sleep(pause).await;
         }
     }
 

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use quire_base::NodeId;
+use quire_base::{DatabaseName, NodeId};
 use quire_client::Client;
 use quire_fake_disk::FakeDisk;
 
@@ -185,6 +185,10 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let ledger = Ledger::new(ticks, seed, 36, 0)?;
     let mut nodes = start_three(&disks).await;
     let client = run::client(&nodes)?;
+    // This database does not change after the checkpoint, so the snapshot keeps its files.
+    client.database("kept").execute("CREATE TABLE t AS SELECT 1", vec![]).await?;
+    run::agree(&nodes).await?;
+    nodes.member(3).checkpoint().await?;
     run::make_set(&client).await?;
     run::phase(&client, &ledger, seed, 12, 6).await?;
     run::agree(&nodes).await?;
@@ -213,6 +217,10 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     let installed =
         nodes.disks[&3].transcript().iter().any(|call| call.contains("incoming/install"));
     ensure!(installed, "node 3 was at {has} and got no snapshot");
+    let kept = nodes.member(3).catalog().by_name(&DatabaseName::new("kept")?).context("kept")?;
+    let staged = format!("databases/.{}.db", kept.id());
+    let is_staged = nodes.disks[&3].transcript().iter().any(|call| call.contains(&staged));
+    ensure!(!is_staged, "node 3 has received a database that it had");
     let to = ledger.now();
     nodes.stop_all().await;
     Ok(Run { ledger, disks, from, to })

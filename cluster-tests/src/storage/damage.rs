@@ -403,18 +403,23 @@ pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
         let run = on_a_stopped_clock(cuts::record_reception(seed)).context(said.clone())?;
         let bounds = run.ledger.at_end();
         let moments = of_a_reception(&run.disks[&3])?;
+        let mut with_record = moments.clone();
+        with_record
+            .retain(|at| run.disks[&3].after_cut(*at, 1).paths().iter().any(|it| it == INSTALL));
         for nth in 0..OF_THREE_OF_A_RUN {
             if done == damages {
                 break;
             }
             let dice = Dice::nth(seed, nth);
-            let at = *dice.pick(&moments);
+            // The install record exists for a short time only, so chance alone could miss it.
+            let hits_record = nth == 0;
+            let at = *dice.pick(if hits_record { &with_record } else { &moments });
             let stopped = |(id, disk): (&NodeId, &FakeDisk)| {
                 (*id, disk.after_cut(if *id == 3 { at } else { u64::MAX }, 1))
             };
             let disks: BTreeMap<NodeId, FakeDisk> = run.disks.iter().map(stopped).collect();
-            let received: Vec<String> =
-                disks[&3].paths().into_iter().filter(|path| is_received(path)).collect();
+            let mut received = disks[&3].paths();
+            received.retain(|path| if hits_record { path == INSTALL } else { is_received(path) });
             if received.is_empty() {
                 continue;
             }
@@ -434,8 +439,10 @@ pub fn receiving(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Returns true for a snapshot's file that does not have its final name yet. Also returns true for
-/// `incoming/install`, the record of an unfinished installation.
+/// The record of an unfinished installation.
+const INSTALL: &str = "incoming/install";
+
+/// Returns true for a snapshot's file that does not have its final name yet, and for [`INSTALL`].
 fn is_received(path: &str) -> bool {
     path.starts_with("incoming/") || path.starts_with("databases/.")
 }

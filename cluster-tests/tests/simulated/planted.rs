@@ -9,6 +9,7 @@
 //! - `vote-before-entries`, `last-group-unsynced`, `record-past-stage`: each fails a unit test.
 //! - `purge-past-record`, `record-ahead-of-log`, `fold-over-readers`, `repaired-too-early`,
 //!   `applied-by-version`, `connection-reused`: a second guard prevents the damage.
+//! - `snapshot-keeps-overlay`: it fails a test of the store, which a test there proves.
 //! - `lease-forgotten`, `leader-restored`: each fails a test in `src/raft`, which a test there proves.
 
 use std::collections::BTreeSet;
@@ -28,6 +29,7 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("rename-not-synced", Rung::Cuts, 1, 1_000),
     ("checkpoint-file-unsynced", Rung::Cuts, 1, 1_000),
     ("applied-twice", Rung::Cuts, 1, 1_000),
+    ("record-before-folds", Rung::Cuts, 1, 1_000),
     ("snapshot-mixed", Rung::Receptions, 1, 60),
     ("damage-as-torn-tail", Rung::Damage, 1, 400),
     ("page-hash-ignored", Rung::Damage, 4, 400),

@@ -113,14 +113,19 @@ pub struct InvalidDatabaseName;
 
 impl DatabaseName {
     pub fn new(text: &str) -> Result<DatabaseName, InvalidDatabaseName> {
-        let mut bytes = text.bytes();
-        let first = bytes.next().is_some_and(|b| b.is_ascii_alphanumeric());
-        let rest = bytes.all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'));
-        if first && rest && text.len() <= super::limits::DATABASE_NAME_BYTES_MAX {
+        if DatabaseName::is_valid(text) {
             Ok(DatabaseName(text.into()))
         } else {
             Err(InvalidDatabaseName)
         }
+    }
+
+    /// True if [`DatabaseName::new`] accepts `text`.
+    pub fn is_valid(text: &str) -> bool {
+        let mut bytes = text.bytes();
+        let first = bytes.next().is_some_and(|b| b.is_ascii_alphanumeric());
+        let rest = bytes.all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'));
+        first && rest && text.len() <= super::limits::DATABASE_NAME_BYTES_MAX
     }
 
     /// Checks a name from a file of the node or from another member. The name may be hidden.
@@ -144,6 +149,12 @@ impl DatabaseName {
     }
 
     pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl std::borrow::Borrow<str> for DatabaseName {
+    fn borrow(&self) -> &str {
         &self.0
     }
 }

@@ -27,6 +27,7 @@ pub mod memory;
 mod permission;
 pub mod planted;
 pub mod quorum;
+mod sets;
 pub mod sql;
 pub mod sqlite_file;
 #[cfg(feature = "node")]
@@ -49,6 +50,7 @@ pub use level::{Freshness, ReadLevel};
 #[cfg(feature = "node")]
 pub use memory::Memory;
 pub use permission::Permission;
+pub use sets::{DatabaseSet, InvalidDatabaseSet};
 
 /// Class of an error, which says what the caller can do. Each layer's error type returns its class
 /// from `fate()`.

@@ -92,6 +92,12 @@ pub const SOCKET_SILENCE_MIN: Duration = Duration::from_secs(1);
 /// than this number, the node reserves only that quarter.
 pub const DESCRIPTORS_RESERVED: u64 = 2 * BASES_OPEN_MAX as u64 + 256;
 
+/// Longest wait for a free file descriptor, in work without which the node cannot go on.
+pub const DESCRIPTOR_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Pause between two attempts to get a file descriptor.
+pub const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(20);
+
 /// Interval at which the node logs why connections were closed, with a count for each reason.
 pub const CLOSINGS_LOG_EVERY: Duration = Duration::from_secs(60);
 
@@ -189,6 +195,9 @@ pub const SOCKETS_HELD_UP_MAX: Duration = Duration::from_millis(20);
 /// lookups of host names. There are several, so that a long checkpoint does not block other jobs.
 pub const FILES_THREADS_MAX: usize = 4;
 
+/// Databases whose files a checkpoint or a snapshot writes and syncs at the same time.
+pub const SYNCS_MAX: usize = 16;
+
 /// Longest time that an ending node waits for running work: a step of SQLite, a write to a file.
 pub const THREADS_END_MAX: Duration = Duration::from_secs(10);
 
@@ -272,9 +281,9 @@ pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
 /// Limit of a node's anonymous memory, without the clients' memory. `pages` is the number of pages
 /// that the largest running transactions change together.
 ///
-/// The limit depends neither on the size of these pages nor on the number of databases. Large
-/// transactions keep most of their pages and deltas in files. Only [`PARTS_IN_FLIGHT_MAX`] parts of
-/// their deltas are in memory at a time.
+/// The limit does not depend on the size of these pages. Large transactions keep most of their pages
+/// and deltas in files. Only [`PARTS_IN_FLIGHT_MAX`] parts of their deltas are in memory at a time.
+/// Each database needs up to 4 KiB more.
 pub const fn memory_bytes_max(pages: u64) -> u64 {
     let deltas = (RUN_AHEAD_BYTES_MAX * RUN_AHEAD_SHARES) as u64;
     let images = PAGES_HEAP_BYTES_MAX as u64;
@@ -406,8 +415,14 @@ pub const DATABASES_MAX: u32 = 1000;
 /// of the process's limit of open files. Other databases are opened when they are used.
 pub const BASES_OPEN_MAX: usize = 512;
 
-/// With this many open databases, the node closes the SQLite connections of the unused ones.
+/// Least default of `limits.open_databases`.
 pub const IDLE_DATABASES_MAX: usize = 128;
+
+/// Memory that the default of `limits.open_databases` assumes for the connections of one database.
+pub const OPEN_DATABASE_BYTES: u64 = 512 << 10;
+
+/// Most databases on one page of a list.
+pub const DATABASES_LISTED_MAX: usize = 10_000;
 
 /// Idle SQLite connections that a database keeps for its readers.
 pub const IDLE_CONNECTIONS_MAX: usize = 8;
@@ -495,7 +510,8 @@ pub const PIPELINE_REQUESTS_MAX: usize = 1000;
 /// Time without a leader after which a member no longer trusts its copy of the users.
 pub const RULES_AGE_MAX: Duration = Duration::from_secs(60);
 
-/// Limit of the rows in each table of users, grants, tokens and invitations.
+/// Limit of the rows in each table of users, grants, tokens and invitations. The first three may
+/// also have twice `limits.databases`.
 pub const RULES_ROWS_MAX: usize = 10_000;
 
 /// Size up to which a temporary file of SQLite stays in memory.

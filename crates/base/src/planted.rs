@@ -51,6 +51,8 @@ bugs! {
     RecordPastStage = "record-past-stage",
     /// A page of the base is overwritten only when its new image is durable elsewhere.
     CheckpointFileUnsynced = "checkpoint-file-unsynced",
+    /// The checkpoint record is written only when the folds of all databases have ended.
+    RecordBeforeFolds = "record-before-folds",
     /// Only applied versions reach the base file.
     FoldOfHead = "fold-of-head",
     /// A reader of an older version keeps seeing that version while a checkpoint overwrites pages.
@@ -61,6 +63,8 @@ bugs! {
     // Copies from other members.
     /// A snapshot's receiver reuses a local page only if it has the hash that the sender offered.
     SnapshotMixed = "snapshot-mixed",
+    /// A snapshot's receiver keeps a database only if its base file has the offered version.
+    SnapshotKeepsOverlay = "snapshot-keeps-overlay",
     /// A repaired copy is used only after it has applied the log as far as the rest of the node.
     RepairedTooEarly = "repaired-too-early",
 

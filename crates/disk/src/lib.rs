@@ -12,6 +12,7 @@
 #![warn(unreachable_pub)]
 
 mod closing;
+mod descriptors;
 mod real;
 mod room;
 
@@ -20,6 +21,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use descriptors::{OpenError, with_descriptor};
 pub use real::{RealDisk, create_private_dir};
 pub use room::Room;
 
@@ -66,6 +68,12 @@ pub trait Disk: Send + Sync + 'static {
     /// Number of files that may be open at a time.
     fn files_max(&self) -> usize {
         usize::MAX
+    }
+
+    /// Number of threads that may write and sync files at the same time. With 1, the disk gets its
+    /// calls in the same order in each run.
+    fn syncs_max(&self) -> usize {
+        1
     }
 
     /// Limits the sum of all file sizes. A write beyond the limit fails as on a full disk. `None`
@@ -143,16 +151,18 @@ pub fn discard(disk: &dyn Disk, name: &str) -> io::Result<()> {
 }
 
 /// Replaces a small file as a whole, durably: new file, fsync, rename, fsync of the directory.
+/// Waits if no file descriptor is free.
 pub fn replace(disk: &dyn Disk, path: &str, bytes: &[u8]) -> io::Result<()> {
     let new = format!("{path}.new");
-    let file = disk.create(&new)?;
+    let file = with_descriptor(|| disk.create(&new))?;
     file.write_at(bytes, 0)?;
     file.sync()?;
     disk.rename(&new, path)?;
     if planted(Bug::RenameNotSynced) {
         return Ok(());
     }
-    disk.sync_dir(path.rsplit_once('/').map_or("", |(dir, _)| dir))
+    let dir = path.rsplit_once('/').map_or("", |(dir, _)| dir);
+    with_descriptor(|| disk.sync_dir(dir))
 }
 
 pub fn directory_of(file: &Path) -> &Path {

@@ -29,6 +29,7 @@ use rustix::io::retry_on_intr;
 
 use super::closing::OpenFile;
 use super::{Disk, DiskFile, SqliteLock};
+use quire_base::limits;
 use quire_base::threads::note_blocking;
 
 /// Position of SQLite's lock bytes in every database file.
@@ -215,6 +216,11 @@ impl Disk for RealDisk {
     fn files_max(&self) -> usize {
         let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
         limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX)
+    }
+
+    fn syncs_max(&self) -> usize {
+        // Each thread has up to four files open. Together they get 1/32 of the descriptors.
+        (self.files_max() / 128).clamp(1, limits::SYNCS_MAX)
     }
 
     fn set_budget(&self, bytes_max: Option<u64>) {

@@ -94,6 +94,9 @@ struct Inner {
     read_faults: BTreeMap<u64, Fault>,
     bytes_max: Option<u64>,
     files_max: usize,
+    /// Number of calls that failed because `files_max` files were open.
+    refused_opens: u64,
+    syncs_max: usize,
     halted: bool,
     hold_syncs: bool,
     waiting_syncs: usize,
@@ -137,6 +140,7 @@ impl FakeDisk {
             state,
             history: recording.then(Vec::new),
             files_max: usize::MAX,
+            syncs_max: 1,
             ..Inner::default()
         };
         FakeDisk { shared: Arc::new(Shared { inner: Mutex::new(inner), released: Condvar::new() }) }
@@ -218,11 +222,23 @@ impl FakeDisk {
         self.shared.inner.lock().open.values().sum()
     }
 
+    /// Returns the number of calls that have failed at the limit of [`FakeDisk::limit_files`].
+    pub fn refused_opens(&self) -> u64 {
+        self.shared.inner.lock().refused_opens
+    }
+
     fn check_files(&self) -> io::Result<()> {
         if self.files_max() < usize::MAX && self.open_files() >= self.files_max() {
-            return Err(io::Error::other("too many open files (planned)"));
+            self.shared.inner.lock().refused_opens += 1;
+            return Err(rustix::io::Errno::MFILE.into());
         }
         Ok(())
+    }
+
+    /// Lets the store use this disk from `threads` threads at once. Then the order of its calls
+    /// differs between runs.
+    pub fn allow_syncs(&self, threads: usize) {
+        self.shared.inner.lock().syncs_max = threads;
     }
 
     /// Blocks `sync` until [`FakeDisk::release_syncs`]. Do not use this with `Executor::Inline`:
@@ -474,6 +490,10 @@ impl Disk for FakeDisk {
 
     fn files_max(&self) -> usize {
         self.shared.inner.lock().files_max
+    }
+
+    fn syncs_max(&self) -> usize {
+        self.shared.inner.lock().syncs_max
     }
 
     fn set_budget(&self, bytes_max: Option<u64>) {

@@ -283,14 +283,22 @@ impl Diagnosis {
     }
 
     fn what_is_missing(&self) -> Option<String> {
-        if let Some(progress) = self.shared.catalog.incoming_progress() {
-            let (pages, total) = (progress.pages, progress.pages_total);
+        let catalog = &self.shared.catalog;
+        let failure = catalog.incoming_failure(self.shared.core.applied_index());
+        if let Some(progress) = catalog.incoming_progress() {
+            let earlier = failure.map(|why| format!("; the attempt before failed: {why}"));
             return Some(format!(
-                "its copy is behind: it receives a snapshot, and has {pages} of {total} pages"
+                "its copy is behind: it receives a snapshot, and has {} of {} pages{}",
+                progress.pages,
+                progress.pages_total,
+                earlier.unwrap_or_default()
             ));
         }
         let entries = self.entries_behind()?;
-        Some(format!("its copy is behind: it lacks {entries} log entries, and catches up"))
+        Some(match failure {
+            Some(why) => format!("its copy is behind, and it cannot receive a snapshot: {why}"),
+            None => format!("its copy is behind: it lacks {entries} log entries, and catches up"),
+        })
     }
 
     /// Returns the number of committed entries that this node lacks, if its copy is too old.

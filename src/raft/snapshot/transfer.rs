@@ -11,7 +11,7 @@
 //! *Invariant*: the receiver gets only whole pages that were offered. It gets the `END` frame only
 //! after all pages that it lacked.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -339,7 +339,8 @@ struct Receiver<'a> {
     connection: &'a mut PeerConnection,
     sink: Option<Box<dyn SnapshotSink>>,
     executor: Executor,
-    offer: SnapshotOffer,
+    /// The offered databases.
+    databases: BTreeMap<DatabaseId, DatabaseOffer>,
 }
 
 /// Receives one snapshot from node `from` into the sink that `open` makes. Passes the finished
@@ -357,8 +358,9 @@ where
     F: Future<Output = io::Result<RaftVote>>,
 {
     let Some((vote, offer)) = read_offer(connection, from).await? else { return Ok(false) };
-    let mut receiver = Receiver { connection, sink: None, executor, offer };
-    let received = receiver.run(vote, open, install).await;
+    let databases = offer.databases.iter().map(|it| (it.id, it.clone())).collect();
+    let mut receiver = Receiver { connection, sink: None, executor, databases };
+    let received = receiver.run(vote, offer, open, install).await;
     if let Err(TransferError::Local(error)) = &received {
         let reason = error.to_string();
         let mut frame = FrameBuilder::new(kind::FAILED, reason.len() + 2);
@@ -376,6 +378,7 @@ impl Receiver<'_> {
     async fn run<I, F>(
         &mut self,
         vote: RaftVote,
+        offer: SnapshotOffer,
         open: impl FnOnce() -> io::Result<Box<dyn SnapshotSink>> + Send + 'static,
         install: I,
     ) -> Result<(), TransferError>
@@ -383,7 +386,7 @@ impl Receiver<'_> {
         I: FnOnce(RaftVote, SnapshotMeta, ReadySnapshot) -> F,
         F: Future<Output = io::Result<RaftVote>>,
     {
-        let offer = self.offer.clone();
+        let meta = offer.meta.clone();
         let sink = local(self.executor, move || {
             let mut sink = open()?;
             sink.begin(&offer)?;
@@ -398,7 +401,7 @@ impl Receiver<'_> {
                 _ => return Err(invalid("frame of a snapshot's sender")),
             }
         }
-        let (executor, meta) = (self.executor, self.offer.meta.clone());
+        let executor = self.executor;
         let Some(sink) = self.sink.take() else { return Err(invalid("second end")) };
         let finish = async {
             let ready = local(executor, move || sink.finish()).await?;
@@ -413,7 +416,7 @@ impl Receiver<'_> {
     /// Returns the offer of the database `id`. Fails if the database was not offered, or if `pages`
     /// lie outside it.
     fn offered(&self, id: DatabaseId, pages: PageRange) -> Result<DatabaseOffer, TransferError> {
-        let database = self.offer.databases.iter().find(|database| database.id == id);
+        let database = self.databases.get(&id);
         let database = database.ok_or(Malformed::expected("a database that was offered"))?;
         let end = u64::from(pages.first) + u64::from(pages.count);
         if pages.first == 0 || pages.count == 0 || end > u64::from(database.page_count) + 1 {

@@ -106,6 +106,14 @@ impl IncomingSink {
         let none = || io::Error::other("received pages before the offer of a snapshot");
         self.incoming.as_mut().ok_or_else(none)
     }
+
+    /// Reports the error that ends this transfer, in the log and in the node's health.
+    fn refusal(&self, error: PagesError) -> io::Error {
+        let error = io_error(error);
+        tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
+        self.catalog.note_incoming_failure(error.to_string());
+        error
+    }
 }
 
 /// Joins consecutive page numbers into ranges.
@@ -135,8 +143,8 @@ impl SnapshotSink for IncomingSink {
             "this node is too far behind the log and receives a snapshot"
         );
         let scope = Scope::Whole { applied: applied_of(&offer.meta), last_change };
-        let incoming = Incoming::begin(&self.catalog, scope, databases).map_err(refusal)?;
-        self.incoming = Some(incoming);
+        let incoming = Incoming::begin(&self.catalog, scope, databases);
+        self.incoming = Some(incoming.map_err(|error| self.refusal(error))?);
         Ok(())
     }
 
@@ -146,19 +154,19 @@ impl SnapshotSink for IncomingSink {
         first: u32,
         hashes: &[PageHash],
     ) -> io::Result<Vec<PageRange>> {
-        let missing = self.incoming()?.missing(database, first, hashes).map_err(refusal)?;
-        Ok(ranges(&missing))
+        let missing = self.incoming()?.missing(database, first, hashes);
+        Ok(ranges(&missing.map_err(|error| self.refusal(error))?))
     }
 
     fn receive(&mut self, database: DatabaseId, first: u32, pages: &[u8]) -> io::Result<()> {
-        self.incoming()?.receive(database, first, pages).map_err(refusal)
+        self.incoming()?.receive(database, first, pages).map_err(|error| self.refusal(error))
     }
 
     fn finish(mut self: Box<Self>) -> io::Result<ReadySnapshot> {
         let none = || io::Error::other("received the end of a snapshot before its offer");
         let incoming = self.incoming.take().ok_or_else(none)?;
         let count = incoming.page_count();
-        let ready = incoming.finish().map_err(refusal)?;
+        let ready = incoming.finish().map_err(|error| self.refusal(error))?;
         tracing::info!(
             received = count.received,
             found = count.found,
@@ -166,10 +174,4 @@ impl SnapshotSink for IncomingSink {
         );
         Ok(ReadySnapshot(Box::new(ready)))
     }
-}
-
-fn refusal(error: PagesError) -> io::Error {
-    let error = io_error(error);
-    tracing::warn!(%error, "cannot receive a snapshot; the sender will try again");
-    error
 }

@@ -374,3 +374,22 @@ fn zeros_ahead_of_small_groups_overwrite_nothing() {
     }
     assert!(all(&open(disk.cut(quire_fake_disk::Cut::Keep))) == written);
 }
+
+/// Past bug: a node ended when its log found no file descriptor for the next segment.
+#[test]
+fn the_next_segment_waits_for_a_file_descriptor() {
+    let disk = FakeDisk::new();
+    let log = open(&disk);
+    let written = entries(1, 1..60);
+    disk.limit_files(0);
+    std::thread::scope(|scope| {
+        let appended = scope.spawn(|| wait(|done| log.append(written.clone(), done)));
+        // The attempts to make a spare segment are fewer, and do not wait.
+        while disk.refused_opens() < 10 && !appended.is_finished() {
+            std::thread::yield_now();
+        }
+        disk.limit_files(usize::MAX);
+        appended.join().unwrap().unwrap();
+    });
+    assert_eq!(all(&open(&disk.after_cut(disk.calls(), 0))), written);
+}

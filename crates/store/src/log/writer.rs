@@ -23,7 +23,7 @@ use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_by
 use super::recover::{DIR, Recovered, recover, segment_path};
 use super::store::{LogMetrics, LogOptions};
 use quire_base::planted::{Bug, planted};
-use quire_disk::{Disk, DiskFile};
+use quire_disk::{Disk, DiskFile, with_descriptor};
 
 /// A group ends when it fills this part of a segment (1/4), even if more is queued.
 const SEGMENT_PART_PER_GROUP: u64 = 4;
@@ -408,7 +408,9 @@ impl Writer {
         let bytes = self.options.segment_bytes.max(start + group_bytes);
         let mut next = match self.spare.take() {
             Some(spare) => spare,
-            None => create_segment(&*self.disk, self.segment.number + 1, bytes)?,
+            None => {
+                with_descriptor(|| create_segment(&*self.disk, self.segment.number + 1, bytes))?
+            }
         };
         if next.bytes < bytes {
             next.file.allocate(bytes)?;

@@ -31,7 +31,8 @@ pub(super) struct Base {
 
 /// Entry of a base in the node's list of open bases.
 pub(super) struct Slot {
-    dir: &'static str,
+    /// Directory to sync after a file is created.
+    dir: Option<&'static str>,
     page_size: usize,
     state: RwLock<BaseState>,
     /// True when the base was used since the last check by [`NodeWide::close_bases`].
@@ -49,10 +50,11 @@ struct BaseState {
 }
 
 impl Base {
-    /// Creates a closed base in `dir`. If `is_made` is false, the first open creates missing files.
+    /// Creates a closed base. If `is_made` is false, the first open creates missing files, and
+    /// syncs their directory `dir`. Without `dir`, that is left to the caller.
     pub(super) fn new(
         node: &Arc<NodeWide>,
-        dir: &'static str,
+        dir: Option<&'static str>,
         paths: [String; 2],
         page_size: usize,
         is_made: bool,
@@ -89,7 +91,7 @@ impl Base {
     fn open_files(&self, state: &BaseState) -> io::Result<Arc<BaseFile>> {
         let (Slot { dir, page_size, .. }, BaseState { paths, is_made, .. }) = (&*self.slot, state);
         let disk = &*self.node.disk;
-        let open = || BaseFile::open_at(disk, dir, paths, *page_size, !is_made);
+        let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_made);
         let file = open().or_else(|error| match error.kind() {
             io::ErrorKind::NotFound => Err(error),
             _ => {

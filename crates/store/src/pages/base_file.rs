@@ -12,7 +12,7 @@ use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 
 use super::page::{PageNo, page_hash};
 
-const HASH_BYTES: u64 = 16;
+pub(crate) const HASH_BYTES: u64 = 16;
 
 /// Offset of two bytes in SQLite's header: the file format's write version and read version.
 const VERSIONS_AT: usize = 18;
@@ -57,13 +57,14 @@ pub(crate) fn sums_path(name: &str) -> String {
 impl BaseFile {
     /// Opens the files of database `name`, and creates missing ones.
     pub(crate) fn open(disk: &dyn Disk, name: &str, page_size: usize) -> io::Result<BaseFile> {
-        BaseFile::open_at(disk, "databases", &[pages_path(name), sums_path(name)], page_size, true)
+        let paths = [pages_path(name), sums_path(name)];
+        BaseFile::open_at(disk, Some("databases"), &paths, page_size, true)
     }
 
-    /// Opens the files of pages and hashes, both in `dir`. If `creates`, creates missing files.
+    /// Opens the files of pages and hashes. If `creates`, creates missing files and syncs `dir`.
     pub(crate) fn open_at(
         disk: &dyn Disk,
-        dir: &str,
+        dir: Option<&str>,
         [pages, sums]: &[String; 2],
         page_size: usize,
         creates: bool,
@@ -71,7 +72,9 @@ impl BaseFile {
         let open = |path: &str| match disk.open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && creates => {
                 let file = disk.create(path)?;
-                disk.sync_dir(dir)?;
+                if let Some(dir) = dir {
+                    disk.sync_dir(dir)?;
+                }
                 Ok(file)
             }
             other => other,

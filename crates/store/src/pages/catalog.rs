@@ -15,6 +15,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -29,10 +30,12 @@ use super::checkpoint::moves::{self, StoreMove};
 use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
 use super::error::PagesError;
 use super::node_wide::NodeWide;
+use super::overlap::overlap;
 use super::position::{Applied, DatabaseDescription, Folded, Place, Point};
 use super::spill::SpillSpace;
 use super::store::Store;
-use super::transfer::incoming::{Claims, remove_received};
+use super::transfer::claim::Claims;
+use super::transfer::incoming::remove_received;
 use super::transfer::install;
 
 /// Page size of a new database, in bytes.
@@ -43,7 +46,7 @@ pub struct Catalog {
     pub(super) databases: RwLock<Databases>,
     applied: Mutex<Applied>,
     pub(super) recorded: Mutex<Applied>,
-    pub(super) checkpointing: Mutex<()>,
+    pub(super) checkpointing: Arc<Mutex<()>>,
     claims: Arc<Claims>,
     /// Plan of an install of received databases that stopped at a disk error (see `install.rs`).
     pub(super) unfinished: Mutex<Option<Arc<install::Plan>>>,
@@ -169,7 +172,7 @@ impl Catalog {
             databases: RwLock::new(databases),
             applied: Mutex::new(record.applied.clone()),
             recorded: Mutex::new(record.applied),
-            checkpointing: Mutex::new(()),
+            checkpointing: Arc::default(),
             claims: Arc::default(),
             unfinished: Mutex::new(None),
             moving: Mutex::default(),
@@ -235,6 +238,20 @@ impl Catalog {
 
     pub fn count(&self) -> usize {
         self.databases.read().by_id.len()
+    }
+
+    /// Returns the number of databases without the hidden ones.
+    pub fn count_visible(&self) -> usize {
+        self.count().saturating_sub(self.hidden().len())
+    }
+
+    /// Returns at most `count` databases with their names, in the order of the names.
+    pub fn by_names(&self, from: Bound<&str>, count: usize) -> Vec<(DatabaseName, Arc<Store>)> {
+        let databases = self.databases.read();
+        let named = databases.ids.range::<str, _>((from, Bound::Unbounded)).take(count);
+        named
+            .filter_map(|(name, id)| Some((name.clone(), databases.by_id.get(id)?.clone())))
+            .collect()
     }
 
     /// Returns the databases that may have versions above their base file, or a damaged copy.
@@ -345,6 +362,10 @@ impl Catalog {
     ) -> Result<Applied, PagesError> {
         let _one_at_a_time = self.checkpointing.lock();
         self.finish_install()?;
+        if self.claims.keeps_files() {
+            // A snapshot is about to be installed, and relies on the files as they are.
+            return Ok(self.recorded());
+        }
         let (cut, mut listing, targets, mut behind) = {
             let applied = self.applied.lock();
             let stores = self.all();
@@ -361,9 +382,13 @@ impl Catalog {
         if !planted(Bug::RecordAheadOfLog) {
             log_durable()?;
         }
+        if planted(Bug::RecordBeforeFolds) && targets.len() > 1 {
+            write_record(&**self.disk(), &listing.record(cut.clone(), &[]))?;
+        }
+        let folds = overlap(&**self.disk(), &targets, Target::fold);
         let mut failed = None;
-        for target in &targets {
-            match target.fold() {
+        for (target, folded) in targets.iter().zip(folds) {
+            match folded {
                 Ok(is_there) => behind |= !is_there,
                 // Another program is reading the base file and blocks the fold. The log keeps the
                 // entries until a later fold succeeds.

@@ -3,6 +3,7 @@
 use std::io;
 
 use quire_base::Fate;
+use quire_disk::OpenError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum PagesError {
@@ -46,6 +47,12 @@ impl PagesError {
             PagesError::Ended => Fate::OutcomeUnknown,
             PagesError::Refused(_) => Fate::Reject,
         }
+    }
+}
+
+impl OpenError for PagesError {
+    fn lacks_descriptor(&self) -> bool {
+        matches!(self, PagesError::Io(error) if error.lacks_descriptor())
     }
 }
 

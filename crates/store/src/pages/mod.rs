@@ -9,7 +9,7 @@
 //! - `recent`: which pages have changed since a version, for replicas.
 //! - `store`: one database.
 //! - `catalog`, `changes`, `node_wide`: all databases, their renames and drops, shared resources.
-//! - `checkpoint`: copies applied pages into the base files.
+//! - `checkpoint`, `overlap`: copy applied pages into the base files, for several databases at once.
 //! - `transfer`: sends, receives and installs copies of databases.
 //!
 //! The page store depends neither on SQLite's calls nor on Raft.
@@ -27,6 +27,7 @@ mod delta;
 mod error;
 mod formats;
 mod node_wide;
+mod overlap;
 mod overlay;
 mod page;
 mod position;

@@ -4,6 +4,9 @@
 //!
 //! These files need not survive a crash: their data is in the log, or can be computed again.
 //!
+//! Each file takes a file descriptor until its last page is folded. So all databases share the
+//! files ([`SharedSpill`]), and only a large transaction or delta gets one of its own.
+//!
 //! *Invariant*: the node's [`SpillSpace`] counts all bytes before they are appended to a file. When
 //! a file is dropped, its bytes are subtracted from that count.
 
@@ -11,6 +14,8 @@ use std::io;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use quire_base::{NodeEnd, limits};
 use quire_disk::{Disk, DiskFile, Room, read_exact_at};
@@ -20,6 +25,10 @@ use super::page::Body;
 /// File size at which a [`SharedSpill`] begins another file. A file is freed only as a whole, so
 /// without this limit one old page could keep an ever larger file on the disk.
 const SHARED_BYTES_MAX: u64 = 64 << 20;
+
+/// A shared file may also grow to this part (1/8) of all spilled bytes. So the number of files
+/// grows only with the logarithm of those bytes.
+const SHARED_PART_MAX: u64 = 8;
 
 /// Space for spilled images and deltas. All databases of a node share it.
 pub struct SpillSpace {
@@ -32,6 +41,11 @@ pub struct SpillSpace {
     heap_bytes: AtomicUsize,
     /// Bytes of pending deltas, over all databases.
     ahead_bytes: AtomicUsize,
+    /// Files for images that wait for their fold.
+    waiting: SharedSpill,
+    /// Files for pages that a fold has overwritten and that older snapshots still read. They are
+    /// apart from `waiting`, so that a long reader does not keep the files of folded images.
+    preserved: SharedSpill,
 }
 
 /// A page in memory. Its bytes count in `heap_bytes` until it is dropped.
@@ -91,6 +105,8 @@ impl SpillSpace {
             bytes_max,
             heap_bytes: AtomicUsize::new(0),
             ahead_bytes: AtomicUsize::new(0),
+            waiting: SharedSpill::default(),
+            preserved: SharedSpill::default(),
         })
     }
 
@@ -115,11 +131,19 @@ impl SpillSpace {
         self.ahead_bytes.load(Ordering::Relaxed)
     }
 
-    /// Counts `bytes` as used. If `bounded`, fails above the limit or when free space is short.
-    fn take(&self, bytes: u64, bounded: bool) -> io::Result<()> {
-        let used = self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if bounded && (used + bytes > self.bytes_max || self.room.is_short()) {
-            self.used_bytes.fetch_sub(bytes, Ordering::Relaxed);
+    /// Stores an image that must not be refused, until its fold.
+    pub(crate) fn keep_waiting(self: &Arc<Self>, content: &[u8]) -> Body {
+        self.waiting.keep(self, content)
+    }
+
+    /// Stores the former content of a page for older snapshots.
+    pub(crate) fn keep_preserved(self: &Arc<Self>, content: &[u8]) -> Body {
+        self.preserved.keep(self, content)
+    }
+
+    /// Fails if `bytes` more would exceed the limit, or if the disk has little free space.
+    fn check_room(&self, bytes: u64) -> io::Result<()> {
+        if self.used_bytes() + bytes > self.bytes_max || self.room.is_short() {
             let what = "no temporary space is left for large transactions: try again later, or use \
                         smaller ones";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));
@@ -133,28 +157,28 @@ pub struct SpillFile {
     file: Arc<dyn DiskFile>,
     space: Arc<SpillSpace>,
     bytes: AtomicU64,
-    bounded: bool,
 }
 
 impl SpillFile {
-    /// Creates an empty file for an uncommitted transaction. An append fails if the [`SpillSpace`]
-    /// is full, or if the disk has little free space.
     pub fn new(space: &Arc<SpillSpace>) -> io::Result<Arc<SpillFile>> {
-        SpillFile::with(space, true)
-    }
-
-    fn with(space: &Arc<SpillSpace>, bounded: bool) -> io::Result<Arc<SpillFile>> {
-        let (file, bytes) = (space.disk.temp()?, AtomicU64::new(0));
-        Ok(Arc::new(SpillFile { file, space: space.clone(), bytes, bounded }))
+        let file = space.disk.temp()?;
+        Ok(Arc::new(SpillFile { file, space: space.clone(), bytes: AtomicU64::new(0) }))
     }
 
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Appends bytes and returns their offset. Only one thread may append at a time.
+    /// Appends bytes of an uncommitted transaction, and returns their offset. Fails if the
+    /// [`SpillSpace`] is full, or if the disk has little free space.
     pub fn append(&self, data: &[u8]) -> io::Result<u64> {
-        self.space.take(data.len() as u64, self.bounded)?;
+        self.space.check_room(data.len() as u64)?;
+        self.append_beyond_limit(data)
+    }
+
+    /// Several threads may append at a time: each gets its own range of the file.
+    fn append_beyond_limit(&self, data: &[u8]) -> io::Result<u64> {
+        self.space.used_bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
         let offset = self.bytes.fetch_add(data.len() as u64, Ordering::Relaxed);
         self.file.write_at(data, offset)?;
         Ok(offset)
@@ -176,75 +200,86 @@ impl Drop for SpillFile {
     }
 }
 
-/// The current file that many transactions or checkpoints append pages to. Sharing one file saves
-/// file descriptors.
+/// A series of files to which all databases append pages. Only the pages keep a file open.
 #[derive(Default)]
-pub(crate) struct SharedSpill(Weak<SpillFile>);
+struct SharedSpill {
+    current: Mutex<Weak<SpillFile>>,
+}
 
 impl SharedSpill {
-    /// Stores a page in the shared file. If the file cannot be written, stores the page in memory.
-    pub(crate) fn keep(&mut self, space: &Arc<SpillSpace>, content: &[u8]) -> Body {
-        let file = self.0.upgrade().filter(|file| file.bytes() < SHARED_BYTES_MAX);
-        let body = Spill { file, ..Spill::unbounded(space, 0) }.keep_or_use_memory(content);
-        if let Body::File { file, .. } = &body {
-            self.0 = Arc::downgrade(file);
+    /// Returns the file for the next page.
+    fn file(&self, space: &Arc<SpillSpace>) -> io::Result<Arc<SpillFile>> {
+        let bytes_max = SHARED_BYTES_MAX.max(space.used_bytes() / SHARED_PART_MAX);
+        let mut current = self.current.lock();
+        if let Some(file) = current.upgrade().filter(|file| file.bytes() < bytes_max) {
+            return Ok(file);
         }
-        body
+        let file = SpillFile::new(space)?;
+        *current = Arc::downgrade(&file);
+        Ok(file)
+    }
+
+    /// Stores a page that must not be refused. Uses memory if no file can be written.
+    fn keep(&self, space: &Arc<SpillSpace>, content: &[u8]) -> Body {
+        let in_file = self.file(space).and_then(|file| {
+            let offset = file.append_beyond_limit(content)?;
+            Ok(Body::File { file, offset })
+        });
+        in_file.unwrap_or_else(|_| Body::Heap(HeapPage::new(space, content)))
     }
 }
 
-/// Storage for the pages of one transaction: the first ones in memory, the others in a file.
+/// Storage for the pages of one transaction. The *first pages* stay in memory, or go to the shared
+/// files while the node's memory for pages is full. Further pages go to a file.
 pub(crate) struct Spill {
     space: Arc<SpillSpace>,
-    file: Option<Arc<SpillFile>>,
-    heap_left: usize,
-    bounded: bool,
+    /// The file of a large transaction. A rollback frees it at once.
+    own_file: Option<Arc<SpillFile>>,
+    first_bytes_left: usize,
 }
 
 impl Spill {
-    /// Creates storage for an uncommitted transaction, with up to `heap_bytes` in memory.
-    pub(crate) fn new(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
-        let heap_left = heap_bytes.min(limits::TRANSACTION_HEAP_BYTES_MAX);
-        Spill { space: space.clone(), file: None, heap_left, bounded: true }
+    /// Creates storage with up to `first_bytes` in memory.
+    pub(crate) fn new(space: &Arc<SpillSpace>, first_bytes: usize) -> Spill {
+        Spill { space: space.clone(), own_file: None, first_bytes_left: first_bytes }
     }
 
-    /// Creates storage that ignores the limit of the [`SpillSpace`]. It is for data that must not
-    /// be refused, such as committed pages.
-    pub(crate) fn unbounded(space: &Arc<SpillSpace>, heap_bytes: usize) -> Spill {
-        Spill { bounded: false, ..Spill::new(space, heap_bytes) }
-    }
-
-    /// Stores a page in memory. Returns `None` if the page would exceed the memory limit of the
-    /// transaction or of the node.
-    pub(crate) fn keep_in_memory(&mut self, content: &[u8]) -> Option<Body> {
-        let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
-        if self.heap_left < content.len() || heap_bytes > limits::PAGES_HEAP_BYTES_MAX {
-            return None;
-        }
-        self.heap_left -= content.len();
-        Some(Body::Heap(HeapPage::new(&self.space, content)))
-    }
-
+    /// Stores a page of an uncommitted transaction.
     pub(crate) fn keep(&mut self, content: &[u8]) -> io::Result<Body> {
-        if let Some(body) = self.keep_in_memory(content) {
+        let is_first = self.count_as_first(content);
+        if is_first && let Some(body) = self.keep_in_memory(content) {
             return Ok(body);
         }
-        let file = match &self.file {
+        let file = match &self.own_file {
+            _ if is_first => self.space.waiting.file(&self.space)?,
             Some(file) => file.clone(),
-            None => {
-                let file = SpillFile::with(&self.space, self.bounded)?;
-                self.file = Some(file.clone());
-                file
-            }
+            None => self.own_file.insert(SpillFile::new(&self.space)?).clone(),
         };
         let offset = file.append(content)?;
         Ok(Body::File { file, offset })
     }
 
-    /// Stores a page like `keep`, but uses memory if the file cannot be written. Applying a
-    /// committed page must not fail.
-    fn keep_or_use_memory(&mut self, content: &[u8]) -> Body {
-        let kept = self.keep(content);
-        kept.unwrap_or_else(|_| Body::Heap(HeapPage::new(&self.space, content)))
+    /// Stores a page of a committed delta. That must not fail, so no limit applies.
+    pub(crate) fn keep_committed(&mut self, content: &[u8]) -> Body {
+        if self.count_as_first(content)
+            && let Some(body) = self.keep_in_memory(content)
+        {
+            return body;
+        }
+        self.space.keep_waiting(content)
+    }
+
+    /// Returns true if `content` still fits into the first pages, and counts it.
+    fn count_as_first(&mut self, content: &[u8]) -> bool {
+        let Some(left) = self.first_bytes_left.checked_sub(content.len()) else { return false };
+        self.first_bytes_left = left;
+        true
+    }
+
+    /// Returns `None` if the node's memory for pages is full.
+    fn keep_in_memory(&self, content: &[u8]) -> Option<Body> {
+        let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
+        let fits = heap_bytes <= limits::PAGES_HEAP_BYTES_MAX;
+        fits.then(|| Body::Heap(HeapPage::new(&self.space, content)))
     }
 }

@@ -44,7 +44,7 @@ use super::overlay::{Held, Overlay};
 use super::page::{Image, PageNo};
 use super::position::{DatabaseDescription, Folded, Place, Point};
 use super::recent::Digests;
-use super::spill::{PendingBytes, SharedSpill, SpillSpace};
+use super::spill::{PendingBytes, SpillSpace};
 
 use snapshot::Snapshot;
 
@@ -277,11 +277,6 @@ pub struct Store {
     in_doubt: AtomicBool,
     damage: Mutex<Option<String>>,
     pub(super) folding: Mutex<()>,
-    /// Temporary file for pages that a fold overwrote in the base and that older snapshots still
-    /// read.
-    pub(super) preserved: Mutex<SharedSpill>,
-    /// Temporary file for the page images of large deltas, which are moved out of memory.
-    pub(super) moved: Mutex<SharedSpill>,
     /// The delta that is arriving in parts, if any. Take this lock before the publish permit.
     pub(super) stage: Mutex<Option<Stage>>,
     progress: AtomicU64,
@@ -314,7 +309,7 @@ impl Store {
         let Folded { point: base, place } = folded;
         let paths = [pages_path(stem.as_str()), sums_path(stem.as_str())];
         // The files are opened when a page is needed, so nothing can fail here.
-        let file = Base::new(node, "databases", paths, page_size, base.page_count > 0);
+        let file = Base::new(node, Some("databases"), paths, page_size, base.page_count > 0);
         Arc::new(Store {
             id,
             name: RwLock::new(name),
@@ -348,8 +343,6 @@ impl Store {
             in_doubt: AtomicBool::new(false),
             damage: Mutex::new(None),
             folding: Mutex::new(()),
-            preserved: Mutex::default(),
-            moved: Mutex::default(),
             stage: Mutex::new(None),
             progress: AtomicU64::new(0),
         })

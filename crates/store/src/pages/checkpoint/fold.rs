@@ -228,7 +228,6 @@ impl Store {
         let cut_off = point.page_count + 1..=base_before.page_count;
         let overwritten = pages.iter().map(|(page, _)| *page);
         let mut kept_bytes = (self.overlay.read().len_below_base() * self.page_size()) as u64;
-        let mut spill = self.preserved.lock();
         let mut content = vec![0; self.page_size()];
         for page in overwritten.chain(cut_off).filter(|page| *page <= base_before.page_count) {
             if readers.is_empty() {
@@ -253,7 +252,7 @@ impl Store {
                 }
                 read => read?,
             };
-            let image = Image { body: spill.keep(self.spill(), &content), hash };
+            let image = Image { body: self.spill().keep_preserved(&content), hash };
             kept_bytes += content.len() as u64;
             self.overlay.write().preserve(page, image);
         }

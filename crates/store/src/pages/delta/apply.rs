@@ -16,6 +16,7 @@ use std::sync::Arc;
 use quire_base::codec::Reader;
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DeltaId, limits};
+use quire_disk::{OpenError as _, with_descriptor};
 
 use super::encoded::{Encoded, Parts};
 use super::{ChangedPage, DeltaHeader};
@@ -138,6 +139,8 @@ impl Store {
     /// other members apply them.
     fn mark_apply_failure(&self, error: PagesError) -> PagesError {
         match error {
+            // The copy is sound, and no repair could open a file either. The node stops.
+            _ if error.lacks_descriptor() => error,
             PagesError::Io(_) | PagesError::SnapshotTooOld => {
                 self.set_damaged(format!("cannot apply a delta: {error}"))
             }
@@ -314,7 +317,7 @@ impl Store {
                 before.version
             )));
         }
-        let spill = Spill::unbounded(self.spill(), heap_bytes);
+        let spill = Spill::new(self.spill(), heap_bytes);
         Ok(Patch {
             header: *header,
             before,
@@ -341,19 +344,21 @@ impl Store {
             }
             patch.last = page;
             if page <= patch.before.page_count {
-                patch.digest ^= if changed.is_whole() {
-                    self.hash_of(page, patch.before.version, ALWAYS_VALID)?
-                } else {
-                    self.read_page(page, patch.before.version, ALWAYS_VALID, &mut content)?
-                };
+                let version = patch.before.version;
+                patch.digest ^= with_descriptor(|| {
+                    if changed.is_whole() {
+                        self.hash_of(page, version, ALWAYS_VALID)
+                    } else {
+                        self.read_page(page, version, ALWAYS_VALID, &mut content)
+                    }
+                })?;
             } else {
                 content.fill(0);
             }
             changed.patch(&mut content).map_err(malformed)?;
             let hash = page_hash(page, &content);
             patch.digest ^= hash;
-            let in_memory = patch.spill.keep_in_memory(&content);
-            let body = in_memory.unwrap_or_else(|| self.moved.lock().keep(self.spill(), &content));
+            let body = patch.spill.keep_committed(&content);
             patch.images.push((page, Image { body, hash }));
         }
         Ok(())
@@ -373,7 +378,7 @@ impl Store {
             return Err(self.set_damaged(format!("a committed delta has {new} new pages")));
         }
         for page in header.page_count.saturating_add(1)..=before.page_count {
-            digest ^= self.hash_of(page, before.version, ALWAYS_VALID)?;
+            digest ^= with_descriptor(|| self.hash_of(page, before.version, ALWAYS_VALID))?;
         }
         if digest != header.digest_after {
             return Err(self.set_damaged(format!(

@@ -186,10 +186,9 @@ impl Store {
     /// A full overlay in memory triggers a checkpoint, so without the move the leader would
     /// checkpoint several times as often as a follower.
     fn move_to_file(&self, images: &mut [(PageNo, Image)]) {
-        let mut shared = self.moved.lock();
         for (_, image) in images {
             if let Body::Heap(content) = &image.body {
-                image.body = shared.keep(self.spill(), content);
+                image.body = self.spill().keep_waiting(content);
             }
         }
     }

@@ -17,6 +17,11 @@ impl Store {
         self.damage.lock().clone()
     }
 
+    /// True if this copy is in use, and needs no check or repair.
+    pub(in crate::pages) fn is_sound(&self) -> bool {
+        self.check_damage().is_ok() && !self.is_partial() && !self.in_doubt.load(Ordering::Acquire)
+    }
+
     /// Marks this copy as damaged. From then on it serves nothing and applies nothing.
     pub fn set_damaged(&self, what: String) -> PagesError {
         // The damaged copy may be a repaired one that is still catching up. Clearing the flag makes
@@ -105,6 +110,12 @@ impl Store {
     /// Notes that the files of another copy are about to replace the files of this copy.
     pub(in crate::pages) fn replace_base(&self) {
         self.base.replace();
+    }
+
+    /// Ends all readers and closes the files, which another store is about to use. Blocks.
+    pub(in crate::pages) fn leave_files(&self) {
+        self.give_up_below(u64::MAX);
+        self.base.end();
     }
 
     /// Marks this store as replaced or dropped. Only its current readers still use it.

@@ -81,8 +81,6 @@ impl Store {
         let empty = Overlay::new(self.applied().version);
         let images = std::mem::replace(&mut *self.overlay.write(), empty);
         drop(images);
-        *self.moved.lock() = Default::default();
-        *self.preserved.lock() = Default::default();
         self.base.close();
     }
 }

@@ -2,6 +2,9 @@
 //! power cuts at every disk call.
 
 mod changes;
+mod kept;
+mod many;
+mod planted;
 
 use std::sync::Arc;
 
@@ -330,18 +333,19 @@ fn what_is_wrong_is_not_taken() {
     assert!(incoming.finish().is_err(), "not all pages");
 
     // Each page matches its offered hash, but the XOR of the hashes is not the database's digest.
+    // That is also checked for a database that is kept, of which no page is requested.
     let mut incoming = begin();
     for viewed in view.databases() {
-        let id = viewed.described().id;
-        let count = viewed.described().folded.point.page_count;
-        for number in 1..=count {
-            let content = page(number, 77, count);
+        let DatabaseDescription { id, name, folded, .. } = viewed.described();
+        let is_kept = !["changed", "new"].contains(&name.as_str());
+        for number in 1..=folded.point.page_count {
+            let content = page(number, 77, folded.point.page_count);
             let hash = page::page_hash(number, &content);
-            assert_eq!(incoming.missing(id, number, &[hash]).unwrap(), [number]);
-            incoming.receive(id, number, &content).unwrap();
+            assert_eq!(incoming.missing(*id, number, &[hash]).unwrap().is_empty(), is_kept);
+            assert_eq!(incoming.receive(*id, number, &content).is_err(), is_kept);
         }
     }
-    assert!(incoming.finish().is_err());
+    assert!(incoming.finish().err().unwrap().to_string().contains("do not match the digest"));
     assert_eq!(follower.state(), before);
     assert_eq!(Member::new(follower.disk.clone()).state(), before);
 }

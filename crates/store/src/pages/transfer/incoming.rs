@@ -4,29 +4,31 @@
 //! The sender first offers the hash of each page. A page that `incoming/` already has with that
 //! hash is not requested, so an interrupted transfer continues where it stopped. If this member's
 //! own copy of the database has the page with that hash, the page is copied locally. Every page is
-//! read and hashed before it is accepted.
+//! read and hashed before it is accepted. A snapshot leaves out the databases that this member
+//! already has as a whole: see `kept.rs`.
 //!
 //! When all pages have arrived, the files are synced and moved to `databases/.ID.db` and
 //! `databases/.ID.sum`. These names are free, because no database name begins with a dot. Then
 //! `install.rs` renames the files to `NAME.db` and `NAME.sum`.
 //!
-//! *Invariant*: there is one transfer at a time. A [`Ready`] transfer is complete, durable, and
-//! verified against page hashes and digests.
+//! *Invariant*: a [`Ready`] transfer is complete, durable, and verified against page hashes and
+//! digests.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use quire_base::DatabaseId;
 use quire_base::planted::{Bug, planted};
 use quire_disk::Disk;
 
+use super::claim::{Claim, Progress};
+use super::kept::Kept;
 use crate::log::LogId;
 use crate::pages::base::Base;
-use crate::pages::base_file::BaseRead;
+use crate::pages::base_file::{BaseRead, HASH_BYTES};
 use crate::pages::checkpoint::moves::remove;
+use crate::pages::overlap::overlap;
 use crate::pages::{
     Applied, Catalog, DatabaseDescription, PageNo, PagesError, Store, is_page_size, page_hash,
 };
@@ -43,85 +45,14 @@ fn incoming_path(id: DatabaseId, kind: &str) -> String {
     format!("{DIR}/{id}.{kind}")
 }
 
-/// Guard of `incoming/`: only one transfer may write there.
-#[derive(Default)]
-pub(crate) struct Claims {
-    state: Mutex<ClaimState>,
-    /// Progress of the transfer. Has its own lock, because `state` is locked during file writes.
-    progress: Mutex<Option<Progress>>,
-}
-
-/// Progress of a transfer: the number of pages that this member has, and the total.
-#[derive(Clone, Copy, Debug)]
-pub struct Progress {
-    pub pages: u64,
-    pub pages_total: u64,
-}
-
-impl Catalog {
-    /// Returns the progress of the transfer to this member, if one is running.
-    pub fn incoming_progress(&self) -> Option<Progress> {
-        *self.claims().progress.lock()
-    }
-}
-
-#[derive(Default)]
-struct ClaimState {
-    /// Number of the newest transfer. Older ones must stop.
-    newest: u64,
-    /// True while there is a transfer.
-    open: bool,
-    /// True while a complete transfer waits for its install. No other transfer may begin then.
-    ready: bool,
-}
-
-/// Right to write under `incoming/`, until a newer transfer takes it.
-struct Claim {
-    claims: Arc<Claims>,
-    number: u64,
-}
-
-impl Claim {
-    /// Takes the right to write. If `whole` (a transfer of all databases), cancels an incomplete
-    /// transfer. Fails while a complete transfer waits for its install. Without `whole`, also fails
-    /// while another transfer is running.
-    fn take(claims: &Arc<Claims>, whole: bool) -> io::Result<Claim> {
-        let mut state = claims.state.lock();
-        if state.ready || state.open && !whole {
-            return Err(io::Error::new(
-                io::ErrorKind::ResourceBusy,
-                "another transfer is running; try again later",
-            ));
-        }
-        state.newest += 1;
-        state.open = true;
-        Ok(Claim { claims: claims.clone(), number: state.newest })
-    }
-
-    /// Locks out all other transfers while the guard lives. Fails if a newer transfer has begun.
-    fn enter(&self) -> io::Result<MutexGuard<'_, ClaimState>> {
-        let state = self.claims.state.lock();
-        if state.newest == self.number {
-            Ok(state)
-        } else {
-            Err(io::Error::other("a newer transfer has replaced this one"))
-        }
-    }
-}
-
-impl Drop for Claim {
-    fn drop(&mut self) {
-        let mut state = self.claims.state.lock();
-        if state.newest == self.number {
-            (state.open, state.ready) = (false, false);
-            *self.claims.progress.lock() = None;
-        }
-    }
+fn incoming_paths(id: DatabaseId) -> [String; 2] {
+    ["db", "sum"].map(|kind| incoming_path(id, kind))
 }
 
 struct Receiving {
     described: DatabaseDescription,
-    file: Base,
+    /// The files in `incoming/`. `None` for a kept database.
+    file: Option<Base>,
     /// This member's own copy, from which pages can be taken.
     own: Option<Arc<Store>>,
     /// Next page for which a hash is expected.
@@ -138,6 +69,7 @@ pub struct Incoming {
     disk: Arc<dyn Disk>,
     scope: Scope,
     databases: BTreeMap<DatabaseId, Receiving>,
+    kept: Kept,
     count: PageCount,
 }
 
@@ -162,7 +94,9 @@ pub enum Scope {
 /// Received databases: complete, verified and durable. Dropping this value allows another transfer.
 pub struct Ready {
     pub(crate) scope: Scope,
+    /// All offered databases, also the kept ones.
     pub(crate) databases: Vec<DatabaseDescription>,
+    pub(super) kept: Kept,
     _claim: Claim,
 }
 
@@ -190,36 +124,29 @@ impl Incoming {
         let disk = catalog.disk().clone();
         disk.create_dir(DIR)?;
         disk.sync_dir("")?;
+        check_offer(catalog, &scope, &databases)?;
+
+        // A repair replaces a copy that only seems to be the same.
+        let kept = Kept::choose(catalog, if whole { &databases } else { &[] });
+        let differing: Vec<_> = databases.iter().filter(|it| !kept.contains(it.id)).collect();
         if whole {
-            remove_others(&*disk, &databases)?;
+            remove_others(&*disk, &differing)?;
         }
-        check_names(catalog, &scope, &databases)?;
+        check_room(&*disk, &differing)?;
+
         let pages_total = databases.iter().map(|one| u64::from(one.folded.point.page_count)).sum();
         *claim.claims.progress.lock() = Some(Progress { pages: 0, pages_total });
         let mut receiving = BTreeMap::new();
         for described in databases {
-            if described.folded.point.page_count == PageNo::MAX {
-                return Err(refused("the offered database has too many pages"));
-            }
-            if !is_page_size(described.page_size) {
-                return Err(refused("the offered database has an invalid page size"));
-            }
-            let paths = [incoming_path(described.id, "db"), incoming_path(described.id, "sum")];
-            let file = Base::new(&catalog.node, DIR, paths, described.page_size, false);
-            // Fails early if the disk is too small.
-            file.open()?.allocate(described.folded.point.page_count)?;
-            let fits = |store: &Arc<Store>| store.page_size() == described.page_size;
-            let own = catalog.by_id(described.id).filter(fits);
-            let (id, next) = (described.id, 1);
+            let id = described.id;
+            let file = (!kept.contains(id)).then(|| allocate(catalog, &described)).transpose()?;
+            let own = catalog.by_id(id).filter(|store| store.page_size() == described.page_size);
             let awaited = BTreeMap::new();
-            let one = Receiving { described, file, own, next, digest: 0, awaited };
-            if receiving.insert(id, one).is_some() {
-                return Err(refused("the same database was offered twice"));
-            }
+            receiving.insert(id, Receiving { described, file, own, next: 1, digest: 0, awaited });
         }
         drop(entered);
         let count = PageCount::default();
-        Ok(Incoming { claim, disk, scope, databases: receiving, count })
+        Ok(Incoming { claim, disk, scope, databases: receiving, kept, count })
     }
 
     /// Returns the pages that this member lacks, in ascending order. `hashes` begin at page
@@ -283,7 +210,9 @@ impl Incoming {
             if !whole || page_hash(page, content) != wanted {
                 return Err(refused("received a page that does not match its hash"));
             }
-            receiving.file.open()?.write(page, content, wanted)?;
+            if let Some(file) = &receiving.file {
+                file.open()?.write(page, content, wanted)?;
+            }
             receiving.awaited.remove(&page);
             self.count.received += 1;
         }
@@ -297,7 +226,7 @@ impl Incoming {
     /// Checks that all pages have arrived and makes them durable. Then moves the files to
     /// `databases/`, so that an install needs only renames within one directory.
     pub fn finish(self) -> Result<Ready, PagesError> {
-        let Incoming { claim, disk, scope, databases, .. } = self;
+        let Incoming { claim, disk, scope, databases, kept, .. } = self;
         let mut entered = claim.enter()?;
         for receiving in databases.values() {
             let point = receiving.described.folded.point;
@@ -307,12 +236,16 @@ impl Incoming {
             if receiving.digest != point.digest {
                 return Err(refused("the received pages do not match the digest of the database"));
             }
-            receiving.file.open()?.finish(point.page_count)?;
         }
+
+        let received: Vec<&Receiving> = databases.values().filter(|it| it.file.is_some()).collect();
+        overlap(&*disk, &received, |it| it.sync()).into_iter().collect::<Result<(), _>>()?;
         disk.sync_dir(DIR)?;
-        for id in databases.keys() {
+
+        kept.hold(&claim)?;
+        for id in received.iter().map(|it| it.described.id) {
             for kind in ["db", "sum"] {
-                disk.rename(&incoming_path(*id, kind), &staged_path(*id, kind))?;
+                disk.rename(&incoming_path(id, kind), &staged_path(id, kind))?;
             }
         }
         // Syncs `databases/` first, so that a power cut cannot lose both names of a renamed file.
@@ -321,7 +254,7 @@ impl Incoming {
         entered.ready = true;
         drop(entered);
         let databases = databases.into_values().map(|receiving| receiving.described).collect();
-        Ok(Ready { scope, databases, _claim: claim })
+        Ok(Ready { scope, databases, kept, _claim: claim })
     }
 }
 
@@ -335,7 +268,8 @@ impl Receiving {
         wanted: u128,
         content: &mut [u8],
     ) -> Result<bool, PagesError> {
-        let found = self.file.open()?.read(page, content)?;
+        let Some(file) = &self.file else { return Ok(true) };
+        let found = file.open()?.read(page, content)?;
         if found != BaseRead::Good(wanted) {
             if planted(Bug::SnapshotMixed) && found != BaseRead::Mismatch {
                 return Ok(true);
@@ -345,22 +279,42 @@ impl Receiving {
                 return Ok(false);
             }
         }
-        self.file.open()?.write(page, content, wanted)?;
+        file.open()?.write(page, content, wanted)?;
         Ok(true)
+    }
+
+    fn sync(&self) -> Result<(), PagesError> {
+        if let Some(file) = &self.file {
+            file.open()?.finish(self.described.folded.point.page_count)?;
+        }
+        Ok(())
     }
 }
 
-/// Checks that the offered databases have different names, because their files are named after
-/// them. With [`Scope::Part`], each offered database must also exist here with the same id. Its
-/// name may differ, because the sender may be before or after a renaming.
-fn check_names(
+/// Checks that the offered databases have valid sizes and different ids. Their names must differ
+/// too, because their files are named after them. With [`Scope::Part`], each offered database must
+/// also exist here with the same id. Its name may differ, because the sender may be before or after
+/// a renaming.
+fn check_offer(
     catalog: &Catalog,
     scope: &Scope,
     databases: &[DatabaseDescription],
 ) -> Result<(), PagesError> {
     let mut names = BTreeSet::new();
-    if !databases.iter().all(|described| names.insert(&described.name)) {
-        return Err(refused("two databases with the same name were offered"));
+    let mut ids = BTreeSet::new();
+    for described in databases {
+        if !names.insert(&described.name) {
+            return Err(refused("two databases with the same name were offered"));
+        }
+        if !ids.insert(described.id) {
+            return Err(refused("the same database was offered twice"));
+        }
+        if described.folded.point.page_count == PageNo::MAX {
+            return Err(refused("the offered database has too many pages"));
+        }
+        if !is_page_size(described.page_size) {
+            return Err(refused("the offered database has an invalid page size"));
+        }
     }
     let is_here = |described: &DatabaseDescription| catalog.by_id(described.id).is_some();
     if *scope == Scope::Part && !databases.iter().all(is_here) {
@@ -369,22 +323,58 @@ fn check_names(
     Ok(())
 }
 
-/// Removes received files of databases that are not offered any more.
-fn remove_others(disk: &dyn Disk, databases: &[DatabaseDescription]) -> io::Result<()> {
+/// Removes all received files but those of `databases`.
+fn remove_others(disk: &dyn Disk, databases: &[&DatabaseDescription]) -> io::Result<()> {
+    let needed: BTreeSet<String> = databases.iter().flat_map(|it| incoming_paths(it.id)).collect();
     for name in disk.list(DIR)? {
-        let offered = |described: &DatabaseDescription| {
-            ["db", "sum"].iter().any(|kind| name == format!("{}.{kind}", described.id))
-        };
-        if !databases.iter().any(offered) {
-            disk.remove(&format!("{DIR}/{name}"))?;
+        let path = format!("{DIR}/{name}");
+        if !needed.contains(&path) {
+            disk.remove(&path)?;
         }
     }
     Ok(())
 }
 
+/// Fails if `databases` do not fit on the disk. A transfer that tried anyway would fill the disk.
+fn check_room(disk: &dyn Disk, databases: &[&DatabaseDescription]) -> io::Result<()> {
+    let bytes_of = |it: &&DatabaseDescription| {
+        u64::from(it.folded.point.page_count) * (it.page_size as u64 + HASH_BYTES)
+    };
+    let needed = databases.iter().map(bytes_of).fold(0, u64::saturating_add);
+    let mut room = disk.available_bytes()?;
+    if needed <= room {
+        return Ok(());
+    }
+
+    // An earlier attempt may have taken a part of the space.
+    for path in databases.iter().flat_map(|it| incoming_paths(it.id)) {
+        if disk.exists(&path)? {
+            room += disk.open(&path)?.len()?;
+        }
+    }
+    if needed <= room {
+        return Ok(());
+    }
+    let [needed, missing] = [needed, needed - room].map(|bytes| bytes.div_ceil(1 << 20));
+    let what = format!(
+        "a second copy of the databases that differ needs {needed} MiB, and the disk lacks \
+         {missing} MiB of that: free some space"
+    );
+    Err(io::Error::new(io::ErrorKind::StorageFull, what))
+}
+
+/// Creates the files of a database in `incoming/`, and reserves their space. Their names become
+/// durable in [`Incoming::finish`].
+fn allocate(catalog: &Catalog, described: &DatabaseDescription) -> Result<Base, PagesError> {
+    let paths = incoming_paths(described.id);
+    let file = Base::new(&catalog.node, None, paths, described.page_size, false);
+    file.open()?.allocate(described.folded.point.page_count)?;
+    Ok(file)
+}
+
 /// Removes the pages that an unfinished repair has received for a database that is now gone.
 pub(crate) fn remove_received(disk: &dyn Disk, id: DatabaseId) -> io::Result<()> {
-    ["db", "sum"].iter().try_for_each(|kind| remove(disk, &incoming_path(id, kind)))
+    incoming_paths(id).iter().try_for_each(|path| remove(disk, path))
 }
 
 /// Moves complete files that were never installed back to `incoming/`, for the next transfer.

@@ -16,7 +16,8 @@
 //!
 //! An open reader of a replaced database continues to read the old files. The node may close those
 //! files when other databases need the file descriptors. It cannot open them again, because the new
-//! files have their names. The reader then gets `SnapshotTooOld`.
+//! files have their names. The reader then gets `SnapshotTooOld`. A reader of a kept database
+//! (`kept.rs`) gets that error at once, because the new store's folds will change those files.
 //!
 //! *Invariant*: after a power cut at any point, the node starts with either the old databases or
 //! the new ones. The checkpoint record never pairs an old base with the new version, or the
@@ -29,7 +30,7 @@ use std::sync::Arc;
 use crate::log::LogId;
 use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_base::{DatabaseId, DatabaseName};
-use quire_disk::{self, Disk};
+use quire_disk::{self, Disk, with_descriptor};
 
 use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
 use crate::pages::base_file::{pages_path, sums_path};
@@ -53,8 +54,9 @@ pub(crate) fn record_path() -> String {
 pub(crate) struct Plan {
     /// True for a whole snapshot: all databases and the node's applied state are replaced.
     whole: bool,
-    /// The received databases. The install renames their files into place.
-    moved: Vec<DatabaseId>,
+    /// The received databases. The install renames their files into place. A whole snapshot keeps
+    /// the files of the record's other databases.
+    moved: BTreeSet<DatabaseId>,
     /// Stems of the files that the install removes.
     dropped: Vec<DatabaseName>,
     record: CheckpointRecord,
@@ -76,9 +78,20 @@ impl Plan {
         for stem in &self.dropped {
             Move { from: stem.clone(), to: None }.make(disk)?;
         }
-        disk.sync_dir("databases")?;
+        with_descriptor(|| disk.sync_dir("databases"))?;
         write_record(disk, &self.record)?;
         Ok(())
+    }
+
+    /// True if the database `id` gets a new store, or is dropped.
+    fn replaces(&self, id: DatabaseId) -> bool {
+        self.whole || self.moved.contains(&id)
+    }
+
+    /// Returns the databases that get a new store on their old files.
+    fn kept(&self) -> impl Iterator<Item = DatabaseId> {
+        let ids = self.record.databases.iter().map(|entry| entry.id);
+        ids.filter(|id| self.whole && !self.moved.contains(id))
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -145,7 +158,7 @@ fn forget(disk: &dyn Disk) -> io::Result<()> {
     remove(disk, &record_path())?;
     // Without this sync, a power cut could bring the install record back. The next start would then
     // overwrite the checkpoint record with the outdated one in the install record.
-    disk.sync_dir(DIR)
+    with_descriptor(|| disk.sync_dir(DIR))
 }
 
 /// Finishes an interrupted install at start. If it was a whole snapshot, returns the last log entry
@@ -181,7 +194,8 @@ impl Catalog {
     ) -> Result<Vec<Arc<Store>>, PagesError> {
         let _no_checkpoint = self.checkpointing.lock();
         self.finish_install()?;
-        let stems = stems_on(&**self.disk())?;
+        ready.kept.check_files()?;
+        let stems = with_descriptor(|| stems_on(&**self.disk()))?;
         let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
             for (described, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
             {
@@ -205,11 +219,14 @@ impl Catalog {
         quire_disk::replace(&**self.disk(), &record_path(), &plan.encode())?;
         let mut old = self.all();
         old.extend(self.databases.read().removed.iter().cloned());
-        old.retain(|store| plan.whole || plan.moved.contains(&store.id()));
+        old.retain(|store| plan.replaces(store.id()));
         // The old stores must not open their files again, because the new files get the same names.
         old.iter().for_each(|store| store.replace_base());
+        for kept in plan.kept().filter_map(|id| self.by_id(id)) {
+            kept.leave_files();
+        }
         plan.carry_out(&**self.disk())?;
-        let stores = self.open_moved(plan);
+        let stores = self.open_installed(plan);
         self.enter(plan, &stores);
         if let (true, Some(last)) = (plan.whole, plan.record.applied.last) {
             covered(last)?;
@@ -241,16 +258,17 @@ impl Catalog {
     /// Returns `None` if a repaired database was dropped or replaced meanwhile. `stems` are the
     /// stems of the files on the disk.
     fn plan(&self, ready: &Ready, mut stems: BTreeSet<DatabaseName>) -> Option<Plan> {
-        let moved = ready.databases.iter().map(|described| described.id).collect();
+        let offered = ready.databases.iter().map(|described| described.id);
+        let moved = offered.filter(|id| !ready.kept.contains(*id)).collect();
         let listing = {
             let _no_change = self.applied();
             self.listing()
         };
         if let Scope::Whole { applied, last_change } = &ready.scope {
-            let stays = |stem: &DatabaseName| ready.databases.iter().any(|it| it.name == *stem);
+            let names: BTreeSet<_> = ready.databases.iter().map(|it| &it.name).collect();
             let stores = listing.listed.iter().map(|(store, _)| store).chain(&listing.removed);
             stems.extend(stores.map(|store| store.stem()));
-            let dropped = stems.into_iter().filter(|stem| !stays(stem)).collect();
+            let dropped = stems.into_iter().filter(|stem| !names.contains(stem)).collect();
             let record = CheckpointRecord {
                 applied: applied.clone(),
                 databases: ready.databases.clone(),
@@ -269,8 +287,8 @@ impl Catalog {
         Some(Plan { whole: false, moved, dropped: Vec::new(), record })
     }
 
-    fn open_moved(&self, plan: &Plan) -> Vec<Arc<Store>> {
-        let moved = plan.record.databases.iter().filter(|entry| plan.moved.contains(&entry.id));
+    fn open_installed(&self, plan: &Plan) -> Vec<Arc<Store>> {
+        let installed = plan.record.databases.iter().filter(|entry| plan.replaces(entry.id));
         let open = |described: &DatabaseDescription| {
             let store =
                 Store::open_with(&self.node, described.clone(), plan.record.stem_of(described));
@@ -280,7 +298,7 @@ impl Catalog {
             }
             store
         };
-        moved.map(open).collect()
+        installed.map(open).collect()
     }
 
     /// Replaces the old stores in one step, under the lock of the applied state.
@@ -318,9 +336,7 @@ impl Catalog {
         let store = Store::open_with(&self.node, old.described(), old.stem());
         store.continue_ids_of(Some(old));
         store.begin_catching_up("it is catching up");
-        // Both stores have the same file, so the old one must stop using it.
-        old.give_up_below(u64::MAX);
-        old.base.end();
+        old.leave_files();
         let _applied = self.applied();
         let unused = self.databases.write().exchange(store.clone());
         unused.retire();
@@ -352,8 +368,12 @@ mod tests {
     #[test]
     fn the_bytes_are_the_drawn_ones() {
         let dropped = vec![DatabaseName::new("old").unwrap()];
-        let plan =
-            Plan { whole: true, moved: vec![8, 9], dropped, record: CheckpointRecord::default() };
+        let plan = Plan {
+            whole: true,
+            moved: [8, 9].into(),
+            dropped,
+            record: CheckpointRecord::default(),
+        };
         let record = encode_record(&plan.record);
         let mut expected = [
             &b"QUIREIN1\x01"[..],
@@ -377,7 +397,7 @@ mod tests {
             crate::pages::position::Folded { point: Default::default(), place: Default::default() };
         let entry = DatabaseDescription { id: 7, name: name("shop"), page_size: 4096, folded };
         let record = CheckpointRecord { applied, databases: vec![entry], ..Default::default() };
-        let plan = Plan { whole: true, moved: vec![7], dropped: vec![name("old")], record };
+        let plan = Plan { whole: true, moved: [7].into(), dropped: vec![name("old")], record };
         let bytes = plan.encode();
         assert_eq!(Plan::decode(&bytes).unwrap(), plan);
         for at in 0..bytes.len() {

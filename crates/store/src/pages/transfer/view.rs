@@ -4,8 +4,6 @@
 //! *Invariant*: all databases of a view are at the same applied entry. Each successful read of a
 //! page returns the same bytes. A read fails if the version is no longer kept.
 
-use std::sync::Arc;
-
 use quire_base::DatabaseId;
 
 use crate::log::LogId;
@@ -52,6 +50,7 @@ impl ViewedDatabase {
 pub struct View {
     applied: Applied,
     last_change: Option<LogId>,
+    /// Sorted by id.
     databases: Vec<ViewedDatabase>,
 }
 
@@ -75,7 +74,8 @@ impl View {
     }
 
     pub fn by_id(&self, id: DatabaseId) -> Option<&ViewedDatabase> {
-        self.databases.iter().find(|viewed| viewed.described.id == id)
+        let at = self.databases.binary_search_by_key(&id, |viewed| viewed.described.id).ok()?;
+        self.databases.get(at)
     }
 }
 
@@ -85,8 +85,11 @@ impl Catalog {
     pub fn view(&self, only: Option<DatabaseId>) -> Result<View, PagesError> {
         // While this lock is held, no entry is half applied, and no database is created or removed.
         let applied = self.applied();
-        let wanted = |store: &Arc<Store>| only.is_none_or(|id| store.id() == id);
-        let databases = self.all().into_iter().filter(wanted).map(|store| {
+        let stores = match only {
+            Some(id) => Vec::from_iter(self.by_id(id)),
+            None => self.all(),
+        };
+        let databases = stores.into_iter().map(|store| {
             let snapshot = store.snapshot_applied()?;
             let folded = Folded { point: snapshot.point(), place: store.place() };
             let (id, name, page_size) = (store.id(), store.name(), store.page_size());

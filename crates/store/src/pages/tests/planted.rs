@@ -1,0 +1,19 @@
+//! Runs other tests of this program with a known bug (see `quire_base::planted`). They must fail.
+
+use std::process::Command;
+
+use quire_base::planted::VARIABLE;
+
+#[test]
+#[cfg_attr(not(feature = "planted"), ignore = "needs --workspace, or the feature planted")]
+fn bugs_of_folds_and_kept_databases_are_found() {
+    for (bug, test, complaint) in [
+        ("record-before-folds", "a_power_cut_among_overlapping_folds", "lacks what the record"),
+        ("snapshot-keeps-overlay", "versions_in_the_overlay_alone", "does not match its hash"),
+    ] {
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        let output = command.env(VARIABLE, bug).arg(test).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(!output.status.success() && said.contains(complaint), "{bug}: {said}");
+    }
+}
