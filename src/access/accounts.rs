@@ -13,7 +13,7 @@ use quire_base::Permission;
 
 use super::caller::Hash;
 use super::manage::{
-    check_count, check_scope, check_user_name, refuse, set_access, set_roles, statement,
+    check_count, check_scope, check_user_name, refuse, rows_max, set_access, set_roles, statement,
 };
 use super::rules::{ALL, Rules};
 use super::{Access, passwords};
@@ -76,7 +76,7 @@ impl Accounts {
     }
 
     /// Fails if the cluster would exceed a limit after the import, or would lack an admin.
-    fn check_against(&self, rules: &Rules) -> Result<(), Failure> {
+    fn check_against(&self, rules: &Rules, rows_max: usize) -> Result<(), Failure> {
         let (tables, admin) = (rules.tables(), Permission::Admin);
         // Number of roles of each user, and true for an admin.
         let mut users = BTreeMap::new();
@@ -97,9 +97,9 @@ impl Accounts {
         if needs_admin && !users.values().any(|(_, is_admin)| *is_admin) {
             return refuse("the cluster would have no admin: add one with another name first");
         }
-        check_count(users.len().saturating_sub(1), "users")?;
-        check_count(users.values().map(|(roles, _)| roles).sum(), "roles")?;
-        check_count(tokens.len().saturating_sub(1), "tokens")
+        check_count(users.len(), rows_max, "users")?;
+        check_count(users.values().map(|(roles, _)| roles).sum(), rows_max, "roles")?;
+        check_count(tokens.len(), rows_max, "tokens")
     }
 }
 
@@ -163,9 +163,11 @@ impl Access {
         if accounts.turns_access_on() {
             self.member.check_builds(|said| said.checks_access).await?;
         }
+        let places: Vec<_> = accounts.users.iter().flat_map(|user| user.roles.keys()).collect();
+        self.check_sets_known(places).await?;
         self.change(|rules| {
             let statements = accounts.statements()?;
-            accounts.check_against(rules)?;
+            accounts.check_against(rules, rows_max(&self.member))?;
             Ok(statements)
         })
         .await

@@ -8,26 +8,18 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::member::{Failure, Session};
+use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use crate::tls::Secret;
 use crate::tls::join::{JoinReply, JoinRequest};
-use quire_base::{DatabaseName, NodeId, Permission, address, limits};
+use quire_base::{DatabaseName, DatabaseSet, NodeId, Permission, address, limits};
 use quire_client::wire::code;
 use quire_disk::Disk;
 
 use super::Access;
 use super::caller::{self, Caller, INVITATION, TOKEN, id_and_hash};
 use super::rules::{ALL, Rules};
-
-const TABLES: [&str; 6] = [
-    "settings(key TEXT PRIMARY KEY, value)",
-    "users(name TEXT PRIMARY KEY, password TEXT)",
-    "grants(user TEXT, database TEXT, role TEXT, PRIMARY KEY(user, database))",
-    "tokens(id TEXT PRIMARY KEY, hash BLOB, user TEXT, database TEXT, role TEXT, expires INTEGER)",
-    "invitations(id TEXT PRIMARY KEY, hash BLOB, expires INTEGER, used_by TEXT)",
-    "members(node INTEGER PRIMARY KEY, certificate TEXT)",
-];
+use super::tables;
 
 /// The user that a new cluster gets, and the file in the data directory with its token.
 const FIRST_ADMIN: &str = "admin";
@@ -43,7 +35,7 @@ const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=1024;
 pub(crate) struct UserChange {
     password: Option<String>,
     remove_password: bool,
-    /// Role by database. It replaces all earlier roles.
+    /// Role by database, or by set of databases. It replaces all earlier roles.
     pub roles: Option<BTreeMap<String, String>>,
 }
 
@@ -63,15 +55,15 @@ impl TokenScope {
         if self.valid_for_seconds == Some(0) {
             return Some("the token has expired already: give it a second or more".to_owned());
         }
-        let grants = &rules.tables().users.get(user)?.grants;
+        let owner = rules.tables().users.get(user)?;
         let (highest, place) = match &self.database {
-            Some(database) => (grants.get(database).max(grants.get(ALL)), database.as_str()),
-            None => (grants.values().max(), "any database"),
+            Some(database) => (owner.role_on(database), database.as_str()),
+            None => (owner.grants.values().max().copied(), "any database"),
         };
         let asked = self.role.as_ref().and_then(|role| role.parse::<Permission>().ok());
         let limit = match highest {
             None => format!("no role on {place}, so the token can do nothing"),
-            Some(role) if Some(*role) < asked => {
+            Some(role) if Some(role) < asked => {
                 format!("no higher role than {role} on {place}, so neither has the token")
             }
             Some(_) => return None,
@@ -102,7 +94,8 @@ pub(super) fn set_roles(
 ) -> Result<Vec<BatchStatement>, Failure> {
     let mut statements = vec![statement("DELETE FROM grants WHERE user = ?", [user.into()])];
     for (database, role) in roles {
-        check_scope((database != ALL).then_some(database.as_str()), Some(role.as_str()))?;
+        let is_name = DatabaseSet::parse(database).or_else(refuse)?.is_none();
+        check_scope(is_name.then_some(database.as_str()), Some(role.as_str()))?;
         let row = [user.into(), database.into(), role.into()];
         statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
     }
@@ -110,25 +103,37 @@ pub(super) fn set_roles(
 }
 
 pub(super) fn check_scope(database: Option<&str>, role: Option<&str>) -> Result<(), Failure> {
+    if database.is_some_and(|name| name.contains('*')) {
+        return refuse(
+            "a token is limited to one database or to none: give its user a role on the set",
+        );
+    }
     database.map(DatabaseName::new).transpose().or_else(refuse)?;
     role.map(str::parse::<Permission>).transpose().map(drop).or_else(refuse)
 }
 
-pub(super) fn check_count(count: usize, of: &str) -> Result<(), Failure> {
-    if count < limits::RULES_ROWS_MAX {
+/// Returns the limit of the users, and that of the roles and of the tokens.
+pub(super) fn rows_max(member: &Member) -> usize {
+    limits::RULES_ROWS_MAX.max(2 * member.config().limits.databases as usize)
+}
+
+/// Fails if the cluster would have more than `rows_max` rows `of` one kind.
+pub(super) fn check_count(count: usize, rows_max: usize, of: &str) -> Result<(), Failure> {
+    if count <= rows_max {
         return Ok(());
     }
-    refuse(format!("a cluster has at most {} {of}: remove some", limits::RULES_ROWS_MAX))
+    refuse(format!(
+        "a cluster has at most {rows_max} {of}: remove some, or raise limits.databases to at least \
+         half of what you need"
+    ))
 }
 
 /// Fails if `user` is the only admin of the cluster.
 fn check_other_admin(rules: &Rules, user: &str) -> Result<(), Failure> {
-    let users = rules.tables().users.iter();
-    let admins = users.filter(|(_, it)| it.grants.get(ALL) == Some(&Permission::Admin));
-    match admins.map(|(name, _)| name).eq([user]) {
-        true => refuse(format!("{user} is the last admin: add another one first")),
-        false => Ok(()),
+    if rules.tables().admins.iter().eq([user]) {
+        return refuse(format!("{user} is the last admin: add another one first"));
     }
+    Ok(())
 }
 
 fn add_token(token: &str, user: &str, scope: &TokenScope, now: i64) -> BatchStatement {
@@ -179,12 +184,27 @@ impl Access {
         if planned.is_empty() {
             return Ok(());
         }
-        let create = |table| statement(&format!("CREATE TABLE IF NOT EXISTS {table}"), []);
-        let statements = TABLES.into_iter().map(create).chain(planned).collect();
+        let schema = tables::schema().into_iter().map(|sql| statement(&sql, []));
+        let statements = schema.chain(planned).collect();
         let database = self.member.open_system_database().await?;
         let mut session = Session::new(self.member.clone(), database);
         session.batch(statements, &Cancel::default(), AllRows::default()).await?;
         self.refresh().await;
+        Ok(())
+    }
+
+    /// Fails if one of the roles `on` these places is for a set, and a member would ignore it.
+    pub(super) async fn check_sets_known<'a>(
+        &self,
+        on: impl IntoIterator<Item = &'a String>,
+    ) -> Result<(), Failure> {
+        let has_set = on.into_iter().any(|on| on != ALL && on.contains('*'));
+        if has_set && self.member.has_member_before_0_16().await {
+            return refuse(
+                "a member runs a version before 0.16, which would ignore a role on a set: upgrade \
+                 all members first",
+            );
+        }
         Ok(())
     }
 
@@ -194,8 +214,7 @@ impl Access {
         let mut token = None;
         self.change(|rules| {
             let mut statements = vec![set_access(if is_on { "users" } else { "open" })];
-            let mut users = rules.tables().users.values();
-            if is_on && !users.any(|user| user.grants.get(ALL) == Some(&Permission::Admin)) {
+            if is_on && rules.tables().admins.is_empty() {
                 statements.extend(add_first_admin(rules, token.insert(caller::draw(TOKEN))));
             }
             Ok(statements)
@@ -207,6 +226,9 @@ impl Access {
     /// Adds a user, or changes one.
     pub(crate) async fn put_user(&self, name: &str, change: &UserChange) -> Result<(), Failure> {
         check_user_name(name)?;
+        if let Some(roles) = &change.roles {
+            self.check_sets_known(roles.keys()).await?;
+        }
         let mut statements =
             vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [name.into()])];
         if change.remove_password {
@@ -229,13 +251,18 @@ impl Access {
             if change.remove_password {
                 check_user(rules, name)?;
             }
-            let others = || rules.tables().users.iter().filter(|(other, _)| *other != name);
-            check_count(others().count(), "users")?;
+            let tables = rules.tables();
+            let present = tables.users.get(name);
+            if present.is_none() {
+                check_count(tables.users.size() + 1, rows_max(&self.member), "users")?;
+            }
             let Some(roles) = &change.roles else { return Ok(statements) };
-            check_count(
-                others().map(|(_, it)| it.grants.len()).sum::<usize>() + roles.len(),
-                "roles",
-            )?;
+            let replaced = present.map_or(0, |user| user.grants.len());
+            // Also above a limit that was lowered, a role can be taken away.
+            if roles.len() > replaced {
+                let count = tables.grant_count - replaced + roles.len();
+                check_count(count, rows_max(&self.member), "roles")?;
+            }
             if roles.get(ALL).is_none_or(|role| role != Permission::Admin.name()) {
                 check_other_admin(rules, name)?;
             }
@@ -268,7 +295,7 @@ impl Access {
         let (token, now) = (caller::draw(TOKEN), self.now());
         self.change(|rules| {
             check_user(rules, user)?;
-            check_count(rules.tables().tokens.len(), "tokens")?;
+            check_count(rules.tables().tokens.size() + 1, rows_max(&self.member), "tokens")?;
             let forget = statement("DELETE FROM tokens WHERE expires < ?", [now.into()]);
             Ok(vec![forget, add_token(&token, user, scope, now)])
         })

@@ -1,12 +1,13 @@
 //! Who may do what. Every request of every protocol is decided here, by `Rules::check`.
 //!
 //! The rules are rows in the node's own database, so they are replicated like all data. Each member
-//! keeps a copy in memory, and reads it again when that database changes.
+//! keeps a copy in memory, and reads the changed rows when that database changes.
 //!
 //! | file | content |
 //! |---|---|
 //! | `caller` | the proof that a client has shown; tokens |
-//! | `rules` | the copy in memory, and the decision |
+//! | `tables` | the copy in memory, and how it follows the changes |
+//! | `rules` | the decision |
 //! | `manage` | on the leader: changes of users, tokens and invitations |
 //! | `accounts` | on the leader: export and import of all users |
 //! | `passwords` | the slow check of a password, and its limits |
@@ -21,6 +22,7 @@ mod caller;
 mod manage;
 mod passwords;
 mod rules;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,28 +2,19 @@
 //!
 //! *Invariant*: a value of [`Rules`] never changes. Its tables are of one version of the database.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 
-use crate::member::{Failure, Member};
-use crate::sqlite::Value;
-use quire_base::{DatabaseId, DatabaseName, NodeId, Permission};
+use quire_base::{NodeId, Permission};
 
 use super::caller::{Caller, Proof};
+use super::tables::{Tables, Token, User};
 
 /// Name in a grant that stands for all databases, and for the cluster itself.
 pub(super) const ALL: &str = "*";
-
-/// Reads all tables with one statement, so that all rows are of one version.
-const READ: &str = "SELECT 'setting', key, value, NULL, NULL, NULL, NULL FROM settings \
-    UNION ALL SELECT 'user', name, password, NULL, NULL, NULL, NULL FROM users \
-    UNION ALL SELECT 'grant', user, database, role, NULL, NULL, NULL FROM grants \
-    UNION ALL SELECT 'token', id, user, database, role, hash, expires FROM tokens \
-    UNION ALL SELECT 'invitation', NULL, NULL, NULL, NULL, hash, NULL FROM invitations \
-    UNION ALL SELECT 'member', certificate, NULL, NULL, NULL, NULL, node FROM members";
 
 /// What a request needs.
 #[derive(Clone, Copy, Debug)]
@@ -72,37 +63,6 @@ pub(crate) struct Rules {
     is_open: bool,
     /// True when newer rules may exist that this member cannot know.
     is_outdated: bool,
-}
-
-#[derive(Default)]
-pub(super) struct Tables {
-    /// Id and version of the database that was read. `None` before the first reading.
-    version: Option<(DatabaseId, u64)>,
-    /// Stored setting: true for access control. `None` if the cluster has no setting.
-    pub is_on: Option<bool>,
-    pub users: BTreeMap<String, User>,
-    /// Tokens that had not expired at the time of reading.
-    pub tokens: BTreeMap<String, Token>,
-    /// Hashes of the invitations.
-    invitations: BTreeSet<Vec<u8>>,
-    pub certificates: BTreeMap<NodeId, String>,
-    /// Unix time at which the next token expires.
-    next_expiry: Option<i64>,
-}
-
-#[derive(Default)]
-pub(super) struct User {
-    pub password: Option<String>,
-    pub grants: BTreeMap<String, Permission>,
-}
-
-pub(super) struct Token {
-    pub user: String,
-    pub hash: Vec<u8>,
-    /// Limits of the token, within the grants of its user.
-    pub database: Option<String>,
-    pub role: Option<Permission>,
-    pub expires: Option<i64>,
 }
 
 /// A user as operators see it.
@@ -172,21 +132,22 @@ impl Rules {
             Err(Denied::Invalid) if self.is_outdated => return Err(Denied::Outdated),
             identified => identified?,
         };
-        let on = |database: &str| {
-            let granted = user.grants.get(database).max(user.grants.get(ALL)).copied()?;
-            let Some(token) = token else { return Some(granted) };
-            let is_for = token.database.as_ref().is_none_or(|only| only == database);
-            is_for.then(|| granted.min(token.role.unwrap_or(granted)))
-        };
+        let only = token.and_then(|token| token.database.as_deref());
+        let role_max = token.and_then(|token| token.role).unwrap_or(Permission::Admin);
         let who = || if token.is_some() { format!("this token of {name}") } else { name.into() };
         match need {
             Need::AnyRole => {
-                let only = token.and_then(|token| token.database.as_ref());
-                let any = user.grants.keys().chain(only).find_map(|database| on(database));
-                any.ok_or_else(|| Denied::Lacks(format!("{} has no role", who())))
+                let any = match only {
+                    Some(database) => user.role_on(database),
+                    None => user.grants.values().next().copied(),
+                };
+                any.map(|role| role.min(role_max))
+                    .ok_or_else(|| Denied::Lacks(format!("{} has no role", who())))
             }
             Need::On(database, needed) => {
-                on(database).filter(|it| *it >= needed).ok_or_else(|| {
+                let granted =
+                    user.role_on(database).filter(|_| only.is_none_or(|it| it == database));
+                granted.map(|role| role.min(role_max)).filter(|it| *it >= needed).ok_or_else(|| {
                     let place = if database == ALL { "all databases" } else { database };
                     Denied::Lacks(format!("{} lacks the role {needed} on {place}", who()))
                 })
@@ -256,61 +217,5 @@ impl Rules {
             tokens: tokens.remove(name.as_str()).unwrap_or_default(),
         });
         users.collect()
-    }
-}
-
-impl Tables {
-    /// Reads the tables from this member's copy. Returns `None` if they are the same as `self`.
-    pub(super) async fn read_newer(&self, member: &Member) -> Result<Option<Tables>, Failure> {
-        let now = member.env().clock.unix().as_secs().cast_signed();
-        let database = member.find_database(&DatabaseName::system());
-        let store = database.as_ref().map(|database| database.store());
-        let version = Some(store.map_or((0, 0), |store| (store.id(), store.applied().version)));
-        if version == self.version && self.next_expiry.is_none_or(|expiry| now < expiry) {
-            return Ok(None);
-        }
-        let mut tables = Tables { version, ..Tables::default() };
-        let Some(database) = database else {
-            // A snapshot may be replacing the database. It is never dropped.
-            let was_there = self.version.is_some_and(|(id, _)| id != 0);
-            return Ok((!was_there).then_some(tables));
-        };
-        let account = member.memory().open_account();
-        // A session would wait for a leader after a restart. A plain reader does not.
-        let read = move || database.read_all(&account, READ);
-        let rows = member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??;
-        rows.iter().for_each(|row| _ = tables.add(row, now));
-        Ok(Some(tables))
-    }
-
-    pub(super) fn has_invitation(&self, hash: &[u8]) -> bool {
-        self.invitations.contains(hash)
-    }
-
-    /// Adds a row of [`READ`]. A row that this build does not understand grants nothing.
-    fn add(&mut self, row: &[Value], now: i64) -> Option<()> {
-        let text = |at: usize| match row.get(at)? {
-            Value::Text(text) => text.as_str().map(str::to_owned),
-            _ => None,
-        };
-        let number = if let Value::Integer(number) = row.get(6)? { Some(*number) } else { None };
-        let hash = if let Value::Blob(hash) = row.get(5)? { Some(hash.to_vec()) } else { None };
-        match text(0)?.as_str() {
-            "setting" if text(1)? == "access" => self.is_on = Some(text(2)? != "open"),
-            "user" => self.users.entry(text(1)?).or_default().password = text(2),
-            "grant" => {
-                _ = self.users.get_mut(&text(1)?)?.grants.insert(text(2)?, text(3)?.parse().ok()?)
-            }
-            "member" => _ = self.certificates.insert(number?.cast_unsigned(), text(1)?),
-            "invitation" => _ = self.invitations.insert(hash?),
-            "token" if number.is_none_or(|expires| now < expires) => {
-                let role = text(4).map(|role| role.parse()).transpose().ok()?;
-                let (user, hash, database) = (text(2)?, hash?, text(3));
-                self.tokens.insert(text(1)?, Token { user, hash, database, role, expires: number });
-                self.next_expiry = self.next_expiry.into_iter().chain(number).min();
-            }
-            _ => {}
-        }
-        Some(())
     }
 }

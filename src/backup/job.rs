@@ -5,7 +5,7 @@
 //! it. A job never runs on the consensus thread.
 
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::history::facts::is_imported;
 use crate::member::{Member, archives};
 use crate::raft::messages::PeerRefusal;
-use quire_base::{DatabaseName, Freshness, limits};
+use quire_base::{DatabaseName, DatabaseSet, Freshness, limits};
 use quire_store::pages::Snapshot;
 
 use quire_backup::encryption::Recipients;
@@ -25,8 +25,8 @@ use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
 use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
 
-/// Name in a schedule that stands for all databases.
-pub(super) const ALL: &str = "*";
+/// Failed databases that the error of a run names. The log has all.
+const NAMED_MAX: usize = 10;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -47,6 +47,12 @@ pub(super) enum Job {
         /// A database is skipped if this schedule has a sound backup of it that is younger than
         /// this. A repeated job sets it, so that its extra backups do not push older ones out.
         recent_ms: u64,
+        /// The interval of the schedule. A leader of 0.15 does not send it.
+        #[serde(default)]
+        every_ms: u64,
+        /// Databases of a set that have their own schedule at this destination, after a renaming.
+        #[serde(default)]
+        except: Vec<String>,
     },
 }
 
@@ -87,12 +93,18 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
             let name = format!(".quire-probe-{}-{:x}", member.id(), member.env().random.next_u64());
             listing::probe(&Place::parse(&destination).await?, &name).await
         }
-        Job::Backup { database, destination, keep, recent_ms } => {
+        Job::Backup { database, destination, keep, recent_ms, every_ms, except } => {
             let _one_at_a_time = member.backup_permit.acquire().await?;
             // The backups contain every write that was acknowledged before this moment.
             member.check_level(Freshness::default()).await?;
 
+            let set = DatabaseSet::parse(&database)?;
+            let skips_unchanged = every_ms > 0 && set.as_ref().is_some_and(|set| !set.is_all());
+            let window = Duration::from_millis(every_ms.saturating_mul(keep));
             let run = Run {
+                set,
+                except,
+                window: skips_unchanged.then_some(window),
                 destination: Place::parse(&destination).await?,
                 schedule: schedule_name(&destination),
                 retention: Retention { keep, of_any_cluster: false },
@@ -111,6 +123,11 @@ pub(super) fn has_made_all(error: &str) -> bool {
 
 /// One run of a schedule.
 struct Run {
+    /// `None` for a schedule of one database.
+    set: Option<DatabaseSet>,
+    except: Vec<String>,
+    /// Set if unchanged databases are skipped: the time that the backups reach back.
+    window: Option<Duration>,
     destination: Place,
     schedule: String,
     retention: Retention,
@@ -119,28 +136,31 @@ struct Run {
 }
 
 impl Run {
-    /// Backs up `database`, or each one for [`ALL`], and removes their old backups.
+    /// Backs up `database`, or each one of the set, and removes their old backups.
     async fn back_up_each(&self, member: &Member, database: &str) -> Result<()> {
-        let names: Vec<DatabaseName> = if database == ALL {
-            member.catalog().all().iter().map(|it| it.name()).filter(|it| !it.is_hidden()).collect()
-        } else {
-            vec![DatabaseName::new(database)?]
+        let names: Vec<DatabaseName> = match &self.set {
+            Some(set) => {
+                let all = member.catalog().all().into_iter().map(|it| it.name());
+                let is_own = |name: &str| !self.except.iter().any(|other| other == name);
+                all.filter(|it| set.contains(it.as_str()) && is_own(it.as_str())).collect()
+            }
+            None => vec![DatabaseName::new(database)?],
         };
 
         let mut made = 0;
-        let mut failed = 0;
+        let mut failed = Vec::new();
         let mut first_error = None;
         let mut first_retention_error = None;
         for name in names {
             // A database may be dropped while the others are copied.
-            if database == ALL && member.catalog().by_name(&name).is_none() {
+            if self.set.is_some() && member.catalog().by_name(&name).is_none() {
                 continue;
             }
             match self.back_up(member, &name).await {
                 Ok(None) => {}
                 Ok(Some((header, earlier))) => {
                     made += 1;
-                    if let Err(error) = self.remove_old(&header, earlier).await {
+                    if let Err(error) = self.remove_old(member, &header, earlier).await {
                         first_retention_error.get_or_insert(error);
                     }
                 }
@@ -153,23 +173,27 @@ impl Run {
                     if is_down {
                         return Err(error);
                     }
+                    tracing::warn!(error = format!("{error:#}"), "a database got no backup");
                     first_error.get_or_insert(error);
-                    failed += 1;
+                    failed.push(name.to_string());
                 }
             }
         }
 
         match first_error {
-            Some(first) if failed == 1 => Err(first),
-            Some(first) => bail!("{failed} databases failed, first {first:#}"),
+            Some(first) if failed.len() == 1 => Err(first),
+            Some(first) => {
+                let next = failed[1..failed.len().min(NAMED_MAX)].join(", ");
+                bail!("{} databases failed, first {first:#}; then {next}", failed.len())
+            }
             None if made > 0 => first_retention_error.map_or(Ok(()), Err),
-            None if database == ALL => bail!("no backup was made: no database has content"),
+            None if self.set.is_some() => bail!("no backup was made: no database has content"),
             None => bail!("no backup was made: the database {database} is empty"),
         }
     }
 
-    /// Makes a backup, unless a recent one is sound. Returns the header of that backup, and all
-    /// other backups of the database. `None` if the database is empty.
+    /// Makes a backup, unless an earlier one can stand for it. Returns the header of that backup,
+    /// and all other backups of the database. `None` if the database is empty.
     async fn back_up(
         &self,
         member: &Member,
@@ -193,6 +217,12 @@ impl Run {
             return Ok(None);
         }
         header.schedule = Some(self.schedule.clone());
+        if let Some(newest) = earlier.last().filter(|it| !self.needs_renewal(member, it))
+            && listing::is_unchanged(newest, &header, &self.to).await?
+        {
+            let newest = earlier.remove(earlier.len() - 1);
+            return Ok(Some((newest.header?, earlier)));
+        }
         header.is_imported = is_imported(member, snapshot.store().id()).await;
         header.cluster_name = crate::member::naming::name(member).await?;
         let (file, bytes) = listing::add_after(
@@ -207,9 +237,16 @@ impl Run {
         Ok(Some((header, earlier)))
     }
 
+    /// An unchanged database gets a new backup after half of the window, before a bucket's lifecycle
+    /// rule can remove its last one.
+    fn needs_renewal(&self, member: &Member, newest: &Found) -> bool {
+        let age = now(member).duration_since(newest.backup.taken).ok();
+        self.window.zip(age).is_none_or(|(window, age)| age >= window / 2)
+    }
+
     /// Returns the position of this schedule's newest backup, if that backup is recent.
     fn find_recent(&self, member: &Member, name: &DatabaseName, all: &[Found]) -> Option<usize> {
-        let now = UNIX_EPOCH + member.env().clock.unix();
+        let now = now(member);
         let cluster = cluster_name(member.network().cluster());
         let is_own = |header: &Header| {
             header.cluster == cluster
@@ -222,8 +259,17 @@ impl Run {
         })
     }
 
-    async fn remove_old(&self, newest: &Header, earlier: Vec<Found>) -> Result<()> {
-        let count = self.retention.apply(newest, earlier).await?;
+    async fn remove_old(
+        &self,
+        member: &Member,
+        newest: &Header,
+        earlier: Vec<Found>,
+    ) -> Result<()> {
+        let mut retention = self.retention;
+        if let Some(since) = self.window.and_then(|window| now(member).checked_sub(window)) {
+            retention = retention.since(since, newest, &earlier);
+        }
+        let count = retention.apply(newest, earlier).await?;
         if count > 0 {
             tracing::info!(
                 database = newest.database, archive = %self.destination, count,
@@ -232,6 +278,10 @@ impl Run {
         }
         Ok(())
     }
+}
+
+fn now(member: &Member) -> SystemTime {
+    UNIX_EPOCH + member.env().clock.unix()
 }
 
 /// Returns the cluster's public encryption keys. Without any, files are not encrypted.

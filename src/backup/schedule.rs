@@ -14,10 +14,10 @@ use crate::member::{Concern, Failure, Member, Session};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Question;
 use crate::sqlite::{AllRows, Cancel, Value};
-use quire_base::{DatabaseName, MemberInfo, NodeId, ReadLevel, limits, millis};
+use quire_base::{DatabaseName, DatabaseSet, MemberInfo, NodeId, ReadLevel, limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
-use super::job::{self, ALL, Job};
+use super::job::{self, Job};
 use quire_backup::history::Witness;
 use quire_backup::{Place, destination};
 
@@ -122,7 +122,8 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     if *every_ms < millis(LOOK) || !(1..=i64::MAX.cast_unsigned()).contains(keep) {
         return refuse("a schedule needs an interval of 1s or more, and keeps 1 or more".into());
     }
-    if database.as_str() != Some(ALL) {
+    let set = DatabaseSet::parse(&database.to_string_lossy());
+    if set.map_err(|error| Failure::Refused(error.to_string()))?.is_none() {
         let name = DatabaseName::new(&database.to_string_lossy());
         member.existing(&name.map_err(|error| Failure::Refused(error.to_string()))?).await?;
     }
@@ -133,10 +134,8 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     let count = schedules.len();
     let here = find_at(schedules, to).await;
 
-    let overlaps = |other: &&Schedule| {
-        let names = [database, &other.database].map(Text::as_str);
-        names[0] != names[1] && names.contains(&Some(ALL))
-    };
+    let overlaps =
+        |other: &&Schedule| covers(database, &other.database) || covers(&other.database, database);
     let stored = here.iter().find(|it| it.database == *database).map(|it| it.destination.clone());
     if stored.is_none() {
         if let Some(other) = here.iter().find(overlaps) {
@@ -154,6 +153,12 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     write(member, CREATE, Vec::new()).await?;
     let params = [key(database, &stored), vec![integer(*every_ms), integer(*keep)]].concat();
     write(member, ADD, params).await.map(drop)
+}
+
+/// True if `set` is a set, and `other` is another set within it or one of its databases.
+fn covers(set: &Text, other: &Text) -> bool {
+    let Ok(Some(parsed)) = DatabaseSet::parse(&set.to_string_lossy()) else { return false };
+    set != other && other.to_string_lossy().starts_with(parsed.prefix())
 }
 
 pub(super) fn check_destination(to: &str) -> Result<(), Failure> {
@@ -304,7 +309,7 @@ async fn start_runs(member: Arc<Member>) {
             let succeeded = tokio::select! {
                 biased;
                 _ = leadership.wait_for(|now| now.open_term != Some(term)) => break,
-                succeeded = run(&member, status, failing_for) => succeeded,
+                succeeded = run(&member, status, &schedules, failing_for) => succeeded,
             };
             let at = if succeeded { began } else { member.env().clock.monotonic() };
             let failing_for =
@@ -336,11 +341,21 @@ fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> b
 
 /// Makes the backups of a schedule, and notes the result in its row. Returns true if they are made.
 /// `failing_for` is the time since the start of the failed run that this one repeats.
-async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<Duration>) -> bool {
+async fn run(
+    member: &Arc<Member>,
+    status: &ScheduleStatus,
+    all: &[ScheduleStatus],
+    failing_for: Option<Duration>,
+) -> bool {
     let Schedule { database, destination, every_ms, keep } = &status.schedule;
     let clock = &member.env().clock;
     let began = clock.monotonic();
     let began_ms = millis(clock.unix());
+
+    // A database may be renamed into a set, with a schedule that keeps more than that of the set.
+    let here = all.iter().map(|it| &it.schedule).filter(|it| it.destination == *destination);
+    let within = here.filter(|it| covers(database, &it.database));
+    let except: Vec<String> = within.map(|it| it.database.to_string()).collect();
 
     // Give the job to one member after the other, until one has made the backups.
     let mut made_by: Option<NodeId> = None;
@@ -354,6 +369,8 @@ async fn run(member: &Arc<Member>, status: &ScheduleStatus, failing_for: Option<
             destination: destination.to_string(),
             keep: *keep,
             recent_ms: if is_repeated { millis(since + LOOK).min(*every_ms) } else { 0 },
+            every_ms: *every_ms,
+            except: except.clone(),
         };
         let why = match give(member, &runner, &job, RUN_MAX).await {
             Ok(()) => {

@@ -209,11 +209,26 @@ async function withAccessControl() {
   await page.getByLabel("Token").waitFor();
 }
 
+async function manyDatabases() {
+  for (let number = 100; number < 320; number++) await call("PUT", `/db/t_${number}`);
+  await page.goto(`${node}/console#page=SQL&database=t_319`);
+  const field = page.getByLabel("Database");
+  await page.locator("header input").waitFor();
+  assert.equal(await field.inputValue(), "t_319");
+  await field.fill("t_31");
+  await page.locator("datalist option:first-child[value=t_310]").waitFor({ state: "attached" });
+  await field.fill("shop");
+  await field.press("Enter");
+  await page.waitForURL(/database=shop/);
+  for (let number = 100; number < 320; number++) await call("DELETE", `/db/t_${number}`);
+  await page.goto(`${node}/console`);
+}
+
 try {
   await sql(`CREATE TABLE ${NAME}(${NAME}, b, c, d); INSERT INTO ${NAME} VALUES(?, ~(1 << 63), x'00ff', NULL)`, HTML);
   await sql("CREATE TABLE item(id INTEGER PRIMARY KEY, name); INSERT INTO item SELECT value, 'a' FROM generate_series(1, 120)");
   await page.goto(`${node}/console`);
-  for (const part of [cluster, data, editor, changes, backups, missingNames, history, anotherOrigin]) {
+  for (const part of [cluster, data, editor, changes, backups, missingNames, history, manyDatabases, anotherOrigin]) {
     await part();
     assert.deepEqual([await page.title(), await page.locator("img").count(), faults], ["Quire", 0, []], part.name);
   }

@@ -82,6 +82,28 @@ pub fn survey<'a>(
     })
 }
 
+/// True if `found` can stand for a new backup with `header` for the keys `to`: it has the same
+/// content and origin, and is [sound](super::is_sound).
+#[doc(hidden)]
+pub async fn is_unchanged(found: &Found, header: &Header, to: &Recipients) -> Result<bool> {
+    let Ok(old) = &found.header else { return Ok(false) };
+    let is_same = old.cluster.is_some()
+        && (&old.cluster, &old.schedule) == (&header.cluster, &header.schedule)
+        && (&old.database, old.database_id) == (&header.database, header.database_id)
+        && (old.version, old.digest) == (header.version, header.digest);
+    if !is_same {
+        return Ok(false);
+    }
+
+    let Backup { file, bytes, .. } = &found.backup;
+    let has_same_keys = if to.is_empty() {
+        !file.to_string().ends_with(encryption::SUFFIX)
+    } else {
+        to.are_those_of(file, *bytes).await?
+    };
+    Ok(has_same_keys && super::is_sound(file).await?)
+}
+
 /// Adds a backup. With `keep`, then removes the oldest backups of this database until that many are
 /// left. Backups of other clusters stay. Returns the new file and its size. May move the header's
 /// time forward by some seconds.

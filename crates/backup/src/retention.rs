@@ -4,6 +4,8 @@
 //! the operator asks for more. A backup that is found damaged does not count. One with later
 //! commits than the new one always stays.
 
+use std::time::SystemTime;
+
 use anyhow::{Context as _, Result};
 use futures::future::BoxFuture;
 
@@ -29,6 +31,17 @@ pub struct Retention {
 }
 
 impl Retention {
+    /// Also gives up each backup whose successor is older than `since`. If unchanged databases get
+    /// no backups, the count alone would keep deleted rows many times as long. `newest` must be later
+    /// than `since`.
+    #[doc(hidden)]
+    pub fn since(self, since: SystemTime, newest: &Header, earlier: &[Found]) -> Retention {
+        let own = earlier.iter().filter(|it| it.header.as_ref().is_ok_and(|it| newest.owns(it)));
+        let later = own.filter(|it| it.backup.taken >= since).count() as u64;
+        // Those stay with `newest`, and with the last one before `since`, which has that moment.
+        Retention { keep: self.keep.min(later + 2), ..self }
+    }
+
     /// Applies the retention to the backups before `newest`. Returns the number of backups that it
     /// has left alone, because they belong to another cluster or schedule, or to an unknown one.
     pub fn apply(self, newest: &Header, earlier: Vec<Found>) -> BoxFuture<'_, Result<usize>> {

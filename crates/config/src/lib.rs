@@ -258,6 +258,9 @@ pub struct Limits {
     pub memory: Option<u64>,
     /// Number of databases that the leader allows in the cluster. Default 1,000.
     pub databases: u32,
+    /// Number of databases that keep their SQLite connections while no client uses them. 0 means as
+    /// many as fit into a quarter of `memory`. Default 0.
+    pub open_databases: u32,
     /// Size of one frame of the client protocol, with its header. Default 64 MiB.
     #[serde(with = "text::size")]
     pub frame_bytes: u64,
@@ -437,6 +440,7 @@ impl Default for Limits {
             connections_per_address: 0,
             memory: None,
             databases: limits::DATABASES_MAX,
+            open_databases: 0,
             frame_bytes: limits::FRAME_BYTES_MAX as u64,
             run_ahead_transactions: limits::RUN_AHEAD_TRANSACTIONS_MAX as u32,
             run_ahead_bytes: limits::RUN_AHEAD_BYTES_MAX as u64,

@@ -87,11 +87,11 @@ impl Databases {
     /// before it proposes an entry. So clients that create databases at the same moment may exceed
     /// the limit by one database each.
     pub(super) fn check_database_count(&self) -> Result<(), Failure> {
-        let count = self.shared.catalog.count().saturating_sub(self.shared.catalog.hidden().len());
-        match count < self.shared.options.databases_max {
-            true => Ok(()),
-            false => Err(Failure::TooManyDatabases(count)),
+        let count = self.shared.catalog.count_visible();
+        if count >= self.shared.options.databases_max {
+            return Err(Failure::TooManyDatabases(count));
         }
+        Ok(())
     }
 
     pub(super) async fn change_catalog(&self, change: &Change) -> Result<Outcome, Failure> {

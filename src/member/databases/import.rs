@@ -316,7 +316,7 @@ impl Databases {
                 if self.leader.leading_term().is_ok() { self.imports() } else { Vec::new() };
             let since = |store: &Arc<Store>| {
                 let (id, version) = (store.id(), store.applied().version);
-                let is_used = self.open.lock().get(&id).is_some_and(|it| it.slot().is_used());
+                let is_used = self.open.lock().get(id).is_some_and(|it| it.slot().is_used());
                 let before = idle.get(&id).filter(|(seen, _)| *seen == version && !is_used);
                 (id, before.copied().unwrap_or((version, now)))
             };

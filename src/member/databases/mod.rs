@@ -1,13 +1,14 @@
 //! The databases of this member. `database` has the connections of one database, and `write` its
-//! write slot. `catalog` creates, renames and drops databases, and `import` fills one from a file.
+//! write slot. `open` keeps the databases that were used lately. `catalog` creates, renames and drops
+//! databases, and `import` fills one from a file.
 
 mod catalog;
 mod concurrency;
 pub(crate) mod database;
 pub(super) mod import;
+mod open;
 pub(crate) mod write;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -17,8 +18,9 @@ use super::{DiskSpace, Failure, Leader, Reads, Shared};
 use crate::raft::command;
 use crate::sqlite::{RequestClock, TempSpace};
 use database::Database;
+use open::OpenDatabases;
 use quire_base::memory::Account;
-use quire_base::{DatabaseId, DatabaseName, Freshness, limits};
+use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::PAGE_SIZE;
 use write::SlotUse;
 
@@ -34,9 +36,7 @@ pub(crate) struct Databases {
     /// Clock that measures the age of request ids. A client sends such an id with a write, so that
     /// a retry of the write is not executed twice.
     requests: Arc<RequestClock>,
-    /// Databases that sessions use now or have used lately. Each database keeps connections open,
-    /// so the unused databases are dropped when the map has too many entries.
-    open: Mutex<BTreeMap<DatabaseId, Arc<Database>>>,
+    open: Mutex<OpenDatabases>,
     /// Locked until a change of the catalog is applied, so that the next change sees its result.
     catalog_change: tokio::sync::Mutex<()>,
 }
@@ -67,17 +67,14 @@ impl Databases {
     pub(crate) fn find_database(&self, name: &DatabaseName) -> Option<Arc<Database>> {
         let store = self.shared.catalog.by_name(name)?;
         let mut databases = self.open.lock();
-        if let Some(known) = databases.get(&store.id())
+        if let Some(known) = databases.get(store.id()).cloned()
             && Arc::ptr_eq(known.store(), &store)
             && known.departure().is_none()
         {
-            return Some(known.clone()).filter(|known| known.name() == name);
+            databases.note_use(store.id());
+            return Some(known).filter(|known| known.name() == name);
         }
-        let mut unused = Vec::new();
-        if databases.len() >= limits::IDLE_DATABASES_MAX {
-            unused.extend(databases.extract_if(.., |_, database| !Database::is_used(database)));
-        }
-        let (id, env) = (store.id(), &self.shared.env);
+        let env = &self.shared.env;
         let (space, published) = (&self.space, self.leader.proposer());
         let (idle, requests) = (&self.idle, &self.requests);
         let database =
@@ -86,13 +83,22 @@ impl Databases {
             // The database was renamed since the lookup.
             return None;
         }
-        // The map may have an entry with this id for a store that was replaced, for example by a
-        // repair. That entry is overwritten. Its connections close when their sessions end.
-        databases.insert(id, database.clone());
+        let unused = databases.add(database.clone(), self.open_max());
         // Releases the lock before the unused databases close their connections.
         drop(databases);
         drop(unused);
         Some(database)
+    }
+
+    /// Returns the number of databases that may keep their connections.
+    fn open_max(&self) -> usize {
+        let fitting = self.shared.memory.bytes_max() / 4 / limits::OPEN_DATABASE_BYTES;
+        let allowed = match self.shared.config.limits.open_databases {
+            0 => limits::IDLE_DATABASES_MAX.max(usize::try_from(fitting).unwrap_or(usize::MAX)),
+            count => count as usize,
+        };
+        // Large schemas need more than was assumed, and must not take the clients' memory.
+        if self.idle.is_beyond_idle() { allowed.min(limits::IDLE_DATABASES_MAX) } else { allowed }
     }
 
     /// Finds a database for reads at `level`. If the database is missing here, checks `level` and
@@ -141,18 +147,17 @@ impl Databases {
 
     /// Returns the holder and the waiting writers of each write slot.
     pub(crate) fn write_slots(&self) -> Vec<SlotUse> {
-        self.open.lock().values().map(|database| database.slot().used_by()).collect()
+        self.open.lock().all().map(|database| database.slot().used_by()).collect()
     }
 
     pub(crate) fn close_idle_writers(&self) {
-        let all: Vec<_> = self.open.lock().values().cloned().collect();
+        let all: Vec<_> = self.open.lock().all().cloned().collect();
         all.iter().for_each(|database| database.close_idle_writers());
     }
 
     /// Closes the unused connections of databases that were dropped, replaced or renamed.
     fn forget_departed(&self) {
-        let has_left = |_: &DatabaseId, it: &mut Arc<Database>| it.departure().is_some();
-        let departed: Vec<_> = self.open.lock().extract_if(.., has_left).collect();
+        let departed = self.open.lock().take_departed();
         drop(departed);
         self.requests.retain(|id| self.shared.catalog.by_id(id).is_some());
     }
@@ -160,7 +165,7 @@ impl Databases {
     /// Drops the cached databases and stops the log. Blocks the calling thread until the log has
     /// stopped.
     pub(crate) fn release(&self) {
-        self.open.lock().clear();
+        *self.open.lock() = OpenDatabases::default();
         self.shared.log.stop();
     }
 }

@@ -1,5 +1,8 @@
 //! Lists, renames and drops databases, with their roles and their schedules of backups.
 
+use std::ops::Bound;
+use std::sync::Arc;
+
 use crate::access::Need;
 use crate::backup::history::requests::wait_for_backup;
 use crate::backup::schedule;
@@ -7,8 +10,48 @@ use crate::member::{Failure, archives, replicas};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use quire_base::{DatabaseName, Permission};
+use quire_store::pages::Store;
 
-/// Returns the names of the databases that `client` may read.
+/// Databases that a list takes from the catalog at a time. Changes of the catalog wait meanwhile.
+const BATCH: usize = 256;
+
+/// A part of the list of databases, in the order of their names.
+pub(crate) struct Page {
+    pub prefix: String,
+    /// The last name of the page before.
+    pub after: Option<String>,
+    pub limit: usize,
+}
+
+impl Page {
+    pub(crate) const ALL: Page = Page { prefix: String::new(), after: None, limit: usize::MAX };
+
+    /// Returns the databases that `client` may read. Only those count for the limit.
+    pub(crate) fn read(&self, client: &Client) -> Vec<(DatabaseName, Arc<Store>)> {
+        let mut from = match &self.after {
+            Some(after) if *after >= self.prefix => Bound::Excluded(after.clone()),
+            _ => Bound::Included(self.prefix.clone()),
+        };
+        let mut found = Vec::new();
+        loop {
+            let batch =
+                client.member().catalog().by_names(from.as_ref().map(String::as_str), BATCH);
+            let Some((last, _)) = batch.last() else { return found };
+            from = Bound::Excluded(last.to_string());
+
+            for (name, store) in batch {
+                if found.len() == self.limit || !name.as_str().starts_with(&self.prefix) {
+                    return found;
+                }
+                if !name.is_hidden() && client.has(Need::On(name.as_str(), Permission::Read)) {
+                    found.push((name, store));
+                }
+            }
+        }
+    }
+}
+
+/// Returns the names of the databases that `client` may read, in the order of their creation.
 pub(crate) fn readable(client: &Client) -> Vec<DatabaseName> {
     let may_read = |name: &DatabaseName| client.has(Need::On(name.as_str(), Permission::Read));
     let names = client.member().catalog().all().into_iter().map(|store| store.name());

@@ -41,6 +41,8 @@ pub(crate) struct SessionOptions {
     pub creates: bool,
     /// See [`Session::serve_single_request`].
     pub is_single_request: bool,
+    /// The client wants no higher role than this.
+    pub role_max: Option<Permission>,
 }
 
 /// Copy of the database that a session uses.
@@ -77,6 +79,7 @@ pub(crate) struct ClientSession {
     term: Option<u64>,
     /// Set while the client has asked for a transaction that only reads.
     is_read_only: bool,
+    role_max: Permission,
     /// Set once the client has named a read level.
     has_own_level: bool,
     /// Generation of the rules of access that gave the session its permission.
@@ -104,7 +107,7 @@ impl ClientSession {
         name: &DatabaseName,
         options: SessionOptions,
     ) -> Result<ClientSession, ClientError> {
-        let SessionOptions { replica, level, creates, is_single_request } = options;
+        let SessionOptions { replica, level, creates, is_single_request, role_max } = options;
         client.check_admitted()?;
         let member = client.member();
         let term = match replica {
@@ -138,6 +141,7 @@ impl ClientSession {
             replica,
             term,
             is_read_only: false,
+            role_max: role_max.unwrap_or(Permission::Admin),
             has_own_level: level.is_some(),
             rules: None,
             waited: Duration::ZERO,
@@ -157,7 +161,8 @@ impl ClientSession {
             let role = self.client.check(Need::On(self.name().as_str(), Permission::Read));
             let role = role.inspect_err(|_| self.roll_back("its user has lost access"))?;
             let only_reads = self.is_read_only || self.replica == Replica::ReadOnly;
-            self.session.set_permission(if only_reads { Permission::Read } else { role });
+            let role_max = if only_reads { Permission::Read } else { self.role_max };
+            self.session.set_permission(role.min(role_max));
             self.rules = generation;
         }
         Ok(())

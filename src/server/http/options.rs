@@ -22,6 +22,8 @@ const ARCHIVED: Rule =
     (&["keep", "except"], "only PUT takes keep_seconds and except, as JSON in the body");
 const PART: Rule = (&["table", "where"], "it would act on the whole database");
 const TARGET: Rule = (&["into", "to", "target"], "it would act on the database in its path");
+const COPY: Rule =
+    (&["into", "to", "target", "replace"], "send to, an unused name, as JSON in the body");
 const PAST: Rule =
     (&["asof"], "only `quire sql --as-of` and `quire restore --as-of` reach the past");
 const SWITCH: Rule =
@@ -78,6 +80,7 @@ pub(super) const OF_ARCHIVE: Options =
     Options { known: OF_ARCHIVES.known, rules: &[TRIAL, ARCHIVED] };
 pub(super) const OF_WHOLE_DATABASE: Options =
     Options { known: &[], rules: &[TRIAL, PART, TARGET, PAST] };
+pub(super) const OF_COPY: Options = Options { known: &[], rules: &[TRIAL, PART, COPY, PAST] };
 
 pub(super) const OF_CHANGE_RECORDING: Options =
     Options { known: &[], rules: &[TRIAL, SWITCH, KEPT] };

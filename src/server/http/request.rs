@@ -438,7 +438,7 @@ impl RequestParts {
             (Replica::Leader, is_named.then_some(ReadLevel::Linearizable.into()))
         };
         let creates = replica == Replica::Leader && self.database_text() == MAIN;
-        SessionOptions { replica, level, creates, is_single_request: false }
+        SessionOptions { replica, level, creates, ..SessionOptions::default() }
     }
 
     /// Fails unless the client may read the database of the path, and this node has room for it.

@@ -14,6 +14,7 @@ mod console;
 mod events;
 mod files;
 mod lease_reads;
+mod lists;
 mod naming;
 mod query;
 mod replicas;
@@ -68,7 +69,7 @@ fn of_cluster() -> Rows {
         ("/cluster", vec![get(state::cluster)]),
         ("/cluster/name", vec![get(naming::describe), put(naming::set)]),
         ("/cluster/loss", vec![delete(admin::clear_losses)]),
-        ("/db", vec![get(admin::list_databases)]),
+        ("/db", vec![get(lists::databases)]),
         (
             "/archives",
             vec![
@@ -87,7 +88,7 @@ fn of_cluster() -> Rows {
 
 fn of_users() -> Rows {
     vec![
-        ("/caller", vec![get(admin::describe_caller)]),
+        ("/caller", vec![get(lists::caller)]),
         ("/users", vec![get(admin::list_users)]),
         (
             "/users/{name}",
@@ -137,6 +138,7 @@ fn of_database() -> Rows {
                 put(files::put_backup).options(&options::OF_WHOLE_DATABASE),
             ],
         ),
+        ("/copy", vec![post(files::copy).options(&options::OF_COPY)]),
         ("/replicas", vec![put(replicas::admit_readers), delete(replicas::refuse_readers)]),
         (
             "/archive",

@@ -1,8 +1,11 @@
 //! Many databases on one node, of which few are in use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
+use quire::member::Member;
 use quire_base::DatabaseName;
 use quire_client::wire::Value;
 use quire_fake_disk::FakeDisk;
@@ -16,15 +19,7 @@ fn name(number: usize) -> String {
     format!("db{number}")
 }
 
-/// Past bug: each insert made the node check all its databases for pending deltas. The background
-/// tasks for free space, checkpoints and damage also visited all databases, several times a second.
-#[tokio::test(start_paused = true)]
-async fn an_insert_costs_the_same_among_ten_thousand_databases() {
-    let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
-    trio.configure = |config| config.limits.databases = MANY as u32;
-    trio.run(1).await;
-    trio.leader().await;
-    let member = trio.member(1).clone();
+async fn create_many(member: &Arc<Member>) {
     for first in (0..MANY).step_by(500) {
         let opened = (first..first + 500).map(|number| {
             let member = member.clone();
@@ -34,6 +29,18 @@ async fn an_insert_costs_the_same_among_ten_thousand_databases() {
             database.unwrap();
         }
     }
+}
+
+/// Past bug: each insert made the node check all its databases for pending deltas. The background
+/// tasks for free space, checkpoints and damage also visited all databases, several times a second.
+#[tokio::test(start_paused = true)]
+async fn an_insert_costs_the_same_among_ten_thousand_databases() {
+    let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
+    trio.configure = |config| config.limits.databases = MANY as u32;
+    trio.run(1).await;
+    trio.leader().await;
+    let member = trio.member(1).clone();
+    create_many(&member).await;
     let catalog = member.catalog();
     assert_eq!((catalog.all().len(), catalog.changed().len()), (MANY, 0));
 
@@ -70,5 +77,60 @@ async fn an_insert_costs_the_same_among_ten_thousand_databases() {
         let rows = database.query("SELECT count(*) FROM t", vec![]).await.unwrap().rows;
         assert_eq!(rows, [[Value::Integer(5)]]);
     }
+    trio.stop_all().await;
+}
+
+/// Past bug: with 128 open databases, the next one closed the connections of all unused ones.
+#[tokio::test(start_paused = true)]
+async fn the_least_recently_used_database_is_closed_first() {
+    let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
+    trio.configure = |config| config.limits.open_databases = 4;
+    trio.run(1).await;
+    trio.leader().await;
+    let member = trio.member(1).clone();
+    let open = async |number| {
+        member.open_database(&DatabaseName::new(&name(number)).unwrap()).await.unwrap()
+    };
+
+    let in_use = open(0).await;
+    let mut opened = vec![Arc::downgrade(&in_use)];
+    for number in 1..4 {
+        opened.push(Arc::downgrade(&open(number).await));
+    }
+    open(1).await;
+    let are_open = || opened.iter().map(|it| it.strong_count() > 0).collect::<Vec<_>>();
+    open(4).await;
+    assert_eq!(are_open(), [true, true, false, true]);
+    open(5).await;
+    assert_eq!(are_open(), [true, true, false, false]);
+    assert!(Arc::ptr_eq(&open(0).await, &in_use), "a database has one write slot");
+    trio.stop_all().await;
+}
+
+/// Past bug: each pause and each drop wrote the record of all databases.
+#[tokio::test(start_paused = true)]
+async fn a_large_record_is_written_less_often() {
+    let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
+    trio.configure = |config| config.limits.databases = MANY as u32 + 10;
+    trio.run(1).await;
+    trio.leader().await;
+    let member = trio.member(1).clone();
+    let client = trio.client();
+    let count_records = async || {
+        let mut records = BTreeSet::new();
+        for number in 0..6 {
+            client.create_database(&format!("brief{number}")).await.unwrap();
+            client.drop_database(&format!("brief{number}")).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(2500)).await;
+            records.insert(member.catalog().recorded().last);
+        }
+        records.len()
+    };
+    assert_eq!(count_records().await, 6);
+
+    create_many(&member).await;
+    assert!((2..=3).contains(&count_records().await), "one in six seconds");
+    until("the last files are removed", || (!member.catalog().has_files_to_remove()).then_some(()))
+        .await;
     trio.stop_all().await;
 }

@@ -46,6 +46,7 @@ table! {
     a_client_without_a_role_is_refused [Remote];
     each_statement_runs_with_the_present_role [Remote];
     only_the_role_schema_creates_a_database [Remote];
+    a_role_on_a_set_reaches_its_databases_only [Remote];
     a_lowered_role_ends_the_transaction [Remote, Transactions];
     a_removed_user_cannot_commit [Remote, Transactions];
     a_refused_commit_stays_refused_when_access_returns [Remote, Transactions];
@@ -102,6 +103,23 @@ async fn only_the_role_schema_creates_a_database(case: &Case) -> Result<()> {
     case.set_roles(json!({ "*": "schema" })).await?;
     (case.protocol.connect)(&main).runs("SELECT 1").await?;
     case.admin.http().ok("DELETE /db/main", "").await.map(drop)
+}
+
+async fn a_role_on_a_set_reaches_its_databases_only(case: &Case) -> Result<()> {
+    let name = case.protocol.name;
+    let connect = async |database: String| {
+        case.admin.http().create(&database, "CREATE TABLE t(n)").await?;
+        anyhow::Ok((case.protocol.connect)(&Target { database, ..case.user.clone() }))
+    };
+    case.set_roles(json!({ format!("{name}_*"): "read", format!("{name}_eu_*"): "write" })).await?;
+    let mut highest = connect(format!("{name}_eu_1")).await?;
+    highest.runs(INSERT).await?;
+    connect(format!("{name}_1")).await?.fails(INSERT, "needs the role").await?;
+    connect(format!("{name}-1")).await?.fails("SELECT 1", "lacks the role read").await?;
+    case.connect().fails("SELECT 1", "lacks the role read").await?;
+
+    case.set_roles(json!({ format!("{name}_*"): "read" })).await?;
+    highest.fails(INSERT, "needs the role").await
 }
 
 async fn a_lowered_role_ends_the_transaction(case: &Case) -> Result<()> {

@@ -2,12 +2,13 @@
 //! size limit of the client's requests.
 //!
 //! dqlite's clients cannot log in. So the name of the database may carry a token: `shop?token=..`.
+//! With `shop?role=schema`, a client gives up its higher roles. An earlier build refuses that name.
 //!
 //! *Invariant*: the token is cut off before the name is used or logged.
 
 use crate::access::Need;
 use crate::member::Failure;
-use crate::server::client::{ClientError, ClientSession, Replica};
+use crate::server::client::{ClientError, ClientSession, Replica, SessionOptions};
 use quire_base::{DatabaseName, Permission, limits};
 use quire_client::wire::{Response, Text, code};
 
@@ -19,6 +20,7 @@ impl DqliteConnection {
         let (name, token) =
             name.split_once("?token=").map_or((name, None), |(it, token)| (it, Some(token)));
         token.inspect(|token| self.show_token(token));
+        let (name, role_max) = cut_role(name);
         self.client.require(Need::On(name, Permission::Read)).await?;
         self.client.check_admitted()?;
         let needs_leader = self.options.replica == Replica::Leader;
@@ -40,7 +42,9 @@ impl DqliteConnection {
             self.client.context.closings.note(format!("a client was refused: {why}"));
         })?;
         let (client, record) = (self.client.clone(), self.record.clone());
-        let session = match ClientSession::open(client, record, &name, self.options).await {
+        let creates = self.options.creates && role_max.is_none_or(|it| it >= Permission::Schema);
+        let options = SessionOptions { role_max, creates, ..self.options };
+        let session = match ClientSession::open(client, record, &name, options).await {
             // The database may have been created despite the error. That is harmless: the client
             // then opens the existing database on the next leader.
             Err(ClientError::Failed(Failure::NotLeader | Failure::LeadershipLost)) if leads => {
@@ -86,5 +90,13 @@ impl DqliteConnection {
             true => Ok(Response::Db { id: 0 }),
             false => Err(Failure::NotLeader.into()),
         }
+    }
+}
+
+/// Splits `shop?role=schema`. An unknown role stays in the name, and so makes it invalid.
+fn cut_role(name: &str) -> (&str, Option<Permission>) {
+    match name.split_once("?role=").map(|(name, role)| (name, role.parse())) {
+        Some((name, Ok(role))) => (name, Some(role)),
+        _ => (name, None),
     }
 }

@@ -1,7 +1,5 @@
 //! Requests that manage databases, users and tokens. The leader carries them out and logs them.
 
-use std::collections::BTreeMap;
-
 use hyper::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -13,7 +11,7 @@ use crate::server::admin::{Operation, databases};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
-use quire_base::{DatabaseName, Permission, ReadLevel};
+use quire_base::ReadLevel;
 use quire_client::ScheduleStatus;
 
 /// Has the leader log `line` and run `change`. The answer is the result of `change`.
@@ -32,33 +30,6 @@ where
         Ok(json(&if result.is_null() { json!({}) } else { result }))
     })
     .await
-}
-
-pub(super) async fn list_databases(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
-    call.at_leader(|| async {
-        call.member().confirm_by_quorum().await?;
-        let mut names = databases::readable(&call.client);
-        names.sort();
-        let names: Vec<_> = names.iter().map(|name| name.as_str()).collect();
-        Ok(json(&json!({ "databases": names })))
-    })
-    .await
-}
-
-/// Tells the caller who it is, and its role on each database that it may read.
-pub(super) async fn describe_caller(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
-    call.member().try_to_catch_up().await;
-    let (rules, caller) = (call.context().access.rules(), &call.client.caller);
-    let role = |name: DatabaseName| {
-        let role = rules.check(caller, Need::On(name.as_str(), Permission::Read)).ok()?;
-        Some((name.to_string(), role.to_string()))
-    };
-    let roles: BTreeMap<_, _> =
-        databases::readable(&call.client).into_iter().filter_map(role).collect();
-    let is_admin = call.client.has(Need::ADMIN);
-    Ok(json(&json!({ "user": rules.name_of(caller), "is_admin": is_admin, "roles": roles })))
 }
 
 pub(super) async fn list_schedules(call: HttpRequest) -> Answer {

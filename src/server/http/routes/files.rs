@@ -2,7 +2,7 @@
 //!
 //! A download is a snapshot of this member's copy, after it has caught up with the leader. For an
 //! upload, this member is a client of the leader, as `quire import` is. So the same checks apply,
-//! and an upload survives a change of leader.
+//! and an upload survives a change of leader. A copy is a download that this member uploads again.
 //!
 //! *Invariant*: a few megabytes of a file are in memory at a time. A failed upload changes nothing.
 
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
 use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
 use hyper::http::{HeaderValue, StatusCode};
+use serde::Deserialize;
 
 use crate::access::Need;
 use crate::backup::history::facts::is_imported;
@@ -176,6 +177,47 @@ pub(super) async fn put_backup(call: HttpRequest) -> Answer {
     upload(&call, target, Some(digest), Box::pin(futures::stream::try_unfold(decoder, next))).await
 }
 
+/// Makes a new database with the content of one version. This member keeps that version until the
+/// end, so another leader gets the rest of the same one.
+pub(super) async fn copy(call: HttpRequest) -> Answer {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Copy {
+        to: String,
+    }
+    call.client.require(Need::ADMIN).await?;
+    let from = call.database()?;
+    if call.is_local() {
+        return Err(Problem::local_write());
+    }
+    let Copy { to } = call.read_json().await?;
+    let to = DatabaseName::new(&to).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+    let _held = reserve(&call)?;
+
+    call.catch_up().await?;
+    let catalog = call.member().catalog();
+    let store = catalog.by_name(&from).ok_or(Failure::NoDatabase(from.clone()))?;
+    let taken = || refused(format!("the database {to} exists: choose another name, or drop it"));
+    if catalog.by_name(&to).is_some() {
+        return Err(taken());
+    }
+    call.client.audit(&Operation::on_cluster(format!("copy the database {from} to {to}")));
+
+    let snapshot = store.snapshot_applied().map_err(Failure::from)?;
+    let Header { page_size, pages, digest, version, .. } =
+        header_of(call.member(), &snapshot, &from);
+    // The digest proves that the copy is the same. It need not be any better than its source.
+    let target =
+        ImportTarget { name: to.as_str().into(), page_size, pages, replace: false, check: false };
+    let mut answer = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
+        // Another client has taken the name meanwhile. A copy has no option to replace.
+        Err(problem) if problem.message.contains("?replace") => return Err(taken()),
+        imported => imported?,
+    };
+    answer["version"] = version.into();
+    Ok(json(&answer))
+}
+
 async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
     call.client.require(Need::ADMIN).await?;
     let (name, held) = (call.database()?, reserve(call)?);
@@ -210,6 +252,16 @@ async fn upload(
     digest: Option<u128>,
     pages: Pieces,
 ) -> Answer {
+    Ok(json(&import(call, target, digest, pages).await?))
+}
+
+/// Imports `pages` as a client of the leader. Returns the JSON of the answer.
+async fn import(
+    call: &HttpRequest,
+    target: ImportTarget,
+    digest: Option<u128>,
+    pages: Pieces,
+) -> Result<serde_json::Value, Problem> {
     let call = call.clone();
     // In a task of its own, so that the import is removed at once if the client leaves.
     let task = tokio::spawn(async move {
@@ -230,7 +282,7 @@ async fn upload(
         if let Some(warning) = sent? {
             answer["warning"] = warning.into();
         }
-        Ok(json(&answer))
+        Ok(answer)
     });
     task.await.unwrap_or_else(|error| Err(Problem::unknown(error)))
 }

@@ -2,7 +2,7 @@
 
 /** @typedef {null | string | { number: string } | { base64: string }} Value */
 /** @typedef {{ columns: string[], rows: Value[][], changes?: { number: string } }} Result */
-/** @typedef {{ user: string | null, is_admin: boolean, roles: Record<string, string> }} Caller */
+/** @typedef {{ user: string | null, is_admin: boolean, roles: Record<string, string>, next?: string | null }} Caller */
 
 /**
  * @typedef {object} Page

@@ -19,6 +19,9 @@ const PAGES = new Map([
   ["History", history],
 ]);
 
+/** With more databases, the menu has a search instead of a list. */
+const LISTED_MAX = 200;
+
 const needsToken = document.documentElement.dataset.access === "users";
 let shown = new AbortController();
 
@@ -40,23 +43,62 @@ function signIn(main, ...before) {
 }
 
 /**
+ * Asks who the caller is, and for its roles on the first databases whose names begin with `prefix`.
+ * @param {string} prefix
+ * @param {AbortSignal} signal
+ * @returns {Promise<import("./api.mjs").Caller>}
+ */
+function callerWith(prefix, signal) {
+  return json(`/caller?${new URLSearchParams({ prefix, limit: `${LISTED_MAX}` })}`, { signal });
+}
+
+/**
+ * @param {string} database
+ * @param {import("./api.mjs").Caller} caller
+ */
+function list(database, caller) {
+  const names = Object.keys(caller.roles).map((name) => new Option(name, name, false, name === database));
+  // A browser would show the first name, which the page does not use.
+  const missing = Object.hasOwn(caller.roles, database) ? [] : [new Option("", database, false, true)];
+  return element("select", {}, ...missing, ...names);
+}
+
+/**
+ * A field for a name, with suggestions for what has been typed.
+ * @param {string} database
+ * @param {import("./api.mjs").Caller} caller
+ * @returns {[HTMLInputElement, HTMLDataListElement]}
+ */
+function search(database, caller) {
+  /** @param {import("./api.mjs").Caller} found */
+  const options = (found) => Object.keys(found.roles).map((name) => new Option("", name));
+  const suggestions = element("datalist", { id: "databases" }, ...options(caller));
+  const input = element("input", { type: "search", value: database, autocomplete: "off" });
+  input.setAttribute("list", suggestions.id);
+  input.oninput = async () => {
+    const typed = input.value;
+    // Without an answer, the earlier suggestions stay.
+    const found = await callerWith(typed, shown.signal).catch(() => null);
+    if (found && typed === input.value) suggestions.replaceChildren(...options(found));
+  };
+  return [input, suggestions];
+}
+
+/**
  * @param {string} page
  * @param {string} database
  * @param {import("./api.mjs").Caller} caller
  */
 function menu(page, database, caller) {
   const links = [...PAGES.keys()].map((name) => link(name, { page: name, database }, name === page));
-  const names = Object.keys(caller.roles).map((name) => new Option(name, name, false, name === database));
-  // A browser would show the first name, which the page does not use.
-  const missing = Object.hasOwn(caller.roles, database) ? [] : [new Option("", database, false, true)];
-  const select = element("select", {}, ...missing, ...names);
-  select.onchange = () => (location.hash = `${new URLSearchParams({ page, database: select.value })}`);
+  const [chooser, ...suggestions] = caller.next ? search(database, caller) : [list(database, caller)];
+  chooser.onchange = () => (location.hash = `${new URLSearchParams({ page, database: chooser.value })}`);
   const signOut = element("button", { hidden: !token.get() }, "Sign out");
   signOut.onclick = () => {
     token.set("");
     location.reload();
   };
-  const choice = element("label", { hidden: page === "Cluster" }, "Database ", select);
+  const choice = element("label", { hidden: page === "Cluster" }, "Database ", chooser, ...suggestions);
   return [element("nav", {}, ...links), choice, span(caller.user ?? "", "faint"), signOut];
 }
 
@@ -68,9 +110,13 @@ async function show() {
   document.body.replaceChildren(header, main);
   if (needsToken && !token.get()) return signIn(main);
   try {
-    /** @type {import("./api.mjs").Caller} */
-    const caller = await json("/caller", { signal });
-    const [place, names] = [new URLSearchParams(location.hash.slice(1)), Object.keys(caller.roles)];
+    const place = new URLSearchParams(location.hash.slice(1));
+    const caller = await callerWith("", signal);
+    const named = place.get("database");
+    if (named && caller.next && !named.includes("*") && !Object.hasOwn(caller.roles, named)) {
+      Object.assign(caller.roles, (await callerWith(named, signal)).roles);
+    }
+    const names = Object.keys(caller.roles);
     const page = place.get("page") || "Cluster";
     const database = place.get("database") || (names[0] ?? "");
     if (database && !place.get("database")) {

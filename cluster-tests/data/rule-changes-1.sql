@@ -1,0 +1,21 @@
+-- Rule changes 1: the tables of users in `_quire`, with their notes and with roles on sets.
+CREATE TABLE settings(key TEXT PRIMARY KEY, value);
+CREATE TABLE users(name TEXT PRIMARY KEY, password TEXT);
+CREATE TABLE grants(user TEXT, database TEXT, role TEXT, PRIMARY KEY(user, database));
+CREATE TABLE tokens(id TEXT PRIMARY KEY, hash BLOB, user TEXT, database TEXT, role TEXT, expires INTEGER);
+CREATE TABLE invitations(id TEXT PRIMARY KEY, hash BLOB, expires INTEGER, used_by TEXT);
+CREATE TABLE members(node INTEGER PRIMARY KEY, certificate TEXT);
+CREATE TABLE rule_changes(number INTEGER PRIMARY KEY, kind TEXT, key TEXT);
+CREATE INDEX tokens_by_expiry ON tokens(expires);
+CREATE TRIGGER note_insert_users AFTER insert ON users BEGIN INSERT INTO rule_changes(kind, key) VALUES('user', new.name); END;
+CREATE TRIGGER note_update_users AFTER update ON users BEGIN INSERT INTO rule_changes(kind, key) VALUES('user', new.name); END;
+CREATE TRIGGER note_delete_users AFTER delete ON users BEGIN INSERT INTO rule_changes(kind, key) VALUES('user', old.name); END;
+CREATE TRIGGER note_insert_grants AFTER insert ON grants BEGIN INSERT INTO rule_changes(kind, key) VALUES('user', new.user); END;
+CREATE TRIGGER note_update_grants AFTER update ON grants BEGIN INSERT INTO rule_changes(kind, key) VALUES('user', new.user); END;
+CREATE TRIGGER note_delete_grants AFTER delete ON grants BEGIN INSERT INTO rule_changes(kind, key) VALUES('user', old.user); END;
+CREATE TRIGGER note_insert_tokens AFTER insert ON tokens BEGIN INSERT INTO rule_changes(kind, key) VALUES('token', new.id); END;
+CREATE TRIGGER note_update_tokens AFTER update ON tokens BEGIN INSERT INTO rule_changes(kind, key) VALUES('token', new.id); END;
+CREATE TRIGGER note_delete_tokens AFTER delete ON tokens BEGIN INSERT INTO rule_changes(kind, key) VALUES('token', old.id); END;
+CREATE TRIGGER forget_rule_changes AFTER INSERT ON rule_changes BEGIN DELETE FROM rule_changes WHERE number <= new.number - 1000; END;
+INSERT INTO users VALUES('app', NULL);
+INSERT INTO grants VALUES('app', 't_*', 'write'), ('app', 't_eu_*', 'schema'), ('app', 't_vip', 'admin'), ('app', 't_1', 'read');

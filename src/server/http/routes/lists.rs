@@ -1,0 +1,104 @@
+//! The lists of databases that a caller may read: `/db` and `/caller`.
+//!
+//! Both answer with all databases, or with one page if the URL has `prefix`, `after` or `limit`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::access::Need;
+use crate::server::admin::databases::Page;
+use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::request::HttpRequest;
+use quire_base::{DatabaseName, Permission, limits};
+use quire_store::pages::Store;
+
+const LIMIT_DEFAULT: usize = 1000;
+
+type Listed = Vec<(DatabaseName, Arc<Store>)>;
+
+/// Returns the page that the URL asks for, if any.
+fn page_of(call: &HttpRequest) -> Result<Option<Page>, Problem> {
+    let [prefix, after, limit] = ["prefix", "after", "limit"].map(|key| call.option(key));
+    if prefix.is_none() && after.is_none() && limit.is_none() {
+        return Ok(None);
+    }
+
+    let allowed = 1..=limits::DATABASES_LISTED_MAX;
+    let limit = limit.map_or(Some(LIMIT_DEFAULT), |text| text.parse().ok());
+    let Some(limit) = limit.filter(|limit| allowed.contains(limit)) else {
+        let why = format!("the option limit must be a number from 1 to {}", allowed.end());
+        return Err(Problem::bad("BAD_REQUEST", why));
+    };
+    let prefix = prefix.unwrap_or_default().into_owned();
+    if prefix.contains('*') {
+        // The empty list would say that the set has no databases.
+        let why = "the option prefix is the beginning of a name, without '*'";
+        return Err(Problem::bad("BAD_REQUEST", why));
+    }
+    Ok(Some(Page { prefix, after: after.map(Into::into), limit }))
+}
+
+/// Returns the value of `after` for the next page, unless this page is known to be the last.
+fn next<'a>(page: &Page, listed: &'a Listed) -> Option<&'a str> {
+    listed.last().filter(|_| listed.len() == page.limit).map(|(name, _)| name.as_str())
+}
+
+pub(super) async fn databases(call: HttpRequest) -> Answer {
+    call.client.require(Need::AnyRole).await?;
+    let page = page_of(&call)?;
+    call.at_leader(|| async {
+        let member = call.member();
+        member.confirm_by_quorum().await?;
+        let listed = page.as_ref().unwrap_or(&Page::ALL).read(&call.client);
+        let names: Vec<_> = listed.iter().map(|(name, _)| name.as_str()).collect();
+        let Some(page) = &page else { return Ok(json(&json!({ "databases": names }))) };
+
+        let describe = |(name, store): &(DatabaseName, Arc<Store>)| {
+            let point = store.applied();
+            json!({
+                "name": name.as_str(),
+                "id": store.id(),
+                "version": point.version,
+                "pages": point.page_count,
+                "bytes": u64::from(point.page_count) * store.page_size() as u64,
+            })
+        };
+        // The number would tell a tenant how many others there are.
+        let room = call.client.has(Need::ADMIN).then(|| {
+            let limit = member.config().limits.databases as usize;
+            limit.saturating_sub(member.catalog().count_visible())
+        });
+        Ok(json(&json!({
+            "databases": names,
+            "details": listed.iter().map(describe).collect::<Vec<_>>(),
+            "next": next(page, &listed),
+            "room": room,
+        })))
+    })
+    .await
+}
+
+/// Tells the caller who it is, and its role on each database that it may read.
+pub(super) async fn caller(call: HttpRequest) -> Answer {
+    call.client.require(Need::AnyRole).await?;
+    let page = page_of(&call)?;
+    call.member().try_to_catch_up().await;
+    let listed = page.as_ref().unwrap_or(&Page::ALL).read(&call.client);
+
+    let rules = call.context().access.rules();
+    let caller = &call.client.caller;
+    let mut roles = BTreeMap::new();
+    for (name, _) in &listed {
+        if let Ok(role) = rules.check(caller, Need::On(name.as_str(), Permission::Read)) {
+            roles.insert(name.as_str(), role.name());
+        }
+    }
+    let is_admin = call.client.has(Need::ADMIN);
+    let mut answer = json!({ "user": rules.name_of(caller), "is_admin": is_admin, "roles": roles });
+    if let Some(page) = &page {
+        answer["next"] = next(page, &listed).into();
+    }
+    Ok(json(&answer))
+}
