@@ -10,3 +10,4 @@ mod project;
 mod protocols;
 mod raft;
 mod sqlite;
+mod tenants;

@@ -15,7 +15,7 @@ use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
 use crate::output::table::{Mode, Output};
-use quire_base::{DatabaseName, Permission};
+use quire_base::{DatabaseName, DatabaseSet, Permission};
 use quire_client::Value;
 use quire_config::duration::in_words;
 
@@ -24,6 +24,7 @@ use crate::api::answers::{AccessChange, KeptChanges, Token, User, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
+use crate::data::sets::OLD_LEADER;
 use crate::process::{note, say};
 pub use saved::CheckAccounts;
 
@@ -48,8 +49,8 @@ pub enum UserCommand {
         /// Name of the user
         #[arg(value_parser = user_name)]
         name: String,
-        /// A role (read, write, schema, admin) on all databases, or DATABASE=ROLE; may be repeated;
-        /// replaces all earlier roles
+        /// A role (read, write, schema, admin) on all databases, or DATABASE=ROLE, also for a set such
+        /// as 't_*=write'; may be repeated; replaces all earlier roles
         #[arg(long, value_name = "[DATABASE=]ROLE", value_parser = grant)]
         role: Vec<(String, Permission)>,
         /// File with a password for HTTP Basic
@@ -157,7 +158,8 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
                 "remove_password": remove_password,
                 "roles": (!roles.is_empty()).then_some(roles),
             });
-            api.call(Method::PUT, &format!("/users/{name}"), change).await?;
+            let saved = api.call(Method::PUT, &format!("/users/{name}"), change).await;
+            saved.map_err(|error| explain_refused_set(error, role))?;
             say(format_args!("{name}: saved"));
         }
         UserCommand::List { mode } => list(&api.get_as("/users").await?, *mode)?,
@@ -187,6 +189,18 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
         }
     }
     Ok(())
+}
+
+/// An earlier leader takes a set for an invalid name.
+fn explain_refused_set(error: anyhow::Error, roles: &[(String, Permission)]) -> anyhow::Error {
+    let is_valid = |on: &str| {
+        DatabaseName::is_valid(on) || DatabaseSet::parse(on).is_ok_and(|set| set.is_some())
+    };
+    let is_called_invalid = error.to_string().starts_with("invalid database name");
+    if is_called_invalid && roles.iter().all(|(on, _)| is_valid(on)) {
+        return anyhow::anyhow!(OLD_LEADER);
+    }
+    error
 }
 
 /// Prints the warning in the answer to a change, if it has one.

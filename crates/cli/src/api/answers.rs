@@ -108,6 +108,35 @@ pub(crate) struct KeptChanges {
     pub keep_bytes: Option<u64>,
 }
 
+/// Answer to `GET /db` for one page.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct DatabasePage {
+    pub databases: Vec<String>,
+    /// A leader before 0.16 has no pages. It sends all names, and none of the following fields.
+    pub details: Option<Vec<Listed>>,
+    pub next: Option<String>,
+    /// Number of further databases that the cluster allows. Only an admin gets it.
+    pub room: Option<usize>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Listed {
+    pub name: String,
+    pub id: u64,
+    pub version: u64,
+    pub pages: u64,
+}
+
+/// Answer to `POST /db/NAME/copy`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Copied {
+    pub bytes: u64,
+    pub version: u64,
+}
+
 /// Answer to `GET /users`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

@@ -11,7 +11,9 @@ mod later;
 mod live;
 mod past;
 mod plain;
+mod set;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -20,14 +22,16 @@ use clap::Args;
 
 use quire_backup::history::{Survey, show_time};
 use quire_backup::{BackupReader, Header, Place, listing};
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::{Client, ImportTarget};
 
 use super::backups::{LAYOUT, Selection, names_file};
+use crate::api::answers::DatabasePage;
 use crate::api::unless_refused;
 use crate::backup::history::past::PastArgs;
 use crate::backup::identity::Identity;
 use crate::data::database::{ClusterArgs, granted_on, look_up};
+use crate::data::sets::{self, SetRoles};
 use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::{Erasures, RepeatArgs};
 use crate::process::{CommandError, note, say, unless_interrupted};
@@ -43,6 +47,9 @@ pub struct RestoreArgs {
     /// Replace a database that exists; its present content is lost
     #[arg(long)]
     replace: bool,
+    /// With a set: leave the databases that exist as they are, as after an interrupted restore
+    #[arg(long, conflicts_with_all = ["replace", "all"])]
+    only_missing: bool,
     /// Check the restore, and print what it would replace and with what; change nothing
     #[arg(long)]
     dry_run: bool,
@@ -74,8 +81,8 @@ pub struct RestoreArgs {
     /// With --all and --as-of: encrypt for the archived cluster's keys instead of the present ones
     #[arg(long, requires_all = ["all", "as_of"])]
     with_keys: bool,
-    /// With --all and --as-of: also restore from archives that were off or lack their last files
-    #[arg(long, requires_all = ["all", "as_of"])]
+    /// With --as-of, for --all or a set: also use archives that were off or lack their last files
+    #[arg(long, requires = "as_of")]
     allow_stale: bool,
     #[command(flatten)]
     which: Selection,
@@ -119,8 +126,17 @@ impl Failures {
 }
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
+    let set = set::of(args)?;
     if args.dry_run && args.file.is_none() {
         unless_interrupted(check_may_import(args)).await?;
+    }
+    if let Some(set) = set {
+        let (_, source) = args.which.split()?;
+        match args.past.as_of {
+            Some(as_of) => cluster::restore(args, source, as_of, Some(set)).await?,
+            None => restore_several(args, &set, source).await?,
+        }
+        return Ok(());
     }
     if let Some((as_of, (name, place))) = args.past.as_of.zip(args.which.one()) {
         return Ok(past::restore_one(args, name, place, as_of).await?);
@@ -132,8 +148,11 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
         return Err(CommandError::Usage(why.to_owned()));
     }
     match args.past.as_of {
-        Some(as_of) => cluster::restore(args, source, as_of).await?,
-        None => restore_all(args, database, source).await?,
+        Some(as_of) => cluster::restore(args, source, as_of, None).await?,
+        None => match database {
+            Some(name) => restore_one(args, name, source).await?,
+            None => restore_several(args, &DatabaseSet::all(), source).await?,
+        },
     }
     Ok(())
 }
@@ -153,21 +172,35 @@ async fn own_cluster(args: &RestoreArgs) -> Result<Option<Identity>> {
     Ok(Identity::read(&args.cluster.api()).await.ok())
 }
 
-async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -> Result<()> {
+async fn restore_one(args: &RestoreArgs, name: &str, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
-    let Chosen { mut files, mut failures, .. } = match database {
-        Some(name) => unless_interrupted(choose_one(args, name, source)).await?,
-        None => unless_interrupted(choose_all(args, &client, source)).await?,
-    };
+    let chosen = unless_interrupted(choose_one(args, name, source)).await?;
+    restore_chosen(args, &client, chosen, true).await
+}
 
-    put_gate_last(&client, &mut files).await;
+async fn restore_several(args: &RestoreArgs, set: &DatabaseSet, source: &str) -> Result<()> {
+    let client = args.cluster.client()?;
+    let mut chosen = unless_interrupted(choose_all(args, &client, set, source)).await?;
+    set::leave_out_existing(args, &client, &mut chosen.files).await?;
+    restore_chosen(args, &client, chosen, false).await
+}
+
+/// With `is_one`, the error of the database is that of the command.
+async fn restore_chosen(
+    args: &RestoreArgs,
+    client: &Client,
+    chosen: Chosen,
+    is_one: bool,
+) -> Result<()> {
+    let Chosen { mut files, mut failures, .. } = chosen;
+    put_gate_last(client, &mut files).await;
 
     let mut restored = Vec::new();
     let mut unrepeated = Vec::new();
     for (name, file) in &files {
-        let erasures = match restore(args, &client, name, file).await {
+        let erasures = match restore(args, client, name, file).await {
             Ok(erasures) => erasures,
-            Err(error) if database.is_some() => return Err(error),
+            Err(error) if is_one => return Err(error),
             Err(error) => {
                 failures.note(name, error)?;
                 continue;
@@ -177,7 +210,7 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
 
         let Some(erasures) = erasures else { continue };
         match erasures.repeat().await {
-            Err(error) if database.is_none() && !is_interruption(&error) => {
+            Err(error) if !is_one && !is_interruption(&error) => {
                 eprintln!("error: {error:#}");
                 unrepeated.push(name.as_str());
             }
@@ -185,8 +218,10 @@ async fn restore_all(args: &RestoreArgs, database: Option<&str>, source: &str) -
         }
     }
 
-    let users = unless_interrupted(look_up(&client, None, "/users")).await.unwrap_or_default();
-    let mut names = restored.iter();
+    let users = unless_interrupted(look_up(client, None, "/users")).await.unwrap_or_default();
+    let set_roles = SetRoles::of(&users);
+    set_roles.note_gains(&restored, None);
+    let mut names = restored.iter().filter(|name| !set_roles.reach(name));
     if users["access"] == "users"
         && let Some(name) = names.find(|name| granted_on(&users, name).is_empty())
     {
@@ -220,23 +255,42 @@ fn is_interruption(error: &anyhow::Error) -> bool {
     signals.iter().any(|signal| text == *signal || text.contains(&format!("({signal})")))
 }
 
-/// Fails if one of the databases exists, and may not be replaced.
+/// Fails if one of the databases exists and may not be replaced, or if the others do not fit.
 async fn check_free(
     args: &RestoreArgs,
     client: &Client,
     names: impl IntoIterator<Item = &DatabaseName>,
 ) -> Result<()> {
-    let existing = client.databases().await?;
-    let is_taken = |name: &&DatabaseName| existing.iter().any(|it| it == name.as_str());
-    let Some(name) = names.into_iter().find(is_taken).filter(|_| !args.replace) else {
-        return Ok(());
+    let existing: BTreeSet<String> = client.databases().await?.into_iter().collect();
+    let (taken, new): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|name| existing.contains(name.as_str()));
+    let Some(name) = taken.first().filter(|_| !args.replace && !args.only_missing) else {
+        return check_room(args, new.len()).await;
     };
-    let or = if args.which.one().is_some() {
+    let or = if args.which.is_set() {
+        ", or --only-missing to restore just those that do not exist"
+    } else if args.which.one().is_some() {
         ", or --into with a free name"
     } else {
         ". To keep its present rows, first rename it or make a backup"
     };
     bail!("the database {name} exists: use --replace to replace it{or}{UNCHANGED}")
+}
+
+/// Fails if `limits.databases` would stop the restore half way. An older leader does not tell.
+async fn check_room(args: &RestoreArgs, new: usize) -> Result<()> {
+    if new == 0 {
+        return Ok(());
+    }
+    let page: Option<DatabasePage> =
+        unless_refused(args.cluster.api().get_as("/db?limit=1").await)?;
+    if let Some(room) = page.and_then(|page| page.room).filter(|room| *room < new) {
+        bail!(
+            "that makes {new} more databases, but limits.databases allows only {room} more: raise \
+             it on every node{UNCHANGED}"
+        );
+    }
+    Ok(())
 }
 
 /// For a dry run: says what would become of the database `name`. `source` describes its content.
@@ -247,7 +301,7 @@ async fn preview(
     source: &str,
 ) -> Result<()> {
     Erasures::save(&args.cluster, name.as_str(), &args.repeat, args.replace).await?.discard();
-    if client.databases().await?.iter().all(|it| it != name.as_str()) {
+    if !sets::exists(client, name.as_str()).await? {
         say(format_args!("{name}: would be made from {source}"));
         return Ok(());
     }
@@ -317,7 +371,10 @@ async fn restore(
     };
 
     if args.dry_run {
-        check_free(args, client, [name]).await?;
+        // For several databases, this was checked for all of them at once.
+        if args.which.one().is_some() {
+            check_free(args, client, [name]).await?;
+        }
         unless_interrupted(reader.verify()).await?;
         let source = format!("version {version} of {taken}, {pages} pages, from {file}");
         note_other_name();
@@ -392,12 +449,20 @@ async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chos
     }
 }
 
-/// Returns the newest backup of each database. Fails if the operator must decide something first.
-async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result<Chosen> {
+/// Returns the newest backup of each of `set`. Fails if the operator must decide something first.
+async fn choose_all(
+    args: &RestoreArgs,
+    client: &Client,
+    set: &DatabaseSet,
+    source: &str,
+) -> Result<Chosen> {
     let source = Place::parse(source).await?;
     let mut found = Vec::new();
     let mut unlisted = Failures::default();
     for name in listing::databases(&source).await? {
+        if !set.contains(name.as_str()) {
+            continue;
+        }
         match Candidates::find(&source, name.clone()).await {
             Ok(candidates) => found.extend(candidates),
             Err(error) => unlisted.add(name, format!("{error:#}")),
@@ -405,7 +470,8 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     }
     if found.is_empty() {
         unlisted.finish(args, 0)?;
-        bail!("there are no backups in {source}: {LAYOUT}; a continuous archive needs --as-of");
+        let of = if set.is_all() { String::new() } else { format!(" of {set}") };
+        bail!("there are no backups{of} in {source}: {LAYOUT}; a continuous archive needs --as-of");
     }
 
     let own = own_cluster(args).await?;
@@ -413,23 +479,26 @@ async fn choose_all(args: &RestoreArgs, client: &Client, source: &str) -> Result
     let mut chosen = choice::choose(&source, found, asked)?;
     chosen.failures.0.append(&mut unlisted.0);
     if let Place::Local(path) = &source {
-        add_emptied(path, &mut chosen.failures)?;
+        add_emptied(path, set, &mut chosen.failures)?;
     }
     check_free(args, client, chosen.files.iter().map(|(name, _)| name)).await?;
 
     // The backups do not depend on the archives, so a fault there must not keep them away.
     if let Ok(survey) = Survey::read(&source, None).await {
         warn_of_archives(&source, &survey);
-        add_without_backup(args, client, &mut chosen, &survey).await;
+        add_without_backup(args, client, set, &mut chosen, &survey).await;
     }
     Ok(chosen)
 }
 
 /// Notes the databases of which only an empty directory is left, or a link to a missing one.
-fn add_emptied(backups: &Path, failures: &mut Failures) -> Result<()> {
+fn add_emptied(backups: &Path, set: &DatabaseSet, failures: &mut Failures) -> Result<()> {
     for entry in backups.read_dir()? {
         let entry = entry?;
-        let Ok(name) = DatabaseName::new(&entry.file_name().to_string_lossy()) else { continue };
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if !set.contains(&name) {
+            continue;
+        }
         let path = entry.path();
         let is_empty = path.read_dir().is_ok_and(|mut files| files.next().is_none());
         if is_empty || path.is_symlink() && !path.exists() {
@@ -462,14 +531,16 @@ async fn is_still_there(args: &RestoreArgs, client: &Client, original: Original<
 async fn add_without_backup(
     args: &RestoreArgs,
     client: &Client,
+    set: &DatabaseSet,
     chosen: &mut Chosen,
     survey: &Survey,
 ) {
     let Some(facts) = survey.facts.get(&chosen.cluster) else { return };
+    let with_file: BTreeSet<&str> = chosen.files.iter().map(|(name, _)| name.as_str()).collect();
     for known in facts.databases.iter().filter(|it| it.until_ms.is_none()) {
         let name = &known.name;
-        let is_settled = name.starts_with('_')
-            || chosen.files.iter().any(|(it, _)| it.as_str() == name)
+        let is_settled = !set.contains(name)
+            || with_file.contains(name.as_str())
             || chosen.failures.0.iter().any(|(it, _)| it == name);
         if is_settled {
             continue;

@@ -1,4 +1,4 @@
-//! `quire database`: lists, creates, renames and drops databases. The shell has the same commands.
+//! `quire database`: lists, creates, copies, renames and drops databases. The shell has the same commands.
 //!
 //! *Invariant*: a change succeeds only after the leader has committed it.
 
@@ -10,11 +10,14 @@ use serde::Deserialize as _;
 use serde_json::Value as Json;
 
 use crate::output::table::{Mode, Output};
+use quire_base::{DatabaseSet, InvalidDatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Value};
 
+use super::copy;
+use super::sets::{self, SetRoles};
 use crate::api::Api;
-use crate::api::answers::Users;
+use crate::api::answers::{Listed, Users};
 use crate::args::{ServerArgs, parse_wait};
 use crate::backup::statuses::{Archives, show_keep};
 use crate::process::{note, shell_word};
@@ -63,11 +66,22 @@ pub struct DatabaseArgs {
 #[derive(Clone, Debug, Subcommand)]
 pub enum DatabaseCommand {
     /// List the databases with their versions and numbers of pages
-    List,
+    List {
+        /// List only this set, such as 't_*'
+        #[arg(value_parser = parse_set)]
+        set: Option<DatabaseSet>,
+    },
     /// Create an empty database
     Create {
         /// Name of the new database
         name: String,
+    },
+    /// Copy a database as it is now; the copy gets none of its roles or settings
+    Copy {
+        /// Name of the database
+        from: String,
+        /// Name of the copy; it must be unused
+        to: String,
     },
     /// Give a database another name; its roles, tokens and backup schedules follow
     Rename {
@@ -83,6 +97,10 @@ pub enum DatabaseCommand {
     },
 }
 
+fn parse_set(text: &str) -> Result<DatabaseSet, InvalidDatabaseSet> {
+    DatabaseSet::parse(text)?.ok_or(InvalidDatabaseSet)
+}
+
 pub(crate) async fn run(args: &DatabaseArgs) -> Result<()> {
     let mut output = Output::stdout(args.mode);
     execute(&args.cluster.client()?, &args.command, &mut output).await
@@ -95,7 +113,10 @@ pub async fn execute(
 ) -> Result<()> {
     let mut notes = Vec::new();
     let (done, said) = match command {
-        DatabaseCommand::List => return list(client, output).await,
+        DatabaseCommand::List { set } => {
+            return list(client, &set.clone().unwrap_or_else(DatabaseSet::all), output).await;
+        }
+        DatabaseCommand::Copy { from, to } => return copy::run(client, from, to, output).await,
         DatabaseCommand::Create { name } => {
             (client.create_database(name).await, format!("{name}: created"))
         }
@@ -125,6 +146,7 @@ pub async fn execute(
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
     if let DatabaseCommand::Rename { name, to } = command {
+        SetRoles::read(client).await.note_gains(&[to], Some(name));
         notes.extend(archive_after_rename(client, name, to).await);
     }
     if let DatabaseCommand::Drop { name } = command {
@@ -247,20 +269,40 @@ pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
     granted
 }
 
-async fn list(client: &Client, output: &mut Output<'_>) -> Result<()> {
+async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Result<()> {
+    let api = Api { addresses: vec![client.leader().await?.address], timeout: LOOK_UP_MAX };
+    let listed = match sets::list(&api, set).await {
+        Ok(Some(listed)) => listed,
+        // The driver follows a change of leader, and also works with a node that has no HTTP.
+        Ok(None) | Err(_) => list_one_by_one(client, set).await?,
+    };
+
+    let row = |Listed { name, version, pages, .. }| {
+        [name.into(), Value::Integer(version.cast_signed()), Value::Integer(pages.cast_signed())]
+    };
+    let rows: Vec<[Value; 3]> = listed.into_iter().map(row).collect();
+    output.table(&["database", "version", "pages"], &rows)
+}
+
+async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<Listed>> {
     let mut names = client.databases().await?;
+    names.retain(|name| set.contains(name));
     names.sort();
-    let mut rows = Vec::new();
+    let mut listed = Vec::new();
     for name in names {
         let digest = match client.digest(&name, false).await {
             // The database was dropped since the first request.
             Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => continue,
             digest => digest?,
         };
-        let [version, pages] = [digest.version, digest.pages].map(u64::cast_signed);
-        rows.push([name.into(), Value::Integer(version), Value::Integer(pages)]);
+        listed.push(Listed {
+            name,
+            id: digest.database,
+            version: digest.version,
+            pages: digest.pages,
+        });
     }
-    output.table(&["database", "version", "pages"], &rows)
+    Ok(listed)
 }
 
 pub fn is_missing_database(error: &DriverError) -> bool {

@@ -1,6 +1,8 @@
-//! `quire migrate`: applies a folder of numbered SQL files to a database.
+//! `quire migrate`: applies a folder of numbered SQL files to a database, or to each one of a `set`.
 //!
 //! *Invariant*: `status` and `--dry-run` commit nothing, and create no database.
+
+mod set;
 
 use std::path::Path;
 
@@ -9,12 +11,12 @@ use clap::Args;
 use serde_json::json;
 
 use crate::output::table::with_header;
-use quire_client::Client;
+use quire_base::{DatabaseName, DatabaseSet};
 use quire_schema::migrate::{self, Entry, Folder, Migration, Number, Selection, Step};
 use quire_schema::{Database, Local, Replicated};
 
-use super::Functions;
 use super::database::ClusterArgs;
+use super::{Functions, sets};
 use crate::process::{CommandError, note, say, say_json};
 
 const STATUS: &str = "status";
@@ -24,7 +26,7 @@ const STATUS: &str = "status";
 pub struct MigrateArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
-    /// Name of the database; it is created if it is missing
+    /// Name of the database, which is created if it is missing; or a set such as 't_*'
     database: String,
     /// Folder of files such as 1_first.sql
     dir: String,
@@ -87,7 +89,10 @@ pub(crate) async fn run(
     (name, dir): (&str, &str),
     functions: Functions,
 ) -> Result<()> {
-    quire_base::DatabaseName::new(name)?;
+    let set = DatabaseSet::parse(name)?;
+    if set.is_none() {
+        DatabaseName::new(name)?;
+    }
     let selection = Selection {
         skip: args.skip.clone(),
         is_recursive: args.recursive,
@@ -96,10 +101,39 @@ pub(crate) async fn run(
     };
     let folder = &Folder::read(Path::new(dir), &selection)?;
     let find = |version| folder.find_baseline(version);
-    let baseline = args.baseline.as_deref().map(find).transpose()?;
+    let migration = Migration {
+        folder,
+        baseline: args.baseline.as_deref().map(find).transpose()?,
+        ignores_history: args.ignore_history,
+        has_foreign_keys: !args.no_foreign_keys,
+        // Nobody reads a warning among those of a thousand tenants.
+        needs_history: set.is_some(),
+        is_dry: args.dry_run,
+        timeout: args.cluster.timeout,
+    };
 
+    let Some(set) = set else {
+        run_on_one(args, name, &migration, functions).await?;
+        warn_of_folder(folder);
+        return Ok(());
+    };
+    warn_of_folder(folder);
+    if args.third.is_some() {
+        set::status(args, &set, folder).await
+    } else {
+        set::run(args, &set, &migration).await
+    }
+}
+
+async fn run_on_one(
+    args: &MigrateArgs,
+    name: &str,
+    migration: &Migration<'_>,
+    functions: Functions,
+) -> Result<()> {
+    let folder = migration.folder;
     let client = args.cluster.client()?;
-    let exists = client.databases().await?.iter().any(|known| known == name);
+    let exists = sets::exists(&client, name).await?;
     if args.third.is_some() {
         let status = migrate::status(folder, exists.then(|| client.database(name))).await?;
         print_status(&status.entries, args.json)?;
@@ -112,25 +146,21 @@ pub(crate) async fn run(
         } else {
             Box::new(Replicated::new(client.clone(), name))
         };
-        let migration = Migration {
-            folder,
-            baseline,
-            ignores_history: args.ignore_history,
-            has_foreign_keys: !args.no_foreign_keys,
-            is_dry: args.dry_run,
-            timeout: args.cluster.timeout,
-        };
         let report = match migration.run(&*database).await {
             Ok(report) => report,
             // It is not dropped again, because another command may be migrating it by now.
-            Err(error) if !exists && !args.dry_run && is_listed(&client, name).await => {
+            Err(error)
+                if !exists
+                    && !args.dry_run
+                    && sets::exists(&client, name).await.unwrap_or(false) =>
+            {
                 bail!("{error}; the database {name} was created, and stays")
             }
             Err(error) => return Err(error.into()),
         };
 
         for step in &report.steps {
-            print_step(step, args.dry_run);
+            say(describe_step(step, args.dry_run));
         }
         warn(&report.warnings);
         say(match (args.dry_run && !report.steps.is_empty(), exists) {
@@ -142,15 +172,14 @@ pub(crate) async fn run(
     if !exists && (args.dry_run || args.third.is_some()) {
         eprintln!("the database {name} does not exist yet");
     }
+    Ok(())
+}
+
+fn warn_of_folder(folder: &Folder) {
     warn(&folder.warnings);
     if !folder.skipped.is_empty() {
         eprintln!("not run: {}", folder.skipped.join(", ").escape_debug());
     }
-    Ok(())
-}
-
-async fn is_listed(client: &Client, name: &str) -> bool {
-    client.databases().await.is_ok_and(|all| all.iter().any(|known| known == name))
 }
 
 fn warn(warnings: &[String]) {
@@ -159,14 +188,14 @@ fn warn(warnings: &[String]) {
     }
 }
 
-fn print_step(step: &Step, is_dry: bool) {
+fn describe_step(step: &Step, is_dry: bool) -> String {
     let would = if is_dry { "would be " } else { "" };
     let done = match (step.is_baseline, step.has_down_section) {
         (true, _) => "recorded, not run",
         (false, true) => "applied, without its down section",
         (false, false) => "applied",
     };
-    say(format_args!("{}: {would}{done}", step.file.escape_debug()));
+    format!("{}: {would}{done}", step.file.escape_debug())
 }
 
 fn print_status(entries: &[Entry], json: bool) -> Result<()> {

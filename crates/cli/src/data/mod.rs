@@ -1,6 +1,7 @@
 //! Commands that manage databases and their schemas, and copy rows into and out of them.
 
 pub(crate) mod concurrent;
+mod copy;
 pub mod database;
 pub(crate) mod dump;
 pub(crate) mod export;
@@ -10,6 +11,7 @@ pub(crate) mod migrate;
 pub(crate) mod reads;
 pub(crate) mod replicas;
 pub(crate) mod schema;
+pub(crate) mod sets;
 pub(crate) mod sql_dump;
 pub mod upload;
 

@@ -97,7 +97,7 @@ impl Shell {
 
     async fn databases(&mut self, command: &Command, arguments: &[&str]) -> Result<()> {
         let action = match *arguments {
-            [] | ["list"] => DatabaseCommand::List,
+            [] | ["list"] => DatabaseCommand::List { set: None },
             ["create", name] => DatabaseCommand::Create { name: name.into() },
             ["rename", name, to] => DatabaseCommand::Rename { name: name.into(), to: to.into() },
             ["drop", name] => DatabaseCommand::Drop { name: name.into() },

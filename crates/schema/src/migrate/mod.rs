@@ -62,6 +62,8 @@ pub struct Migration<'a> {
     /// Begins each file with foreign keys on. Otherwise they stay off, and a broken reference is
     /// only a warning.
     pub has_foreign_keys: bool,
+    /// Refuses a database that has tables but no history. Otherwise that is only a warning.
+    pub needs_history: bool,
     /// Rolls back instead of committing.
     pub is_dry: bool,
     /// Limit of the wait for a leader and for the write lock.

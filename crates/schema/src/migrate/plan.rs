@@ -75,6 +75,12 @@ impl<'a> Plan<'a> {
 
         let lacks_history = is_first_run && has_content && baseline.is_none();
         if lacks_history && !run.ignores_history {
+            if run.needs_history {
+                return Err(Error::other(
+                    "the database has tables, but no history of migrations: name the last file that \
+                     it contains with --baseline, or pass --ignore-history to run all files",
+                ));
+            }
             warnings.push(warn_of_tables(tx, "--baseline").await?);
         }
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));

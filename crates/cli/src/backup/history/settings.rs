@@ -313,7 +313,7 @@ impl<'a> Changes<'a> {
             let every = format_duration(Duration::from_millis(*every_ms)).to_string();
             let what = format!("the schedule of {database} to {destination}");
             let is_back = restored.iter().any(|(name, _)| name.as_str() == database);
-            if database != "*" && !is_back {
+            if !database.ends_with('*') && !is_back {
                 note(format_args!(
                     "warning: {what} stays off, because that database is not restored"
                 ));
@@ -325,7 +325,7 @@ impl<'a> Changes<'a> {
                 )
                 .await;
             } else {
-                let which = if database == "*" { "--all" } else { database };
+                let which = if database == "*" { "--all".to_owned() } else { shell_word(database) };
                 let (place, every) = (shell_word(destination), shell_word(&every));
                 let command =
                     format!("backup schedule add {which} {place} --every {every} --keep {keep}");

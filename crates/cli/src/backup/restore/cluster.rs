@@ -1,5 +1,6 @@
 //! `quire restore --all --as-of`: brings back one cluster from its continuous archives. The
 //! encryption keys come first, then the databases, and last the other settings and the users.
+//! With a set instead of `--all`, only the databases that had a name in it come back.
 //!
 //! *Invariant*: nothing changes while the cluster or a fork is unclear. After that, no fault keeps
 //! a sound database away, and the command fails if anything that existed is not back.
@@ -12,13 +13,13 @@ use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{self, AsOf, Choice, Facts, Line, Missing, Plan, Rebuilt};
 use quire_backup::history::{Scope, Survey, Unclear};
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
 use super::live::{Live, Origin};
 use super::{
     Failures, Original, RestoreArgs, check_free, is_interruption, is_still_there, later, past,
-    plain, preview, put_gate_last,
+    plain, preview, put_gate_last, set,
 };
 use crate::api::Api;
 use crate::backup::history::past::{LISTINGS_MAX, Source};
@@ -26,6 +27,7 @@ use crate::backup::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
 };
 use crate::backup::history::settings::{self, Archived, Changes, Keys};
+use crate::data::sets::SetRoles;
 use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
 
@@ -46,6 +48,8 @@ const ABSENT_MAX: usize = 20;
 
 struct Restore<'a> {
     args: &'a RestoreArgs,
+    /// `None` for the whole cluster.
+    set: Option<DatabaseSet>,
     api: Api,
     client: Client,
     /// The place, also as the operator wrote it.
@@ -58,13 +62,19 @@ struct Restore<'a> {
     fork: Option<(Survey, Arc<Facts>)>,
 }
 
-pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Result<()> {
+pub(super) async fn restore(
+    args: &RestoreArgs,
+    place: &str,
+    as_of: AsOf,
+    set: Option<DatabaseSet>,
+) -> Result<()> {
     ensure!(
         !matches!(as_of, AsOf::Version(_)),
         "each database has its own versions: name a time, or latest"
     );
     let mut restore = Restore {
         args,
+        set,
         api: args.cluster.api(),
         client: args.cluster.client()?,
         place: Place::parse(place).await?,
@@ -86,6 +96,10 @@ pub(super) async fn restore(args: &RestoreArgs, place: &str, as_of: AsOf) -> Res
 }
 
 impl Restore<'_> {
+    fn wants(&self, name: &str) -> bool {
+        self.set.as_ref().is_none_or(|set| set.contains(name))
+    }
+
     async fn run(&self, survey: &Survey, scope: &Scope<'_>) -> Result<()> {
         let plan = async {
             history::plan(survey, scope, &self.keys).await.map_err(|error| self.explain(error))
@@ -93,10 +107,12 @@ impl Restore<'_> {
         let mut plan = unless_interrupted(plan).await?;
         let system = plan.targets.remove(DatabaseName::system().as_str());
         let mut targets = Vec::new();
-        for (name, choice) in &plan.targets {
+        for (name, choice) in plan.targets.iter().filter(|(name, _)| self.wants(name)) {
             targets.push((DatabaseName::new(name)?, choice));
         }
+        let has_match = !targets.is_empty();
         check_free(self.args, &self.client, targets.iter().map(|(name, _)| name)).await?;
+        set::leave_out_existing(self.args, &self.client, &mut targets).await?;
         put_gate_last(&self.client, &mut targets).await;
         let archived = match &system {
             Some(choice) => self.read_settings(choice.line, choice.version).await,
@@ -122,13 +138,16 @@ impl Restore<'_> {
         };
         let mut failures = Failures::default();
         let newer = newer_than_place(survey, &plan, &live, scope);
-        for name in newer.iter().filter(|name| !plan.targets.contains_key(*name)) {
+        for name in newer.iter().filter(|it| self.wants(it) && !plan.targets.contains_key(*it)) {
             failures.add(name, NEWER);
+        }
+        if let Some(set) = self.set.as_ref().filter(|_| !has_match) {
+            failures.add(set, "this place has no database that had such a name at that time");
         }
 
         // An archive that is on already would write the restored databases without encryption.
         let mut settings = None;
-        if let (Ok(archived), Some(choice)) = (&archived, &system) {
+        if let (Ok(archived), Some(choice), None) = (&archived, &system, &self.set) {
             let request = self.settings_request(survey, choice, archived).await;
             let begin = async {
                 self.check_settings_current(&live, choice)?;
@@ -192,8 +211,16 @@ impl Restore<'_> {
                 Err(error) => failures.note(SETTINGS, error)?,
             }
         }
-        if let Err(error) = archived {
+        // A set needs the settings only to name missing databases, if the place has no list of them.
+        let needs_settings = self.set.is_none() || !survey.has_current_facts(&plan.cluster);
+        if let Err(error) = archived
+            && needs_settings
+        {
             failures.note(SETTINGS, error)?;
+        }
+        if self.set.is_some() {
+            let names: Vec<&str> = restored.iter().map(|(name, _)| name.as_str()).collect();
+            SetRoles::read(&self.client).await.note_gains(&names, None);
         }
         failures.finish(self.args, restored.len())
     }
@@ -390,7 +417,7 @@ impl Restore<'_> {
         }
 
         for (id, name, why) in missing {
-            if name == DatabaseName::system().as_str() {
+            if name == DatabaseName::system().as_str() || !self.wants(name) {
                 continue;
             }
             let has_lines =
@@ -433,7 +460,8 @@ impl Restore<'_> {
         if scope.as_of != AsOf::Latest || scope.allows_stale || are_expected {
             return;
         }
-        for (name, why) in later::than_plan(&self.place, survey, plan).await {
+        let later = later::than_plan(&self.place, survey, plan).await;
+        for (name, why) in later.into_iter().filter(|(name, _)| self.wants(name.as_str())) {
             let why = format!("{why}: restore it with --into, and compare (or give --allow-stale)");
             failures.add(format!("the last commits of {name}"), why);
         }

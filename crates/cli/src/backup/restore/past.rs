@@ -18,6 +18,7 @@ use super::live::{Live, Origin};
 use super::{RestoreArgs, check_free, check_origin, later, plain, preview};
 use crate::backup::history::past::{Request, describe};
 use crate::backup::keys::persist;
+use crate::data::sets::SetRoles;
 use crate::data::upload::UNCHANGED;
 use crate::events::erasures::Erasures;
 use crate::process::{note, say, unless_interrupted};
@@ -79,7 +80,12 @@ pub(super) async fn restore_one(
         None if args.dry_run => {
             preview(args, &args.cluster.client()?, target, &source(&rebuilt, &line)).await
         }
-        None => import(args, &args.cluster.client()?, target, &rebuilt).await?.repeat().await,
+        None => {
+            let client = args.cluster.client()?;
+            import(args, &client, target, &rebuilt).await?.repeat().await?;
+            SetRoles::read(&client).await.note_gains(&[target.as_str()], None);
+            Ok(())
+        }
     }
 }
 

@@ -1,0 +1,187 @@
+//! Backups, schedules and restores of a set.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{refused, refused_at_last, refused_to_begin, run, warned};
+use cluster_tests::{Cluster, Options, file_names, wait_for};
+
+use super::{names, number, on_each, sorted_names, stderr};
+
+const CREATE: &str = "CREATE TABLE t AS SELECT 1 AS n";
+const CHANGE: &str = "UPDATE t SET n = n + 1";
+
+fn files(place: &str, database: &str) -> Result<Vec<String>> {
+    file_names(&Path::new(place).join(database))
+}
+
+async fn values<const N: usize>(cluster: &Cluster, names: [&str; N]) -> Result<[i64; N]> {
+    let mut values = [0; N];
+    for (value, name) in values.iter_mut().zip(names) {
+        *value = number(cluster, name, "SELECT n FROM t").await?;
+    }
+    Ok(values)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_of_a_set_goes_on_after_failed_tenants() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = &cluster.scratch("backups");
+    refused(&cluster.quire(&["backup", "t_*", place])?, "no database that you may read belongs")?;
+    let tenants = names(12);
+    on_each(&cluster.client()?, &tenants, CREATE).await?;
+    on_each(&cluster.client()?, &["shop"], CREATE).await?;
+
+    // A file stands where the directory of a tenant's backups belongs.
+    std::fs::create_dir(place)?;
+    for name in &tenants[..9] {
+        std::fs::write(Path::new(place).join(name), "")?;
+    }
+    let output = cluster.quire(&["backup", "t_*", place])?;
+    refused_at_last(&output, "t_*: 3 backed up, 0 unchanged, 0 empty, but 9 failed")?;
+    ensure!(tenants[..9].iter().all(|name| stderr(&output).contains(&format!("error: {name}: "))));
+    assert_eq!(files(place, "t_0011")?.len(), 1);
+    ensure!(!Path::new(place).join("shop").exists());
+    Ok(())
+}
+
+/// Past bug: each run made a new file for each database, also without a write between.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_sound_backup_with_the_same_version_and_keys_is_unchanged() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("backups");
+    on_each(&client, &["t_same", "t_written", "t_damaged", "t_remade"], CREATE).await?;
+    let back_up = |more: &[&str]| {
+        let said = run(&cluster, &[&["backup", "t_*", place, "--skip-unchanged"], more].concat())?;
+        Ok::<_, anyhow::Error>(said.lines().last().context("a summary")?.to_owned())
+    };
+    assert_eq!(back_up(&[])?, "t_*: 4 backed up, 0 unchanged, 0 empty");
+    assert_eq!(back_up(&["--keep", "1"])?, "t_*: 0 backed up, 4 unchanged, 0 empty");
+
+    on_each(&client, &["t_written"], CHANGE).await?;
+    client.drop_database("t_remade").await?;
+    on_each(&cluster.client()?, &["t_remade"], CREATE).await?;
+    let damaged = format!("{place}/t_damaged/{}", files(place, "t_damaged")?[0]);
+    let bytes = std::fs::read(&damaged)?;
+    std::fs::write(&damaged, &bytes[..bytes.len() - 40])?;
+    assert_eq!(back_up(&[])?, "t_*: 3 backed up, 1 unchanged, 0 empty");
+    assert_eq!(files(place, "t_same")?.len(), 1);
+
+    let key = |file| anyhow::Ok(run(&cluster, &["backup", "keygen", &cluster.scratch(file)])?);
+    let (old, new) = (key("old.key")?, key("new.key")?);
+    for (keys, made) in [(Some(&old), 4), (Some(&old), 0), (Some(&new), 4), (None, 4)] {
+        let flags: Vec<_> = keys.iter().flat_map(|key| ["--encrypt-to", key.trim()]).collect();
+        assert_eq!(
+            back_up(&flags)?,
+            format!("t_*: {made} backed up, {} unchanged, 0 empty", 4 - made)
+        );
+    }
+    Ok(())
+}
+
+/// Waits for the end of a run that began after this call.
+async fn next_run(cluster: &Cluster) -> Result<()> {
+    let client = cluster.client()?;
+    let last = async || anyhow::Ok(client.schedules().await?.pop().context("a schedule")?);
+    for _ in 0..2 {
+        let before = last().await?.succeeded_ms;
+        wait_for("a run", async || Ok((last().await?.succeeded_ms > before).then_some(()))).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schedule_of_a_set_skips_idle_tenants() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("backups");
+    on_each(&client, &["t_idle", "t_busy", "shop"], CREATE).await?;
+    let add = |which: &str, keep: &str| {
+        cluster.quire(&["backup", "schedule", "add", which, place, "--every", "1s", "--keep", keep])
+    };
+    warned(&add("t_*", "1000")?, "")?;
+    for overlapping in ["t_idle", "t_eu_*", "*"] {
+        refused(&add(overlapping, "1")?, "the schedule for t_* has this destination")?;
+    }
+    next_run(&cluster).await?;
+
+    on_each(&client, &["t_busy"], CHANGE).await?;
+    on_each(&client, &["t_new"], CREATE).await?;
+    next_run(&cluster).await?;
+    let count = |name| files(place, name).map(|files| files.len()).ok();
+    assert_eq!(["t_idle", "t_busy", "t_new", "shop"].map(count), [Some(1), Some(2), Some(1), None]);
+
+    // With a window of three seconds, even an idle tenant's first backup is replaced and removed.
+    let first = files(place, "t_idle")?.remove(0);
+    warned(&add("t_*", "3")?, "")?;
+    let is_gone = async || Ok((!files(place, "t_idle")?.contains(&first)).then_some(()));
+    wait_for("the first backup to be removed", is_gone).await?;
+    ensure!(count("t_idle") >= Some(1));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_of_a_set_checks_first_and_can_go_on() -> Result<()> {
+    let cluster = Cluster::start_with(Options::new(1).set("limits.databases", "4")).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("backups");
+    on_each(&client, &["t_a", "t_b", "t_c", "shop"], CREATE).await?;
+    run(&cluster, &["backup", "--all", place])?;
+    on_each(&client, &["t_a", "shop"], CHANGE).await?;
+    client.drop_database("t_b").await?;
+    client.drop_database("t_c").await?;
+    client.create_database("other").await?;
+
+    refused(&cluster.quire(&["restore", "u_*", place])?, "there are no backups of u_*")?;
+    refused(&cluster.quire(&["restore", "t_*", place])?, "t_a exists: use --replace")?;
+    refused_to_begin(
+        &cluster.quire(&["restore", "t_*", place, "--into", "x"])?,
+        &["one database"],
+    )?;
+    // Past bug: the restore stopped at the limit, with some databases replaced.
+    for which in ["t_*", "--all"] {
+        let output = cluster.quire(&["restore", which, place, "--replace"])?;
+        refused(&output, "makes 2 more databases, but limits.databases allows only 1 more")?;
+    }
+    assert_eq!(sorted_names(&cluster).await?, ["other", "shop", "t_a"]);
+
+    client.drop_database("other").await?;
+    warned(&cluster.quire(&["restore", "t_*", place, "--only-missing"])?, "t_a exists, and stays")?;
+    assert_eq!(values(&cluster, ["t_a", "t_b", "t_c", "shop"]).await?, [2, 1, 1, 2]);
+
+    std::fs::remove_file(format!("{place}/t_b/{}", files(place, "t_b")?[0]))?;
+    let output = cluster.quire(&["restore", "t_*", place, "--replace"])?;
+    refused_at_last(&output, "t_b has no backup")?;
+    assert_eq!(values(&cluster, ["t_a", "shop"]).await?, [1, 2]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_set_goes_back_in_time_without_the_other_databases_and_the_users() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("archive");
+    on_each(&client, &["t_a", "t_b", "t_unarchived", "shop", "unarchived"], CREATE).await?;
+    run(&cluster, &["user", "add", "gone", "--role", "t_*=write"])?;
+    let except = ["--except", "t_unarchived", "--except", "unarchived"];
+    run(&cluster, &[&["archive", "on", "--all", place][..], &except].concat())?;
+
+    // A commit's time is rounded up to the millisecond, so the moment must lie between two of them.
+    let now_ms = || anyhow::Ok(std::time::UNIX_EPOCH.elapsed()?.as_millis());
+    let moment = now_ms()? / 1000 + 1;
+    wait_for("the moment", async || Ok((now_ms()? > moment * 1000 + 1).then_some(()))).await?;
+    on_each(&client, &["t_a", "t_b", "shop"], CHANGE).await?;
+    client.rename_database("t_b", "left").await?;
+    run(&cluster, &["user", "remove", "gone"])?;
+
+    let as_of = &format!("@{moment}");
+    let output = cluster.quire(&["restore", "t_*", place, "--as-of", as_of, "--replace"])?;
+    refused_at_last(&output, "quire: t_unarchived: ")?;
+    ensure!(stderr(&output).trim_end().ends_with("2 databases are restored"), "{output:?}");
+    assert_eq!(values(&cluster, ["t_a", "t_b", "left", "shop"]).await?, [1, 1, 2, 2]);
+    ensure!(!run(&cluster, &["user", "list"])?.contains("gone"));
+
+    let output = cluster.quire(&["restore", "u_*", place, "--as-of", as_of])?;
+    refused_at_last(&output, "no database that had such a name")
+}

@@ -1,0 +1,264 @@
+//! Makes the backups of one database, of a set, or of all.
+//!
+//! *Invariant*: a backup counts as made only after it was read back and matched its digest.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use bytesize::ByteSize;
+use tokio::sync::OnceCell;
+
+use quire_backup::encryption::{self, Recipients};
+use quire_backup::listing::{self, Found};
+use quire_backup::retention::Retention;
+use quire_backup::{self as backup, Header, Place};
+use quire_base::{DatabaseName, DatabaseSet};
+use quire_client::wire::code;
+use quire_client::{Client, Digest, DriverError};
+use quire_store::pages::PAGE_SIZE;
+
+use super::{BackupArgs, names_file};
+use crate::data::database::{explain, look_up};
+use crate::data::sets::{self, Round};
+use crate::process::{note, progress_bar, say};
+
+/// Failed databases after which `--all` gives up. The cluster or the place is then likely at fault.
+const FAILURES_MAX: usize = 3;
+
+/// `database` is a name or a set, or `None` for all.
+pub(super) async fn run(
+    args: &BackupArgs,
+    database: Option<&str>,
+    destination: &str,
+) -> Result<()> {
+    ensure!(
+        !destination.ends_with(".db"),
+        "a backup is compressed: name it {destination}.zst, or use `quire dump`"
+    );
+    let set = DatabaseSet::parse(database.unwrap_or_default())?;
+    let (place, is_file) = (Place::parse(destination).await?, names_file(destination));
+    let to = Recipients::parse(&args.encrypt_to)?;
+    if is_file {
+        let is_encrypted = destination.ends_with(encryption::SUFFIX);
+        ensure!(
+            is_encrypted != to.is_empty(),
+            "a file ends in .zst.age with --encrypt-to, and else in .zst"
+        );
+        let is_one = database.is_some() && args.keep.is_none();
+        ensure!(is_one, "--all and --keep need a directory, not a file");
+        ensure!(
+            set.is_none() && !args.skip_unchanged,
+            "a set and --skip-unchanged need a directory, not a file"
+        );
+        ensure!(place.size().await?.is_none(), "{place} exists: name another file");
+    }
+    let mut client = args.cluster.client()?;
+    if let Some(address) = &args.at {
+        client = client.at(address)?;
+        crate::ask::check_answers(address).await?;
+    }
+    let mut names = match database {
+        Some(name) if set.is_none() => vec![name.to_owned()],
+        _ => client.databases().await?,
+    };
+    // Only the leader answers this, and a backup from one member must work without a leader.
+    let named = match args.at {
+        Some(_) => None,
+        None => look_up(&client, None, "/cluster/name").await.ok(),
+    };
+    let given_name = named.and_then(|it| Some(it["name"].as_str()?.to_owned()));
+    let cluster = OnceCell::new();
+    let shows_progress = set.is_none();
+    let copier = Copier { args, client, place, is_file, to, cluster, given_name, shows_progress };
+
+    let Some(set) = set else { return back_up_in_turn(&copier, &names, database.is_none()).await };
+    names.retain(|name| set.contains(name));
+    names.sort();
+    back_up_set(&copier, &set, &names).await
+}
+
+async fn back_up_in_turn(copier: &Copier<'_>, names: &[String], is_all: bool) -> Result<()> {
+    if names.is_empty() {
+        say("there is no database, so no backup was made");
+    }
+    let mut failures = Vec::new();
+    for name in names {
+        let Err(error) = copier.back_up(name).await else { continue };
+        // One bad database must not cost the others their backups.
+        failures.push(if is_all { error.context(name.clone()) } else { error });
+        if failures.len() == FAILURES_MAX && names.last() != Some(name) {
+            failures.push(anyhow!("no further database was tried"));
+            break;
+        }
+    }
+    let failures: Vec<String> = failures.iter().map(|error| format!("{error:#}")).collect();
+    ensure!(failures.is_empty(), "{}", failures.join("; "));
+    Ok(())
+}
+
+async fn back_up_set(copier: &Copier<'_>, set: &DatabaseSet, names: &[String]) -> Result<()> {
+    if names.is_empty() {
+        return Err(sets::no_match(set));
+    }
+    let api = copier.args.cluster.api();
+    let mut round = Round::new(copier.args.at.is_none().then_some(&api));
+    let mut outcomes = Vec::new();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    round.run(&names, async |name| copier.back_up(name).await, |_, it| outcomes.push(it)).await?;
+
+    let count = |outcome| outcomes.iter().filter(|it| **it == outcome).count();
+    let [made, unchanged, empty] = [Outcome::Made, Outcome::Unchanged, Outcome::Empty].map(count);
+    let tally = format!("{set}: {made} backed up, {unchanged} unchanged, {empty} empty");
+    round.finish(&tally)?;
+    say(tally);
+    Ok(())
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Made,
+    Unchanged,
+    Empty,
+}
+
+struct Copier<'a> {
+    args: &'a BackupArgs,
+    client: Client,
+    place: Place,
+    is_file: bool,
+    to: Recipients,
+    /// The cluster's name, once it is known.
+    cluster: OnceCell<String>,
+    /// The name that an operator has given to it.
+    given_name: Option<String>,
+    /// A set has one bar for all its databases.
+    shows_progress: bool,
+}
+
+fn explain_for(name: &str, error: DriverError) -> anyhow::Error {
+    match error {
+        DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. } => {
+            anyhow!("there is no database {name}")
+        }
+        error => explain(error),
+    }
+}
+
+impl Copier<'_> {
+    async fn back_up(&self, name: &str) -> Result<Outcome> {
+        let Copier { args, client, place, is_file, to, .. } = self;
+        // The node ends a copy that is not read. So the place is read before the copy begins.
+        let mut earlier = Vec::new();
+        if args.keep.is_some() || args.skip_unchanged {
+            earlier = listing::survey(place, &DatabaseName::new(name)?).await?;
+        }
+        if args.skip_unchanged && self.has_last_version(name, &earlier).await? {
+            let Found { backup, header } = earlier.remove(earlier.len() - 1);
+            say(format_args!("{name} is unchanged since {}", backup.file));
+            self.remove_old(&header?, earlier).await?;
+            return Ok(Outcome::Unchanged);
+        }
+
+        let (mut dump, digest) = client.backup(name).await.map_err(|it| explain_for(name, it))?;
+        if digest.pages == 0 && !*is_file {
+            // Its backups would push useful ones out, if a client's Open created it after a drop.
+            say(format_args!("{name} is empty, and gets no backup"));
+            return Ok(Outcome::Empty);
+        }
+        // A database without pages has no page size of its own.
+        let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
+        let mut header = self.header_of(name, &digest, u32::try_from(page_size)?).await?;
+        if args.at.is_none() {
+            // Without an answer, a restore only asks more often which backup is meant.
+            let path = format!("/cluster/name?database_id={}", digest.database);
+            let answer = look_up(client, None, &path).await.unwrap_or_default();
+            header.is_imported = answer["is_imported"] == true;
+        }
+        let progress = progress_bar(if self.shows_progress { dump.bytes() } else { 0 });
+        let pieces =
+            futures::stream::try_unfold((&mut dump, &progress), async |(dump, progress)| {
+                let piece =
+                    dump.piece().await.context("the backup failed: run the command again")?;
+                progress.inc(piece.as_ref().map_or(0, |piece| piece.len() as u64));
+                Ok(piece.map(|piece| (piece, (dump, progress))))
+            });
+        let (file, bytes) = match is_file {
+            true => (place.clone(), backup::write_to(place, &header, Box::pin(pieces), to).await?),
+            false => listing::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?,
+        };
+        drop(progress);
+        say(format_args!("{file}: {}", describe(&header, bytes)));
+        self.remove_old(&header, earlier).await?;
+        Ok(Outcome::Made)
+    }
+
+    /// True if the newest of `earlier` can stand for a new backup.
+    async fn has_last_version(&self, name: &str, earlier: &[Found]) -> Result<bool> {
+        let Some(newest) = earlier.last() else { return Ok(false) };
+        // Unlike a request for the digest, this one makes sure that the member is up to date.
+        let (dump, digest) = self.client.backup(name).await.map_err(|it| explain_for(name, it))?;
+        drop(dump);
+        let header = self.header_of(name, &digest, u32::try_from(PAGE_SIZE)?).await?;
+        listing::is_unchanged(newest, &header, &self.to).await
+    }
+
+    async fn header_of(&self, name: &str, digest: &Digest, page_size: u32) -> Result<Header> {
+        let size = (page_size, u32::try_from(digest.pages)?);
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
+        let mut header = Header::new(name, now, digest.version, size, digest.value());
+        match self.cluster.get_or_try_init(|| self.cluster_name()).await {
+            Ok(cluster) => header.cluster = Some(cluster.clone()),
+            Err(why) => note(format_args!("warning: the backup names no cluster: {why:#}")),
+        }
+        header.cluster_name.clone_from(&self.given_name);
+        header.database_id = Some(digest.database);
+        Ok(header)
+    }
+
+    /// Returns the name that the cluster has in its backups.
+    async fn cluster_name(&self) -> Result<String> {
+        let state = look_up(&self.client, self.args.at.as_deref(), "/cluster").await?;
+        let name = state["cluster"].as_str().map(str::to_owned);
+        name.context("the node runs an earlier version of quire")
+    }
+
+    /// Applies `--keep` to the backups before `newest`.
+    async fn remove_old(&self, newest: &Header, earlier: Vec<Found>) -> Result<()> {
+        let args = self.args;
+        let name = &newest.database;
+        let Some(keep) = args.keep else { return Ok(()) };
+
+        // A member that is behind may also still have a database that was replaced since.
+        let is_later = |other: &Header| {
+            let is_successor =
+                other.cluster == newest.cluster && other.database_id > newest.database_id;
+            other.is_ahead_of(newest) || (args.at.is_some() && is_successor)
+        };
+        if let Some(later) = earlier.iter().rfind(|it| it.header.as_ref().is_ok_and(is_later)) {
+            note(format_args!(
+                "warning: no backup of {name} is removed, because {} has a later state than the \
+                 new one",
+                later.backup.file
+            ));
+            return Ok(());
+        }
+
+        let retention = Retention { keep: keep.get(), of_any_cluster: args.any_cluster };
+        let left = retention.apply(newest, earlier).await?;
+        if left > 0 {
+            eprintln!(
+                "warning: {left} backups of {name} stay, because they may be another cluster's: \
+                 see `quire backup list --clusters`, and --any-cluster"
+            );
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn describe(header: &Header, file_bytes: u64) -> String {
+    let Header { database, version, digest, taken, .. } = header;
+    let (plain, compressed) = (ByteSize(header.bytes()), ByteSize(file_bytes));
+    format!(
+        "{database} at version {version} of {taken}, digest {digest:032x}, {plain} in {compressed}"
+    )
+}

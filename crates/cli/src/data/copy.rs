@@ -1,0 +1,56 @@
+//! `quire database copy`: has a member copy a database to an unused name.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use bytesize::ByteSize;
+use hyper::Method;
+use serde_json::json;
+
+use super::database::explain;
+use super::sets::{self, SetRoles};
+use crate::api::Api;
+use crate::api::answers::Copied;
+use crate::output::table::Output;
+use crate::process::{note, unless_interrupted};
+use quire_base::DatabaseName;
+use quire_client::wire::code;
+use quire_client::{Client, DriverError};
+
+/// The answer comes at the end of the copy. So its time limit grows by this for each page.
+const PAGE_MAX: Duration = Duration::from_millis(5);
+
+const COPY_MAX: Duration = Duration::from_secs(120);
+
+pub(super) async fn run(
+    client: &Client,
+    from: &str,
+    to: &str,
+    output: &mut Output<'_>,
+) -> Result<()> {
+    DatabaseName::new(from)?;
+    DatabaseName::new(to)?;
+    let pages = match client.digest(from, false).await {
+        Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => {
+            bail!("there is no database {from}")
+        }
+        digest => u32::try_from(digest.map_err(explain)?.pages)?,
+    };
+    sets::check_leader(client).await?;
+
+    // On the leader, the pages need not cross the network before they enter the log.
+    let addresses = vec![client.leader().await?.address];
+    let api = Api { addresses, timeout: COPY_MAX + PAGE_MAX * pages };
+    let path = format!("/db/{from}/copy");
+    let copy = async { Ok(api.call_as(Method::POST, &path, json!({ "to": to })).await) };
+    let Copied { bytes, version } = match unless_interrupted(copy).await {
+        Ok(answer) => answer?,
+        Err(signal) => bail!("{signal}, but the cluster may go on to make {to}"),
+    };
+
+    // The copy is made, so a closed output is no failure.
+    let _ = output.line(&format!("{to}: copied version {version} of {from}, {}", ByteSize(bytes)));
+    SetRoles::read(client).await.note_gains(&[to], None);
+    note(format_args!("note: later deletions and erasures in {from} do not reach {to}"));
+    Ok(())
+}

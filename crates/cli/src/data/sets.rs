@@ -1,0 +1,197 @@
+//! What the commands on a set of databases share: the list of its databases, and the work on each.
+//! A database of a set is a *tenant*.
+//!
+//! *Invariant*: a failed tenant does not stop the others. It is named, and the command fails.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use futures::StreamExt as _;
+use indicatif::{ProgressBar, ProgressStyle};
+use serde::Deserialize as _;
+
+use super::database::look_up;
+use crate::api::Api;
+use crate::api::answers::{DatabasePage, Listed, Users};
+use crate::process::note;
+use quire_base::{DatabaseSet, Permission, limits};
+use quire_client::wire::code;
+use quire_client::{Client, DriverError};
+
+/// Tenants that a command works on at the same time.
+const AT_ONCE: usize = 8;
+
+/// Failed tenants that the last line of a command names again.
+const NAMED_MAX: usize = 10;
+
+pub(crate) const OLD_LEADER: &str =
+    "the leader runs a version before 0.16: upgrade all members first";
+
+/// Returns the databases of `set` that the caller may read, in the order of their names. Returns
+/// `None` if the leader is older than 0.16.
+pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Option<Vec<Listed>>> {
+    let first = format!("/db?prefix={}&limit={}", set.prefix(), limits::DATABASES_LISTED_MAX);
+    let mut path = first.clone();
+    let mut all = Vec::new();
+    loop {
+        let page: DatabasePage = api.get_as(&path).await?;
+        let Some(details) = page.details else { return Ok(None) };
+        all.extend(details);
+        match page.next {
+            Some(last) => path = format!("{first}&after={last}"),
+            None => return Ok(Some(all)),
+        }
+    }
+}
+
+/// Like [`list`], for a command that cannot work with an older leader.
+pub(crate) async fn tenants(api: &Api, set: &DatabaseSet) -> Result<Vec<Listed>> {
+    list(api, set).await?.context(OLD_LEADER)
+}
+
+/// Fails if the leader knows no sets and no copies.
+pub(crate) async fn check_leader(client: &Client) -> Result<()> {
+    let page = DatabasePage::deserialize(look_up(client, None, "/db?limit=1").await?)?;
+    page.details.map(drop).context(OLD_LEADER)
+}
+
+/// The error of a command whose set is empty. It is more likely mistyped than finished.
+pub(crate) fn no_match(set: &DatabaseSet) -> anyhow::Error {
+    anyhow::anyhow!("no database that you may read belongs to {set}: see `quire database list`")
+}
+
+/// True if the database exists. Asks for no other.
+pub(crate) async fn exists(client: &Client, name: &str) -> Result<bool, DriverError> {
+    match client.digest(name, false).await {
+        Ok(_) => Ok(true),
+        Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// One command's way through the tenants of a set.
+pub(crate) struct Round<'a> {
+    /// Tells a failed tenant from a cluster that is down. `None` if the work needs no leader.
+    api: Option<&'a Api>,
+    failed: Vec<String>,
+}
+
+impl<'a> Round<'a> {
+    pub(crate) fn new(api: Option<&'a Api>) -> Round<'a> {
+        Round { api, failed: Vec::new() }
+    }
+
+    /// Runs `work` for each of `names`, several at a time, and passes each result to `report`. A
+    /// terminal shows the progress. Fails only if the cluster no longer answers.
+    pub(crate) async fn run<T>(
+        &mut self,
+        names: &[&str],
+        work: impl AsyncFn(&str) -> Result<T>,
+        mut report: impl FnMut(&str, T),
+    ) -> Result<()> {
+        let progress = progress_bar(names.len());
+        let work = &work;
+        let mut results = futures::stream::iter(names)
+            .map(|&name| async move { (name, work(name).await) })
+            .buffered(AT_ONCE);
+
+        let mut left = names.len();
+        while let Some((name, result)) = results.next().await {
+            left -= 1;
+            progress.inc(1);
+            let error = match result {
+                Ok(done) => {
+                    progress.suspend(|| report(name, done));
+                    continue;
+                }
+                Err(error) => error,
+            };
+            progress.suspend(|| note(format_args!("error: {name}: {error:#}")));
+            self.failed.push(name.to_owned());
+
+            // Otherwise each further tenant would wait for its own time limit.
+            if let Some(api) = self.api.filter(|_| self.failed.len().is_multiple_of(AT_ONCE))
+                && let Err(error) = api.get("/db?limit=1").await
+            {
+                bail!(
+                    "{error:#}; {} databases have failed, and {left} more are not done: run the \
+                     command again",
+                    self.failed.len()
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a tenant has failed. `done` says what became of the others.
+    pub(crate) fn finish(&self, done: &str) -> Result<()> {
+        ensure!(
+            self.failed.is_empty(),
+            "{done}, but {} failed (see above): {}",
+            self.failed.len(),
+            some_of(&self.failed)
+        );
+        Ok(())
+    }
+}
+
+/// Joins the first of `names`.
+pub(crate) fn some_of(names: &[String]) -> String {
+    let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
+    names[..names.len().min(NAMED_MAX)].join(", ") + more
+}
+
+fn progress_bar(tenants: usize) -> ProgressBar {
+    match ProgressStyle::with_template("{wide_bar} {pos} of {len} databases, {eta} left") {
+        Ok(style) if tenants > AT_ONCE => ProgressBar::new(tenants as u64).with_style(style),
+        _ => ProgressBar::hidden(),
+    }
+}
+
+/// The roles on sets, which reach each database that gets a name in such a set.
+#[derive(Default)]
+pub(crate) struct SetRoles(Vec<(DatabaseSet, String, Permission)>);
+
+impl SetRoles {
+    /// The result only goes into notes, so a cluster that does not tell has no such roles.
+    pub(crate) async fn read(client: &Client) -> SetRoles {
+        SetRoles::of(&look_up(client, None, "/users").await.unwrap_or_default())
+    }
+
+    /// Reads the answer to `GET /users`.
+    pub(crate) fn of(listed: &serde_json::Value) -> SetRoles {
+        let mut roles = Vec::new();
+        for user in Users::deserialize(listed).unwrap_or_default().users {
+            for (on, role) in &user.roles {
+                if let (Ok(Some(set)), Ok(role)) = (DatabaseSet::parse(on), role.parse())
+                    && !set.is_all()
+                {
+                    roles.push((set, user.name.clone(), role));
+                }
+            }
+        }
+        SetRoles(roles)
+    }
+
+    pub(crate) fn reach(&self, name: &str) -> bool {
+        self.0.iter().any(|(set, ..)| set.contains(name))
+    }
+
+    /// Names the users who get a role on `names`. `former` is the name before a renaming.
+    pub(crate) fn note_gains(&self, names: &[&str], former: Option<&str>) {
+        let mut users: BTreeMap<&DatabaseSet, Vec<String>> = BTreeMap::new();
+        for (set, user, role) in &self.0 {
+            if !former.is_some_and(|former| set.contains(former)) {
+                users.entry(set).or_default().push(format!("{user} ({role})"));
+            }
+        }
+        for (set, users) in users {
+            let reached = names.iter().filter(|name| set.contains(name));
+            let reached: Vec<String> = reached.map(|name| name.to_string()).collect();
+            if !reached.is_empty() {
+                let reached = some_of(&reached);
+                note(format_args!("note: roles on {set} reach {reached}: {}", users.join(", ")));
+            }
+        }
+    }
+}
