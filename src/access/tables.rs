@@ -148,6 +148,10 @@ pub(super) struct Token {
 }
 
 impl User {
+    pub(super) fn has_role_on_set(&self) -> bool {
+        !self.on_sets.is_empty()
+    }
+
     /// Returns the highest role on a database, or with [`ALL`] on the cluster.
     pub(super) fn role_on(&self, database: &str) -> Option<Permission> {
         // A client may send a set as the name of a database.

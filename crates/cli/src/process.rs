@@ -1,9 +1,11 @@
 //! Helpers for all commands: the error type, printing, progress bars, Ctrl-C, and the Tokio runtime.
 
 use std::io::Write;
+use std::sync::OnceLock;
 
 use anyhow::{Result, bail};
 use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -83,12 +85,37 @@ fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
         .map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
 }
 
+/// Ends at the first Ctrl-C or SIGTERM, with the word for it.
+type Interruption = Shared<BoxFuture<'static, &'static str>>;
+
+/// Set by [`remember_interruption`].
+static REMEMBERED: OnceLock<Interruption> = OnceLock::new();
+
+fn next_interruption() -> Result<Interruption> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let first = async move {
+        tokio::select! {
+            _ = terminate.recv() => "terminated",
+            _ = interrupt.recv() => "interrupted",
+        }
+    };
+    Ok(first.boxed().shared())
+}
+
+/// From now on, a signal also ends each later [`unless_interrupted`]. A command of several steps
+/// would else miss a signal between two of them, or in a step whose failure it accepts.
+pub(crate) fn remember_interruption() -> Result<()> {
+    let _ = REMEMBERED.set(next_interruption()?);
+    Ok(())
+}
+
 /// Runs `work`. Ctrl-C and SIGTERM end it with an error, so that the caller can clean up.
 pub async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let mut terminate = signal(SignalKind::terminate())?;
+    let interruption = REMEMBERED.get().cloned().map_or_else(next_interruption, Ok)?;
     tokio::select! {
+        biased;
+        why = interruption => bail!(why),
         done = work => done,
-        Some(()) = terminate.recv() => bail!("terminated"),
-        Ok(()) = tokio::signal::ctrl_c() => bail!("interrupted"),
     }
 }

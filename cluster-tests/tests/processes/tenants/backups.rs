@@ -1,9 +1,11 @@
 //! Backups, schedules and restores of a set.
 
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::commands::{refused, refused_at_last, refused_to_begin, run, warned};
+use cluster_tests::commands::{quire, refused, refused_at_last, refused_to_begin, run, warned};
 use cluster_tests::{Cluster, Options, file_names, wait_for};
 
 use super::{names, number, on_each, sorted_names, stderr};
@@ -147,7 +149,8 @@ async fn a_restore_of_a_set_checks_first_and_can_go_on() -> Result<()> {
     assert_eq!(sorted_names(&cluster).await?, ["other", "shop", "t_a"]);
 
     client.drop_database("other").await?;
-    warned(&cluster.quire(&["restore", "t_*", place, "--only-missing"])?, "t_a exists, and stays")?;
+    let output = cluster.quire(&["restore", "t_*", place, "--only-missing"])?;
+    warned(&output, "t_*: 2 restored, 1 left as they are: t_a")?;
     assert_eq!(values(&cluster, ["t_a", "t_b", "t_c", "shop"]).await?, [2, 1, 1, 2]);
 
     std::fs::remove_file(format!("{place}/t_b/{}", files(place, "t_b")?[0]))?;
@@ -184,4 +187,96 @@ async fn a_set_goes_back_in_time_without_the_other_databases_and_the_users() -> 
 
     let output = cluster.quire(&["restore", "u_*", place, "--as-of", as_of])?;
     refused_at_last(&output, "no database that had such a name")
+}
+
+/// Past bug: a token that had followed a rename reached the restored rows of another tenant.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_gives_no_token_the_rows_of_another_database() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("backups");
+    on_each(&client, &["t_a", "t_b"], CREATE).await?;
+    on_each(&client, &["t_b"], CHANGE).await?;
+    run(&cluster, &["user", "add", "app", "--role", "t_*=write"])?;
+    run(&cluster, &["user", "token", "app", "--database", "t_b"])?;
+    run(&cluster, &["backup", "t_*", place])?;
+    let restore = ["restore", "t_*", place, "--replace"];
+    run(&cluster, &[&restore[..], &["--dry-run"]].concat())?;
+
+    client.rename_database("t_a", "former").await?;
+    client.rename_database("t_b", "t_a").await?;
+    refused(&cluster.quire(&restore)?, "t_a. Their tokens and roles would reach")?;
+    assert_eq!(sorted_names(&cluster).await?, ["former", "t_a"]);
+    assert_eq!(values(&cluster, ["t_a"]).await?, [2]);
+
+    run(&cluster, &[&restore[..], &["--keep-tokens"]].concat())?;
+    assert_eq!(values(&cluster, ["t_a", "t_b"]).await?, [1, 2]);
+    Ok(())
+}
+
+/// Starts a command, and freezes it after its first line. `meanwhile` is then called with a function
+/// that sends it a signal. Returns the command's exit code, and its standard error.
+async fn after_first_line(
+    cluster: &Cluster,
+    arguments: &[&str],
+    meanwhile: impl AsyncFnOnce(&dyn Fn(&str) -> Result<()>) -> Result<()>,
+) -> Result<(Option<i32>, String)> {
+    let mut command = quire()?;
+    command.args(arguments).args(["--server", &cluster.servers()]);
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(child.stdout.take().context("its output")?).lines();
+    lines.next().context("a first line")??;
+
+    let pid = child.id().to_string();
+    let signal = |name: &str| {
+        ensure!(Command::new("kill").args([name, &pid]).status()?.success());
+        Ok(())
+    };
+    signal("-STOP")?;
+    meanwhile(&signal).await?;
+    signal("-CONT")?;
+    lines.for_each(drop);
+    let output = child.wait_with_output()?;
+    Ok((output.status.code(), stderr(&output)))
+}
+
+/// Past bug: a signal between two databases was lost, and the restore replaced all others.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_restore_replaces_no_further_database() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = &cluster.scratch("backups");
+    let tenants = names(100);
+    on_each(&cluster.client()?, &tenants, CREATE).await?;
+    run(&cluster, &["backup", "t_*", place])?;
+    on_each(&cluster.client()?, &["t_0099"], CHANGE).await?;
+
+    for (which, name) in [("t_*", "-INT"), ("--all", "-INT"), ("t_*", "-TERM"), ("--all", "-TERM")]
+    {
+        let restore = ["restore", which, place, "--replace"];
+        let (code, said) = after_first_line(&cluster, &restore, async |send| send(name)).await?;
+        assert_eq!((code, values(&cluster, ["t_0099"]).await?), (Some(1), [2]), "{said}");
+    }
+    Ok(())
+}
+
+/// Past bug: one database was saved twice, the other not at all, and the command succeeded.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_swap_of_names_during_a_backup_is_no_success() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    on_each(&client, &names(200), CREATE).await?;
+
+    let swap = async |_: &dyn Fn(&str) -> Result<()>| {
+        // The first line may be that of any tenant among the first eight.
+        for (first, last) in names(8).iter().zip(&names(200)[192..]) {
+            for (from, to) in [(&**first, "aside"), (last, first), ("aside", last)] {
+                client.rename_database(from, to).await?;
+            }
+        }
+        Ok(())
+    };
+    let backup = ["backup", "t_*", &cluster.scratch("backups")];
+    let (code, said) = after_first_line(&cluster, &backup, swap).await?;
+    ensure!(code == Some(1) && said.contains("has passed to another database"), "{said}");
+    Ok(())
 }

@@ -37,6 +37,16 @@ async fn a_role_on_a_set_gives_nothing_outside_of_it() -> Result<()> {
     }
     assert_eq!(app.ok("GET /db", "").await?["databases"], json!(["t_1"]));
 
+    printed(&at_control(
+        &secure.cluster,
+        &format!("archive on --all {}", secure.file("archive")),
+    )?)?;
+    for (caller, sees_shop) in [(&mut admin, true), (&mut app, false)] {
+        let metrics = caller.send("GET /metrics", "").await?.text();
+        ensure!(metrics.contains("database=\"t_1\""), "{metrics}");
+        assert_eq!(metrics.contains("database=\"shop\""), sees_shop);
+    }
+
     // The role stays with the prefix. An operator is told who gains access.
     let gain = "roles on t_* reach t_2: app (admin)";
     warned(&at_control(&secure.cluster, "database rename shop t_2")?, gain)?;

@@ -34,7 +34,7 @@ use crate::data::database::{ClusterArgs, granted_on, look_up};
 use crate::data::sets::{self, SetRoles};
 use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::{Erasures, RepeatArgs};
-use crate::process::{CommandError, note, say, unless_interrupted};
+use crate::process::{CommandError, note, remember_interruption, say, unless_interrupted};
 use choice::{Asked, Candidates, Chosen};
 use live::Origin;
 
@@ -47,9 +47,12 @@ pub struct RestoreArgs {
     /// Replace a database that exists; its present content is lost
     #[arg(long)]
     replace: bool,
-    /// With a set: leave the databases that exist as they are, as after an interrupted restore
+    /// With a set: leave the databases that exist as they are
     #[arg(long, conflicts_with_all = ["replace", "all"])]
     only_missing: bool,
+    /// With a set: also replace a database that has tokens or roles, and is not the one that was saved
+    #[arg(long, requires = "replace", conflicts_with = "all")]
+    keep_tokens: bool,
     /// Check the restore, and print what it would replace and with what; change nothing
     #[arg(long)]
     dry_run: bool,
@@ -127,6 +130,7 @@ impl Failures {
 
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CommandError> {
     let set = set::of(args)?;
+    remember_interruption()?;
     if args.dry_run && args.file.is_none() {
         unless_interrupted(check_may_import(args)).await?;
     }
@@ -181,6 +185,10 @@ async fn restore_one(args: &RestoreArgs, name: &str, source: &str) -> Result<()>
 async fn restore_several(args: &RestoreArgs, set: &DatabaseSet, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
     let mut chosen = unless_interrupted(choose_all(args, &client, set, source)).await?;
+    let keys = args.past.identity.read()?;
+    let saved_id =
+        async |file: &Place| BackupReader::open_with(file, &keys).await.ok()?.header().database_id;
+    unless_interrupted(set::check_tokens(args, &client, &chosen.files, saved_id)).await?;
     set::leave_out_existing(args, &client, &mut chosen.files).await?;
     restore_chosen(args, &client, chosen, false).await
 }
@@ -230,6 +238,7 @@ async fn restore_chosen(
              `quire user import`"
         );
     }
+    set::note_unrestored(args, client, &restored).await;
     failures.finish(args, restored.len())?;
     ensure!(
         unrepeated.is_empty(),
@@ -441,7 +450,7 @@ async fn choose_one(args: &RestoreArgs, name: &str, source: &str) -> Result<Chos
     let asked = Asked { cluster: args.from_cluster.as_deref(), own: own.as_ref() };
     let mut chosen = choice::choose(&place, vec![found], asked)?;
     if let Ok(survey) = Survey::read(&place, Some(name.as_str())).await {
-        warn_of_archives(&place, &survey);
+        warn_of_archives(&place, &survey, &DatabaseSet::all());
     }
     match chosen.failures.0.pop() {
         Some((_, why)) => Err(anyhow!(why)),
@@ -485,7 +494,7 @@ async fn choose_all(
 
     // The backups do not depend on the archives, so a fault there must not keep them away.
     if let Ok(survey) = Survey::read(&source, None).await {
-        warn_of_archives(&source, &survey);
+        warn_of_archives(&source, &survey, set);
         add_without_backup(args, client, set, &mut chosen, &survey).await;
     }
     Ok(chosen)
@@ -558,12 +567,12 @@ async fn add_without_backup(
 }
 
 /// Names the continuous archives beside the backups. They usually have later commits.
-fn warn_of_archives(place: &Place, survey: &Survey) {
+fn warn_of_archives(place: &Place, survey: &Survey, set: &DatabaseSet) {
     let Some(end_ms) = survey.lines.iter().map(|line| line.end_ms()).max() else { return };
 
     let living = survey.lines.iter().filter(|line| !line.is_dropped());
     let mut names: Vec<&str> = living.map(|line| line.database()).collect();
-    names.retain(|name| !name.starts_with('_'));
+    names.retain(|name| set.contains(name));
     names.sort_unstable();
     names.dedup();
     if names.is_empty() {

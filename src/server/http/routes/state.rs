@@ -12,14 +12,15 @@ use serde_json::json;
 
 use crate::access::Need;
 use crate::backup::{history, schedule};
-use crate::member::Concern;
+use crate::member::{Concern, Member};
 use crate::metrics::{Gauge, Series, series};
+use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, JSON, json, typed};
 use crate::server::http::request::{Arrival, HttpRequest};
 use crate::server::http::{forward, options};
 use crate::server::net::accepted::Origin;
-use quire_base::{ReadLevel, address};
+use quire_base::{Permission, ReadLevel, address};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -123,13 +124,19 @@ pub(super) async fn slow(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn metrics(call: HttpRequest) -> Answer {
-    here_or_at_leader(&call, || scrape(call.context())).await
+    here_or_at_leader(&call, || scrape(&call.client)).await
 }
 
-async fn scrape(context: &ConnectionContext) -> Answer {
+async fn scrape(client: &Client) -> Answer {
+    let context = &*client.context;
+    // The name of a tenant is none of another tenant's business.
+    let has_set = context.access.rules().has_role_on_set(&client.caller);
+    let shows = |database: &str| !has_set || client.has(Need::On(database, Permission::Read));
+
     // Without a leader, a node that has just started cannot read. The other metrics must not wait.
     let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
-    let backups = backups.await.unwrap_or_default();
+    let mut backups = backups.await.unwrap_or_default();
+    backups.retain(|(database, _)| shows(database));
     // One scrape at a time: each clears and fills the series of gauges.
     static SCRAPING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _scraping = SCRAPING.lock();
@@ -137,6 +144,7 @@ async fn scrape(context: &ConnectionContext) -> Answer {
     set_all(&metrics.backup_last_success_timestamp_seconds, "database", backups);
     set_consensus(context);
     set_node(context);
+    set_archives(context.member.as_ref(), shows);
     Ok(typed(OPENMETRICS, metrics.text()))
 }
 
@@ -179,18 +187,6 @@ fn set_node(context: &ConnectionContext) {
     metrics.ready.set(f64::from(why_not_ready(context).is_none()));
     let concerns = Concern::ALL.map(|it| (it.name(), f64::from(member.concerns().has(it))));
     set_all(&metrics.concerns, "kind", concerns);
-    let mut archives = history::status::all(member);
-    archives.retain(|it| !it.is_dropped);
-    set_all(
-        &metrics.archive_lag_seconds,
-        "database",
-        archives.iter().map(|it| (&it.database, it.lag_seconds)),
-    );
-    set_all(
-        &metrics.archive_gaps,
-        "database",
-        archives.iter().map(|it| (&it.database, it.gaps.len() as f64)),
-    );
     let (in_memory, in_files) = member.catalog().overlay_held();
     metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
     metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);
@@ -202,6 +198,15 @@ fn set_node(context: &ConnectionContext) {
     let expiries = context.tls.iter().flat_map(|tls| tls.expiries());
     let expiries = expiries.map(|(name, end)| (name, end as f64));
     set_all(&metrics.tls_certificate_expiry_seconds, "use", expiries);
+}
+
+fn set_archives(member: &Member, shows: impl Fn(&str) -> bool) {
+    let mut archives = history::status::all(member);
+    archives.retain(|it| !it.is_dropped && shows(&it.database));
+    let lags = archives.iter().map(|it| (&it.database, it.lag_seconds));
+    set_all(&member.metrics().archive_lag_seconds, "database", lags);
+    let gaps = archives.iter().map(|it| (&it.database, it.gaps.len() as f64));
+    set_all(&member.metrics().archive_gaps, "database", gaps);
 }
 
 /// Returns the time of the last success of each scheduled database: the oldest, if it has several.

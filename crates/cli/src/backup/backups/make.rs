@@ -2,6 +2,8 @@
 //!
 //! *Invariant*: a backup counts as made only after it was read back and matched its digest.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -12,7 +14,7 @@ use quire_backup::encryption::{self, Recipients};
 use quire_backup::listing::{self, Found};
 use quire_backup::retention::Retention;
 use quire_backup::{self as backup, Header, Place};
-use quire_base::{DatabaseName, DatabaseSet};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, Digest, DriverError};
 use quire_store::pages::PAGE_SIZE;
@@ -102,11 +104,20 @@ async fn back_up_set(copier: &Copier<'_>, set: &DatabaseSet, names: &[String]) -
     }
     let api = copier.args.cluster.api();
     let mut round = Round::new(copier.args.at.is_none().then_some(&api));
-    let mut outcomes = Vec::new();
+    let outcomes = RefCell::new(BTreeMap::new());
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    round.run(&names, async |name| copier.back_up(name).await, |_, it| outcomes.push(it)).await?;
+    let back_up = async |name: &str| {
+        let (id, outcome) = copier.back_up(name).await?;
+        // After a swap of names, one database would count twice, and the other have no backup.
+        ensure!(
+            outcomes.borrow_mut().insert(id, outcome).is_none(),
+            "this name has passed to another database meanwhile: run the command again"
+        );
+        Ok(())
+    };
+    round.run(&names, back_up, |_, ()| ()).await?;
 
-    let count = |outcome| outcomes.iter().filter(|it| **it == outcome).count();
+    let count = |outcome| outcomes.borrow().values().filter(|it| **it == outcome).count();
     let [made, unchanged, empty] = [Outcome::Made, Outcome::Unchanged, Outcome::Empty].map(count);
     let tally = format!("{set}: {made} backed up, {unchanged} unchanged, {empty} empty");
     round.finish(&tally)?;
@@ -145,25 +156,28 @@ fn explain_for(name: &str, error: DriverError) -> anyhow::Error {
 }
 
 impl Copier<'_> {
-    async fn back_up(&self, name: &str) -> Result<Outcome> {
+    /// Also returns which database had the name.
+    async fn back_up(&self, name: &str) -> Result<(DatabaseId, Outcome)> {
         let Copier { args, client, place, is_file, to, .. } = self;
         // The node ends a copy that is not read. So the place is read before the copy begins.
         let mut earlier = Vec::new();
         if args.keep.is_some() || args.skip_unchanged {
             earlier = listing::survey(place, &DatabaseName::new(name)?).await?;
         }
-        if args.skip_unchanged && self.has_last_version(name, &earlier).await? {
+        if args.skip_unchanged
+            && let Some(id) = self.id_if_unchanged(name, &earlier).await?
+        {
             let Found { backup, header } = earlier.remove(earlier.len() - 1);
             say(format_args!("{name} is unchanged since {}", backup.file));
             self.remove_old(&header?, earlier).await?;
-            return Ok(Outcome::Unchanged);
+            return Ok((id, Outcome::Unchanged));
         }
 
         let (mut dump, digest) = client.backup(name).await.map_err(|it| explain_for(name, it))?;
         if digest.pages == 0 && !*is_file {
             // Its backups would push useful ones out, if a client's Open created it after a drop.
             say(format_args!("{name} is empty, and gets no backup"));
-            return Ok(Outcome::Empty);
+            return Ok((digest.database, Outcome::Empty));
         }
         // A database without pages has no page size of its own.
         let page_size = dump.bytes().checked_div(digest.pages).unwrap_or(PAGE_SIZE as u64);
@@ -189,17 +203,17 @@ impl Copier<'_> {
         drop(progress);
         say(format_args!("{file}: {}", describe(&header, bytes)));
         self.remove_old(&header, earlier).await?;
-        Ok(Outcome::Made)
+        Ok((digest.database, Outcome::Made))
     }
 
-    /// True if the newest of `earlier` can stand for a new backup.
-    async fn has_last_version(&self, name: &str, earlier: &[Found]) -> Result<bool> {
-        let Some(newest) = earlier.last() else { return Ok(false) };
+    /// Returns the database's id if the newest of `earlier` can stand for a new backup.
+    async fn id_if_unchanged(&self, name: &str, earlier: &[Found]) -> Result<Option<DatabaseId>> {
+        let Some(newest) = earlier.last() else { return Ok(None) };
         // Unlike a request for the digest, this one makes sure that the member is up to date.
         let (dump, digest) = self.client.backup(name).await.map_err(|it| explain_for(name, it))?;
         drop(dump);
         let header = self.header_of(name, &digest, u32::try_from(PAGE_SIZE)?).await?;
-        listing::is_unchanged(newest, &header, &self.to).await
+        Ok(listing::is_unchanged(newest, &header, &self.to).await?.then_some(digest.database))
     }
 
     async fn header_of(&self, name: &str, digest: &Digest, page_size: u32) -> Result<Header> {

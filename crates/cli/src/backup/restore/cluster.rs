@@ -112,6 +112,8 @@ impl Restore<'_> {
         }
         let has_match = !targets.is_empty();
         check_free(self.args, &self.client, targets.iter().map(|(name, _)| name)).await?;
+        let saved_id = async |choice: &&Choice<'_>| Some(choice.line.id());
+        unless_interrupted(set::check_tokens(self.args, &self.client, &targets, saved_id)).await?;
         set::leave_out_existing(self.args, &self.client, &mut targets).await?;
         put_gate_last(&self.client, &mut targets).await;
         let archived = match &system {
@@ -221,6 +223,7 @@ impl Restore<'_> {
         if self.set.is_some() {
             let names: Vec<&str> = restored.iter().map(|(name, _)| name.as_str()).collect();
             SetRoles::read(&self.client).await.note_gains(&names, None);
+            set::note_unrestored(self.args, &self.client, &names).await;
         }
         failures.finish(self.args, restored.len())
     }
