@@ -85,6 +85,11 @@ def start_relay(directory: Path, running: contextlib.ExitStack, relay: str, addr
     running.enter_context(server(directory, relay, "-relay", address, "-at", target))
 
 
+def metric(address: str, name: str) -> float:
+    with urllib.request.urlopen(f"http://{address}/metrics", timeout=30) as answer:
+        return float(answer.read().decode().split(f"\n{name} ")[1].split()[0])
+
+
 class Quire:
     """Three nodes. `command` runs one, up to its word `serve`. With `relay`, each is behind a delay."""
 
@@ -118,8 +123,7 @@ class Quire:
             return dict(json.load(answer))
 
     def metric(self, node: int, name: str) -> float:
-        with urllib.request.urlopen(f"http://{self.addresses[node]}/metrics", timeout=30) as answer:
-            return float(answer.read().decode().split(f"\n{name} ")[1].split()[0])
+        return metric(self.addresses[node], name)
 
     def leader(self) -> int:
         running = (node for node, process in enumerate(self.nodes) if process.poll() is None)
