@@ -105,6 +105,8 @@ fn next_interruption() -> Result<Interruption> {
 
 /// From now on, a signal also ends each later [`unless_interrupted`]. A command of several steps
 /// would else miss a signal between two of them, or in a step whose failure it accepts.
+///
+/// No signal kills the process any longer, so each change and each long wait must be such a step.
 pub(crate) fn remember_interruption() -> Result<()> {
     let _ = REMEMBERED.set(next_interruption()?);
     Ok(())

@@ -86,7 +86,6 @@ impl ImportArgs {
 }
 
 pub(crate) async fn run(args: &ImportArgs, functions: Functions) -> Result<()> {
-    crate::process::remember_interruption()?;
     match &args.table {
         Some(table) => fill(args, table).await,
         None => database::import(args, functions).await,

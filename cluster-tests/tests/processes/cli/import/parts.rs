@@ -1,7 +1,7 @@
 //! An import in parts that has stopped goes on at the right row, or not at all.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -69,6 +69,28 @@ async fn a_killed_import_stores_each_row_once() -> Result<()> {
         assert_eq!(integer(cluster, desk.database, count).await?, COUNT);
     }
     assert_eq!(integer(cluster, desk.database, TABLES).await?, 0);
+    Ok(())
+}
+
+/// Ctrl-C also ends the program that fills the pipe. That must not pass for the end of the file.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_import_of_a_pipe_stores_nothing() -> Result<()> {
+    let desk = Desk::new("interrupted-pipe").await?;
+    let cluster = &desk.cluster;
+    run(cluster, &["sql", desk.database, CHECKED])?;
+    for signal in [Signal::INT, Signal::TERM] {
+        let mut command = Command::new(program()?);
+        command.args(["import", desk.database, "-", "--table=t", "--server", &cluster.servers()]);
+        let mut child = command.stdin(Stdio::piped()).spawn()?;
+        let mut pipe = child.stdin.take().context("no stdin")?;
+        // This is more than a pipe holds, so the command has begun to read.
+        write!(pipe, "n\n{}12", "1234567\n".repeat(20_000))?;
+        kill_process(Pid::from_child(&child), signal)?;
+        drop(pipe);
+
+        ensure!(!child.wait()?.success());
+        assert_eq!(integer(cluster, desk.database, "SELECT count(*) FROM t").await?, 0);
+    }
     Ok(())
 }
 

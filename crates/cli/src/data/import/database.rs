@@ -13,7 +13,7 @@ use crate::data::Functions;
 use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::Erasures;
 use crate::output::escape;
-use crate::process::{note, say, unless_interrupted};
+use crate::process::{note, remember_interruption, say, unless_interrupted};
 use quire_client::ImportTarget;
 
 use super::contents::{self, Present};
@@ -31,6 +31,7 @@ struct Opened {
 }
 
 pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()> {
+    remember_interruption()?;
     let name = args.database.as_str();
     let temporary = tempfile::tempdir().context("cannot create a temporary directory")?;
     let copy = temporary.path().join("copy.db");
