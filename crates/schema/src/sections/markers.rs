@@ -117,6 +117,19 @@ pub(super) fn second_down_from(text: &str, start: usize) -> Option<usize> {
     positions.find(|at| !sql::is_blank(&text[start..*at]))
 }
 
+/// Returns the position of a certain down marker in `up`, if SQL follows it there.
+pub(super) fn down_marker_in(up: &str) -> Option<usize> {
+    let is_certain = |comment: &&str| {
+        let before = &up[..lexer::offset(up, comment)];
+        let begins_line = before.trim_end_matches([' ', '\t']).ends_with('\n');
+        // At the start of a file, it may stand in place of the up marker.
+        let ends_section = !sql::is_blank(before) || before.lines().any(resembles_up);
+        begins_line && ends_section && !has_prose(comment) && !is_commented_out(comment)
+    };
+    let marker = lexer::with_comments(up).filter(|token| is_down_line(token)).find(is_certain)?;
+    Some(lexer::offset(up, marker)).filter(|at| !sql::is_blank(&up[*at..]))
+}
+
 /// What the markers of a file say. Positions are in bytes.
 #[derive(Default)]
 pub(super) struct Marked {
@@ -144,8 +157,9 @@ impl Marked {
         // Without its marker, an up section would be skipped with the down section before it.
         let missed_up = || {
             let sections = self.down.iter().map(|down| &text[down.clone()]);
-            let mut lacking_up =
-                sections.filter(|down| self.ups.is_empty() || has_second_down(down));
+            let mut lacking_up = sections.filter(|down| {
+                self.ups.is_empty() || has_second_down(down) || down.lines().any(is_plain_down)
+            });
             let line = lacking_up.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
             Some(lexer::offset(text, line))
         };
@@ -154,7 +168,12 @@ impl Marked {
         let mut down_lines = self.down.iter().flat_map(|down| text[down.clone()].lines());
         let trailing_up = down_lines.find_map(up_after_sql).map(|it| lexer::offset(text, it));
 
-        let marker = self.loose.or(missed_down).or(trailing_up).or_else(missed_up);
+        // A file with `-- Up` and `-- Down` may have been joined before the first marker.
+        let first = self.ups.iter().chain(self.down.iter().map(|down| &down.start)).min();
+        let joined_down = || headings::down_heading(&text[..*first?]);
+
+        let marker =
+            self.loose.or(missed_down).or(trailing_up).or_else(missed_up).or_else(joined_down);
         marker.filter(|start| !sql::is_blank(&text[*start..])).or(self.crowded_breakpoint)
     }
 
@@ -227,7 +246,8 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
         let may_be_early = marker == Marker::Down
             && (has_prose(token) || follows_statement || marked.ups.is_empty())
             && has_second_down(&text[start + token.len()..]);
-        if may_be_early || marked.is_loose(marker, token) {
+        let is_joined = marker == Marker::Down && is_joined(token, &text[start + token.len()..]);
+        if may_be_early || is_joined || marked.is_loose(marker, token) {
             marked.loose = marked.loose.or(Some(start));
         }
         match marker {
@@ -244,6 +264,19 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
 fn up_after_sql(line: &str) -> Option<&str> {
     let comment = &line[line.rfind("--")?..];
     (Marker::of(comment) == Some(Marker::Up)).then_some(comment)
+}
+
+/// True when another file seems to follow the down `marker`: its line has an up marker too, or its
+/// section, at the start of `after`, has the down marker of another tool.
+fn is_joined(marker: &str, after: &str) -> bool {
+    let section = &after[..down_section_bytes(after)];
+    let second = second_down_from(section, 0).and_then(|at| section[at..].lines().next());
+    let is_of_other_tool = |second: &str| words(second).first() != words(marker).first();
+    up_after_sql(marker).is_some() || second.is_some_and(is_of_other_tool)
+}
+
+fn is_plain_down(line: &str) -> bool {
+    is_comment(line.trim_start()) && words(line) == ["down"]
 }
 
 fn is_down_line(line: &str) -> bool {

@@ -100,6 +100,14 @@ impl Sections {
                     );
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
+                if let Some(marker) = markers::down_marker_in(&text[..cut]) {
+                    let text = format!(
+                        "its down section is said to begin in line {line}, but a marker begins one \
+                         in line {}: the SQL between them would run",
+                        line_at(text, marker)
+                    );
+                    sections.doubt = Some(Doubt { text, is_likely: true });
+                }
                 // With a mistyped line, the real down section would run.
                 if !sections.has_down {
                     let text =

@@ -132,6 +132,11 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
         "-- migrate:up\n-- migrate:down\n!;-- migrate:up\n$;",
         "\n\n$;--> statement-breakpoint $;",
+        "-- migrate:up\n$;\n-- migrate:down-- migrate:up\n$;",
+        "-- +goose Up\n$;\n-- +goose Down\n!;\n$;\n---- create above / drop below ----\n!;",
+        "-- +goose Up\n$; -- +goose Down\n-- Up\n$;\n-- Down\n!;",
+        "-- Up\n$;\n-- Down\n!;\n-- +goose Up\n$;\n-- +goose Down\n!;",
+        "-- Up\n$;\n-- Down\n!;\n$;\n---- create above / drop below ----\n!;",
     ] {
         let doubt = read(text).doubt.expect(text);
         assert!(doubt.text.starts_with("line 3 may be a marker") && doubt.is_likely, "{text}");
@@ -173,4 +178,29 @@ fn a_line_above_the_heading_begins_no_down_section() {
     let doubt = |line| Sections::of("1.sql", &text, DownSection::FromLine(line)).doubt;
     assert!(doubt(2).unwrap().text.contains("its heading is in line 3"));
     assert!(doubt(3).is_none() && doubt(4).is_none());
+}
+
+/// A named line below a tool's marker made the SQL between them run.
+#[test]
+fn a_named_down_section_leaves_no_marked_one() {
+    let doubt = |text: &str, line| Sections::of("1.sql", text, DownSection::FromLine(line)).doubt;
+    for (text, line) in [
+        (format!("-- +goose Up\n{UP};\n-- +goose Down\nDELETE FROM kept;\n{DOWN};"), 5),
+        (
+            format!(
+                "-- migrate:up\n{UP};\n-- migrate:down\n{DOWN};-- migrate:up\n{UP};\n-- migrate:down\n{DOWN};"
+            ),
+            6,
+        ),
+        (format!("\n{UP};\n---- create above / drop below ----\n{DOWN};\n").repeat(2), 7),
+    ] {
+        assert!(doubt(&text, line).expect(&text).text.contains("begins one in line 3"), "{text}");
+    }
+
+    // Such a line settles that these comments are no markers.
+    for comment in ["-- migrate:down drops both", "-- -- +goose Down"] {
+        let text = format!("{UP};\n{comment}\n{UP};\n-- migrate:down\n{DOWN};");
+        assert!(doubt(&text, 4).is_none(), "{text}");
+    }
+    assert!(doubt(&format!("\n-- +goose Down\n{UP};\n-- +goose Down\n{DOWN};"), 4).is_none());
 }
