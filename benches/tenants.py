@@ -84,7 +84,7 @@ def for_each(work: Callable[[int], object], numbers: Iterable[int]) -> None:
 
 
 def leader_of(cluster: stores.Quire) -> tuple[Node, stores.Process]:
-    cluster.run("health")
+    wait_for("a leader", lambda: cluster.metric(cluster.leader(), "quire_is_leader") == 1)
     number = cluster.leader()
     return Node(cluster.addresses[number]), cluster.nodes[number]
 
@@ -230,9 +230,9 @@ def hold_many(args: argparse.Namespace) -> None:
         first.kill()
         began = time.monotonic()
         cluster.nodes[absent] = cluster.start(absent)
-        wait_for("the absent member", lambda: is_ready(cluster.addresses[absent]))
-        print(f"| the absent member serves after | {time.monotonic() - began:.1f} s |")
         leader, second = leader_of(cluster)
+        wait_for("a quorum", lambda: leader.sql(tenant(0), "SELECT 1") == [[1]])
+        print(f"| the cluster serves again after | {time.monotonic() - began:.1f} s |")
         for_each(lambda number: leader.sql(tenant(number), INSERT), written)
 
         restarted = cluster.nodes[killed] = cluster.start(killed)
