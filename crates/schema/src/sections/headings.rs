@@ -175,9 +175,18 @@ pub(super) fn next_section(text: &str, start: usize) -> Option<usize> {
     let headings = headings(text);
     let own = headings.iter().find(|it| (start..first_sql).contains(&it.start) && it.is(DOWN));
 
-    let mut later = headings.iter().filter(|it| it.start > first_sql && it.can_head());
+    // Where files were joined without a line end, `-- Up` follows a statement.
+    let can_head = |it: &Heading<'_>| it.can_head() || it.words == ["up"];
+    let mut later = headings.iter().filter(|it| it.start > first_sql && can_head(it));
     let next = later.find(|it| it.is_labelled_up() || own.is_some_and(|own| own.words == it.words));
     next.map(|heading| heading.start)
+}
+
+/// Returns the position of a `-- Down` that stands between two `-- Up`.
+pub(super) fn down_between_ups(text: &str) -> Option<usize> {
+    let headings = headings(text);
+    let down = headings.iter().find(|heading| heading.is("down downs"))?.start;
+    (begins_with_up(&headings) && next_section(text, down).is_some()).then_some(down)
 }
 
 /// Returns the first comment that likely begins a down section, or else the first that may.
@@ -192,7 +201,10 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
     for heading in &headings {
         let is_undone = !heading.is_leading && undoing.is_some_and(|at| at > heading.start);
         let deletes_rows = !heading.is_leading && deletion.is_some_and(|at| at > heading.start);
-        let is_likely = is_undone || deletes_rows || heading.looks_like_marker();
+        let follows_statement = text[..heading.start].trim_end_matches([' ', '\t']).ends_with(';');
+        let is_trailing_down = has_up && follows_statement && heading.words == ["down"];
+        let is_likely =
+            is_undone || deletes_rows || is_trailing_down || heading.looks_like_marker();
         let has_opposite = heading.opposite().is_some_and(|words| earlier.contains(&words));
         let first_word = heading.words.first().map_or("", String::as_str);
 
@@ -212,8 +224,9 @@ pub(super) fn suspect(text: &str) -> Option<Suspect> {
         // Liquibase keeps each down statement in a comment.
         let is_liquibase = heading.text.starts_with("--rollback ") && heading.words.len() > 1;
 
-        let is_suspect =
-            heading.can_head() && reads_as_heading || is_undone && heading.mentions_down();
+        let is_suspect = heading.can_head() && reads_as_heading
+            || is_undone && heading.mentions_down()
+            || is_trailing_down;
         if is_suspect && !is_liquibase {
             if is_likely {
                 return Some(Suspect { start: heading.start, is_likely });

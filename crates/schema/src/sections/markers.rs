@@ -157,9 +157,8 @@ impl Marked {
         // Without its marker, an up section would be skipped with the down section before it.
         let missed_up = || {
             let sections = self.down.iter().map(|down| &text[down.clone()]);
-            let mut lacking_up = sections.filter(|down| {
-                self.ups.is_empty() || has_second_down(down) || down.lines().any(is_plain_down)
-            });
+            let mut lacking_up =
+                sections.filter(|down| self.ups.is_empty() || has_second_down(down));
             let line = lacking_up.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
             Some(lexer::offset(text, line))
         };
@@ -168,13 +167,15 @@ impl Marked {
         let mut down_lines = self.down.iter().flat_map(|down| text[down.clone()].lines());
         let trailing_up = down_lines.find_map(up_after_sql).map(|it| lexer::offset(text, it));
 
-        // A file with `-- Up` and `-- Down` may have been joined before the first marker.
-        let first = self.ups.iter().chain(self.down.iter().map(|down| &down.start)).min();
-        let joined_down = || headings::down_heading(&text[..*first?]);
-
-        let marker =
-            self.loose.or(missed_down).or(trailing_up).or_else(missed_up).or_else(joined_down);
+        let marker = self.loose.or(missed_down).or(trailing_up).or_else(missed_up);
+        let marker = marker.or_else(|| self.earlier_down_heading(text));
         marker.filter(|start| !sql::is_blank(&text[*start..])).or(self.crowded_breakpoint)
+    }
+
+    /// Returns the heading of a file with `-- Up` and `-- Down` that was joined before the markers.
+    pub(super) fn earlier_down_heading(&self, text: &str) -> Option<usize> {
+        let first = self.ups.iter().chain(self.down.iter().map(|down| &down.start)).min()?;
+        headings::down_heading(&text[..*first])
     }
 
     /// True when `comment` reads as `marker`, but its author may have meant none. Some tools allow
@@ -260,10 +261,11 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
     None
 }
 
-/// Returns the up marker at the end of a line, as in files that were joined without a line end.
+/// Returns the up marker or the `-- Up` at the end of a line, as in files that were joined.
 fn up_after_sql(line: &str) -> Option<&str> {
     let comment = &line[line.rfind("--")?..];
-    (Marker::of(comment) == Some(Marker::Up)).then_some(comment)
+    let is_heading = words(comment) == ["up"] || words(comment) == ["up", "migration"];
+    (is_heading || Marker::of(comment) == Some(Marker::Up)).then_some(comment)
 }
 
 /// True when another file seems to follow the down `marker`: its line has an up marker too, or its
@@ -273,10 +275,6 @@ fn is_joined(marker: &str, after: &str) -> bool {
     let second = second_down_from(section, 0).and_then(|at| section[at..].lines().next());
     let is_of_other_tool = |second: &str| words(second).first() != words(marker).first();
     up_after_sql(marker).is_some() || second.is_some_and(is_of_other_tool)
-}
-
-fn is_plain_down(line: &str) -> bool {
-    is_comment(line.trim_start()) && words(line) == ["down"]
 }
 
 fn is_down_line(line: &str) -> bool {

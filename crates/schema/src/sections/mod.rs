@@ -100,7 +100,7 @@ impl Sections {
                     );
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
-                if let Some(marker) = markers::down_marker_in(&text[..cut]) {
+                if let Some(marker) = earlier_down_section(text, cut) {
                     let text = format!(
                         "its down section is said to begin in line {line}, but a marker begins one \
                          in line {}: the SQL between them would run",
@@ -187,7 +187,8 @@ fn explain_unclear_marker(name: &str, line: usize) -> Doubt {
     let text = format!(
         "line {line} may be a marker or a mere comment: write the marker alone, or reword the \
          comment; for a released file, write `{name}` into the file {} beside it, followed by the \
-         first line of its down section or by `none`",
+         first line of its down section or by `none`, which runs all of it; a file that was \
+         joined from two must be split instead",
         overrides::FILE
     );
     Doubt { text, is_likely: true }
@@ -214,6 +215,14 @@ pub(crate) fn blank(text: &str, ranges: &[Range<usize>]) -> String {
 fn splits_statement(text: &str, cut: usize) -> bool {
     !is_comment(text[cut..].trim_start())
         && sql::pieces(text).any(|piece| piece.start < cut && cut < piece.start + piece.text.len())
+}
+
+/// Returns the position of a down section that certainly begins before `cut`.
+fn earlier_down_section(text: &str, cut: usize) -> Option<usize> {
+    let up = &text[..cut];
+    let joined = || markers::find(text).earlier_down_heading(text);
+    let start = markers::down_marker_in(up).or_else(|| headings::down_between_ups(up));
+    start.or_else(joined).filter(|start| *start < cut && !sql::is_blank(&up[*start..]))
 }
 
 /// Returns the position of a heading such as `-- Rollback` below `cut`, if no comment marks `cut`.

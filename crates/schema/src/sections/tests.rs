@@ -93,6 +93,8 @@ fn an_unknown_heading_is_in_doubt() {
         ("\n$;\n-- All SQL below runs when the migration is rolled back\n!;", true),
         ("-- Apply\n$;\n-- Unapply\n!;", true),
         ("-- Up\n\n$; -- Down\n!;", true),
+        ("-- Up\n\n$; -- Down\nDROP TABLE other;", true),
+        ("-- Up\n$;\n-- Down\n!;-- Up\n$;", true),
         ("-- +goose Up\n$;\n-- migrate down\nDELETE FROM t;", true),
         ("\n$;\n-- This SQL runs when the migration is rolled back\nDELETE FROM t;", true),
         ("\n$;\n-- Teardown\nDELETE FROM t;", true),
@@ -133,6 +135,8 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- migrate:up\n-- migrate:down\n!;-- migrate:up\n$;",
         "\n\n$;--> statement-breakpoint $;",
         "-- migrate:up\n$;\n-- migrate:down-- migrate:up\n$;",
+        "-- +goose Up\n$; -- +goose Down\n-- Up\n$;",
+        "-- migrate:up\n$; -- migrate:down\n!;-- Up Migration\n$;",
         "-- +goose Up\n$;\n-- +goose Down\n!;\n$;\n---- create above / drop below ----\n!;",
         "-- +goose Up\n$; -- +goose Down\n-- Up\n$;\n-- Down\n!;",
         "-- Up\n$;\n-- Down\n!;\n-- +goose Up\n$;\n-- +goose Down\n!;",
@@ -185,6 +189,8 @@ fn a_line_above_the_heading_begins_no_down_section() {
 fn a_named_down_section_leaves_no_marked_one() {
     let doubt = |text: &str, line| Sections::of("1.sql", text, DownSection::FromLine(line)).doubt;
     for (text, line) in [
+        (format!("-- Up\n{UP};\n-- Down\n{DOWN};\n").repeat(2), 7),
+        (format!("-- Up\n{UP};\n-- Down\n{DOWN};\n{UP};\n-- //@UNDO\n{DOWN};"), 6),
         (format!("-- +goose Up\n{UP};\n-- +goose Down\nDELETE FROM kept;\n{DOWN};"), 5),
         (
             format!(
