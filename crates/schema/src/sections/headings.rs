@@ -55,10 +55,11 @@ impl Heading<'_> {
         is_listed(word, list) && self.can_head()
     }
 
-    /// True for `Up 2` and `Orders: up`, but not for `Clean up` or `Up to date`.
+    /// True for `Up 2`, `002 up` and `Orders: up`, but not for `Clean up` or `Up to date`.
     fn is_labelled_up(&self) -> bool {
         let is_up = |part: &str| matches!(&words(part)[..], [word] | [word, _] if is_listed(word, "up ups"));
-        self.text.replace(" -", ":").split([':', '(', '[']).any(is_up)
+        let is_numbered = matches!(&self.words[..], [number, word] if word == "up" && number.parse::<u64>().is_ok());
+        is_numbered || self.text.replace(" -", ":").split([':', '(', '[']).any(is_up)
     }
 
     /// False for a remark, and for a statement that was commented out.

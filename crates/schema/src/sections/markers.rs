@@ -105,7 +105,8 @@ fn resembles_up(line: &str) -> bool {
 pub(super) fn up_section_from(text: &str, start: usize) -> Option<usize> {
     // A down section may begin with an up marker that was copied and not changed.
     let mut later_lines = text[start..].lines().skip(1);
-    let line = later_lines.find(|line| resembles_up(line) && !is_commented_out(line))?;
+    let begins_up = |line: &&str| resembles_up(line) || up_after_sql(line).is_some();
+    let line = later_lines.find(|line| begins_up(line) && !is_commented_out(line))?;
     Some(lexer::offset(text, line)).filter(|at| !sql::is_blank(&text[*at..]))
 }
 
@@ -242,13 +243,10 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
             marked.statement_ends.push(start);
             is_in_statement = false;
         }
-        // It may be prose, a remark on the statement in its line, or in place of the up marker.
-        let follows_statement = text[..start].trim_end_matches([' ', '\t']).ends_with(';');
-        let may_be_early = marker == Marker::Down
-            && (has_prose(token) || follows_statement || marked.ups.is_empty())
-            && has_second_down(&text[start + token.len()..]);
-        let is_joined = marker == Marker::Down && is_joined(token, &text[start + token.len()..]);
-        if may_be_early || is_joined || marked.is_loose(marker, token) {
+        // With a second marker, this one may be a mere comment, or another file was joined to it.
+        let has_rival = marker == Marker::Down
+            && (up_after_sql(token).is_some() || has_second_down(&text[start + token.len()..]));
+        if has_rival || marked.is_loose(marker, token) {
             marked.loose = marked.loose.or(Some(start));
         }
         match marker {
@@ -266,15 +264,6 @@ fn up_after_sql(line: &str) -> Option<&str> {
     let comment = &line[line.rfind("--")?..];
     let is_heading = words(comment) == ["up"] || words(comment) == ["up", "migration"];
     (is_heading || Marker::of(comment) == Some(Marker::Up)).then_some(comment)
-}
-
-/// True when another file seems to follow the down `marker`: its line has an up marker too, or its
-/// section, at the start of `after`, has the down marker of another tool.
-fn is_joined(marker: &str, after: &str) -> bool {
-    let section = &after[..down_section_bytes(after)];
-    let second = second_down_from(section, 0).and_then(|at| section[at..].lines().next());
-    let is_of_other_tool = |second: &str| words(second).first() != words(marker).first();
-    up_after_sql(marker).is_some() || second.is_some_and(is_of_other_tool)
 }
 
 fn is_down_line(line: &str) -> bool {

@@ -80,7 +80,7 @@ impl Sections {
                     );
                     sections.doubt = Some(Doubt { text, is_likely: true });
                 }
-                if let Some(heading) = later_heading(text, cut) {
+                if let Some(heading) = other_heading(text, cut).filter(|start| *start > cut) {
                     let text = format!(
                         "its down section is said to begin in line {line}, but its heading is in \
                          line {}: the SQL between them would be skipped",
@@ -102,7 +102,7 @@ impl Sections {
                 }
                 if let Some(marker) = earlier_down_section(text, cut) {
                     let text = format!(
-                        "its down section is said to begin in line {line}, but a marker begins one \
+                        "its down section is said to begin in line {line}, but a comment begins one \
                          in line {}: the SQL between them would run",
                         line_at(text, marker)
                     );
@@ -217,21 +217,26 @@ fn splits_statement(text: &str, cut: usize) -> bool {
         && sql::pieces(text).any(|piece| piece.start < cut && cut < piece.start + piece.text.len())
 }
 
-/// Returns the position of a down section that certainly begins before `cut`.
+/// Returns the position of a down section that seems to begin before `cut`.
 fn earlier_down_section(text: &str, cut: usize) -> Option<usize> {
     let up = &text[..cut];
-    let joined = || markers::find(text).earlier_down_heading(text);
+    let marked = markers::find(text);
+    let heading = if marked.has_sections() {
+        marked.earlier_down_heading(text)
+    } else {
+        headings::down_heading(text).or_else(|| other_heading(text, cut))
+    };
     let start = markers::down_marker_in(up).or_else(|| headings::down_between_ups(up));
-    start.or_else(joined).filter(|start| *start < cut && !sql::is_blank(&up[*start..]))
+    start.or(heading).filter(|start| *start < cut && !sql::is_blank(&up[*start..]))
 }
 
-/// Returns the position of a heading such as `-- Rollback` below `cut`, if no comment marks `cut`.
-fn later_heading(text: &str, cut: usize) -> Option<usize> {
+/// Returns the position of a heading such as `-- Rollback`, if no comment marks `cut`.
+fn other_heading(text: &str, cut: usize) -> Option<usize> {
     let line_above = text[..cut].trim_end().lines().last().unwrap_or_default();
     if is_comment(line_above.trim_start()) || is_comment(text[cut..].trim_start()) {
         return None;
     }
-    headings::bare_suspect(text).map(|heading| heading.start).filter(|start| *start > cut)
+    headings::bare_suspect(text).map(|heading| heading.start)
 }
 
 fn is_comment(token: &str) -> bool {

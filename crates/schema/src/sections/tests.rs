@@ -128,7 +128,7 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- migrate:up\n$;\n-- migrate:down drops both\n$;\n-- migrate:down\n!;",
         "\n\n-- +goose Down\n$;\n-- +goose Down\n!;",
         "-- migrate:down\n!;\n-- migrate up\n$;",
-        "-- migrate:up\n-- migrate:down\n-- migrate up\n$;\n-- migrate:down\n!;",
+        "-- migrate:up\n\n-- migrate:down\n-- migrate up\n$;\n-- migrate:down\n!;",
         "-- migrate:up\n\n$; -- migrate:down\n$;\n-- migrate:down\n!;",
         "-- +goose Up\n$;\n/*\n$;\n-- +goose Down\n*/\n!;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
@@ -136,6 +136,7 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "\n\n$;--> statement-breakpoint $;",
         "-- migrate:up\n$;\n-- migrate:down-- migrate:up\n$;",
         "-- +goose Up\n$; -- +goose Down\n-- Up\n$;",
+        "-- +goose Up\n$;\n-- +goose Down\n!;\n$;\n-- +goose Down\n!;",
         "-- migrate:up\n$; -- migrate:down\n!;-- Up Migration\n$;",
         "-- +goose Up\n$;\n-- +goose Down\n!;\n$;\n---- create above / drop below ----\n!;",
         "-- +goose Up\n$; -- +goose Down\n-- Up\n$;\n-- Down\n!;",
@@ -150,12 +151,16 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
 /// A user named the line of a down section, as advised, and a later up section was skipped with it.
 #[test]
 fn a_named_down_section_hides_no_up_section() {
-    for heading in ["Up", "Up 2", "UP - the orders", "Orders: up", "Down"] {
+    for heading in ["Up", "Up 2", "002 up", "UP - the orders", "Orders: up", "Down"] {
         let text = format!("-- Up\n{UP};\n-- Down\n{DOWN};\n-- {heading}\n{UP};");
         assert!(read(&text).doubt.expect(heading).is_likely);
         let doubt = Sections::of("1.sql", &text, DownSection::FromLine(3)).doubt.expect(heading);
         assert!(doubt.text.contains("another section in line 5") && doubt.is_likely);
     }
+
+    let joined = format!("-- +goose Up\n{UP};\n-- +goose Down\n{DOWN};-- +goose Up\n{UP};");
+    let doubt = Sections::of("1.sql", &joined, DownSection::FromLine(3)).doubt.unwrap();
+    assert!(doubt.text.contains("another section in line 4"));
 
     let copied_marker = format!("-- +goose Up\n{UP};\n-- +goose Up\n{DOWN};");
     let sections = Sections::of("1.sql", &copied_marker, DownSection::FromLine(3));
@@ -191,6 +196,8 @@ fn a_named_down_section_leaves_no_marked_one() {
     for (text, line) in [
         (format!("-- Up\n{UP};\n-- Down\n{DOWN};\n").repeat(2), 7),
         (format!("-- Up\n{UP};\n-- Down\n{DOWN};\n{UP};\n-- //@UNDO\n{DOWN};"), 6),
+        (format!("-- Up\n{UP};\n-- Down\nDELETE FROM kept;\n{DOWN};"), 5),
+        (format!("\n{UP};\n-- Rollback\nDELETE FROM kept;\n{DOWN};"), 5),
         (format!("-- +goose Up\n{UP};\n-- +goose Down\nDELETE FROM kept;\n{DOWN};"), 5),
         (
             format!(
