@@ -173,10 +173,13 @@ impl Marked {
         marker.filter(|start| !sql::is_blank(&text[*start..])).or(self.crowded_breakpoint)
     }
 
-    /// Returns the heading of a file with `-- Up` and `-- Down` that was joined before the markers.
+    /// Returns the heading of a file with a plain `-- Down` that was joined before the markers.
     pub(super) fn earlier_down_heading(&self, text: &str) -> Option<usize> {
         let first = self.ups.iter().chain(self.down.iter().map(|down| &down.start)).min()?;
-        headings::down_heading(&text[..*first])
+        let before = &text[..*first];
+        // Above an up marker, a tool expects no SQL, so any such heading counts.
+        let bare = || headings::bare_suspect(before).filter(|_| self.ups.first() == Some(first));
+        headings::down_heading(before).or_else(|| Some(bare()?.start))
     }
 
     /// True when `comment` reads as `marker`, but its author may have meant none. Some tools allow

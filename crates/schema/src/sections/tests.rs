@@ -136,6 +136,7 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "\n\n$;--> statement-breakpoint $;",
         "-- migrate:up\n$;\n-- migrate:down-- migrate:up\n$;",
         "-- +goose Up\n$; -- +goose Down\n-- Up\n$;",
+        "\n$;\n-- Down\nDELETE FROM kept;\n-- migrate:up\n$;\n-- migrate:down\n!;",
         "-- +goose Up\n$;\n-- +goose Down\n!;\n$;\n-- +goose Down\n!;",
         "-- migrate:up\n$; -- migrate:down\n!;-- Up Migration\n$;",
         "-- +goose Up\n$;\n-- +goose Down\n!;\n$;\n---- create above / drop below ----\n!;",
