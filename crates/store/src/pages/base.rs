@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use parking_lot::RwLock;
 
-use quire_disk::SqliteLock;
+use quire_disk::{OpenError as _, SqliteLock};
 
 use super::base_file::BaseFile;
 use super::error::PagesError;
@@ -92,14 +92,14 @@ impl Base {
         let (Slot { dir, page_size, .. }, BaseState { paths, is_made, .. }) = (&*self.slot, state);
         let disk = &*self.node.disk;
         let open = || BaseFile::open_at(disk, *dir, paths, *page_size, !is_made);
-        let file = open().or_else(|error| match error.kind() {
-            io::ErrorKind::NotFound => Err(error),
-            _ => {
-                // The process may be out of file descriptors, so close all unused bases and retry.
+        let file = match open() {
+            // Only this error is tried again. A second attempt would hide a failed sync.
+            Err(error) if error.lacks_descriptor() => {
                 self.node.close_bases(0);
-                open()
+                open()?
             }
-        })?;
+            opened => opened?,
+        };
         file.lock(SqliteLock::Reserved)?;
         Ok(Arc::new(file))
     }

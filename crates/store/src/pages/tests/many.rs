@@ -168,8 +168,10 @@ fn a_power_cut_among_overlapping_folds_loses_nothing() {
 
 #[test]
 fn one_failed_fold_among_overlapping_ones_keeps_the_record_back() {
-    for skip in 0..70 {
+    // On one thread, the calls have a fixed order, and the last fold makes the new files.
+    for (threads, skip) in [1, 4].into_iter().flat_map(|it| (0..80).map(move |skip| (it, skip))) {
         let (script, follower) = before_overlapping_folds();
+        follower.disk.allow_syncs(threads);
         let recorded = follower.catalog.recorded();
         follower.disk.fail_call(follower.disk.calls() + skip, Fault::Io);
         assert!(follower.catalog.checkpoint().is_err(), "call {skip}");
