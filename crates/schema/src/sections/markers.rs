@@ -11,7 +11,7 @@
 
 use std::ops::Range;
 
-use super::{Suspect, headings, is_comment, words};
+use super::{Suspect, blank, headings, is_comment, words};
 use crate::statement::is_listed;
 use quire_client::sql::{self, lexer};
 
@@ -93,12 +93,13 @@ fn has_prose(marker: &str) -> bool {
 /// True for a line that may be meant as the marker of an up section, such as `-- migrate up`.
 fn resembles_up(line: &str) -> bool {
     let words = words(line);
+    let is_template_of_tern = words.join(" ") == "write your migrate up statements here";
     let is_up = match words.as_slice() {
         [word] => word == "up",
         [tool, word] => TOOLS.contains(&tool.as_str()) && word.starts_with("up"),
         _ => false,
     };
-    is_up && is_comment(line.trim_start())
+    (is_up || is_template_of_tern) && is_comment(line.trim_start())
 }
 
 /// Returns the position of the first line from `start` on that seems to begin an up section.
@@ -157,10 +158,8 @@ impl Marked {
     pub(super) fn unclear(&self, text: &str) -> Option<usize> {
         // Without its marker, an up section would be skipped with the down section before it.
         let missed_up = || {
-            let sections = self.down.iter().map(|down| &text[down.clone()]);
-            let mut lacking_up =
-                sections.filter(|down| self.ups.is_empty() || has_second_down(down));
-            let line = lacking_up.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
+            let mut sections = self.down.iter().map(|down| &text[down.clone()]);
+            let line = sections.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
             Some(lexer::offset(text, line))
         };
         let lacks_down = !self.ups.is_empty() && self.down.is_empty();
@@ -196,7 +195,8 @@ impl Marked {
     /// Returns the place where the author may have meant to write the marker of a down section.
     pub(super) fn suspect(&self, text: &str) -> Option<Suspect> {
         if !self.down.is_empty() {
-            return None;
+            // A second kind of heading, with SQL after it that undoes the up section.
+            return headings::bare_suspect(&blank(text, &self.down)).filter(|it| it.is_likely);
         }
         if let Some(start) = self.misspelled {
             return headings::suspect_at(text, start);

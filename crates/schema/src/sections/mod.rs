@@ -176,7 +176,7 @@ impl Suspect {
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \
              otherwise reword the comment; for a released file, write `{name} {line}` (it does, \
              and the rest of the file must not run) or `{name} none` (it does not) into the file \
-             {} beside it",
+             {} beside it; a file that was joined from two must be split instead",
             overrides::FILE
         );
         Doubt { text, is_likely: self.is_likely }

@@ -132,6 +132,8 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         "-- migrate:up\n\n$; -- migrate:down\n$;\n-- migrate:down\n!;",
         "-- +goose Up\n$;\n/*\n$;\n-- +goose Down\n*/\n!;",
         "-- +goose Down\n!;\n-- +goose Upp\n$;",
+        "-- migrate:up\n$; -- migrate:down\n-- migrate up\n$;",
+        "$;\n---- create above / drop below ----\n-- Write your migrate up statements here\n$;",
         "-- migrate:up\n-- migrate:down\n!;-- migrate:up\n$;",
         "\n\n$;--> statement-breakpoint $;",
         "-- migrate:up\n$;\n-- migrate:down-- migrate:up\n$;",
@@ -147,6 +149,18 @@ fn a_marker_that_may_be_a_comment_is_in_doubt() {
         let doubt = read(text).doubt.expect(text);
         assert!(doubt.text.starts_with("line 3 may be a marker") && doubt.is_likely, "{text}");
     }
+}
+
+/// The SQL under the first heading ran, because a tool's marker followed it.
+#[test]
+fn a_heading_above_the_marker_is_in_doubt_if_its_sql_undoes() {
+    let doubt = read("-- +goose Up\n$;\n-- Down Migration\n!;\n-- +goose Down\n!;").doubt.unwrap();
+    assert!(doubt.text.starts_with("line 3 may begin a down section") && doubt.is_likely);
+    assert!(
+        read("-- +goose Up\n$;\n-- Revert\nUPDATE t SET n = 1;\n-- +goose Down\n!;")
+            .doubt
+            .is_none()
+    );
 }
 
 /// A user named the line of a down section, as advised, and a later up section was skipped with it.
