@@ -2,12 +2,14 @@
 """Compares a cluster of N tenants with one of ten times as many, for docs/growth.md.
 
 A tenant has three pages. With --large, three nodes hold 100,000 databases instead: 1,000 are written to, the
-leader is killed, and an absent member returns. --folds times a checkpoint with slow syncs, and needs strace."""
+leader is killed, and an absent member returns. --folds times a checkpoint with slow syncs, and needs strace.
+--archive has half of the tenants write every 5 s, under an archive. --copy copies 500 MB under writes."""
 
 import argparse
 import http.client
 import json
 import os
+import random
 import subprocess
 import sys
 import threading
@@ -89,6 +91,11 @@ def leader_of(cluster: stores.Quire) -> tuple[Node, stores.Process]:
     return Node(cluster.addresses[number]), cluster.nodes[number]
 
 
+def quire(cluster: stores.Quire, *words: str) -> str:
+    command = [str(cluster.command[-1]), *words, f"--server={cluster.members}"]
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
 def wait_until_folded(cluster: stores.Quire) -> None:
     running = [node for node, process in enumerate(cluster.nodes) if process.poll() is None]
     wait_for("the checkpoints", lambda: all(cluster.metric(it, "quire_pages_overlay_bytes") == 0 for it in running))
@@ -152,8 +159,7 @@ def migration(cluster: stores.Quire, count: int) -> dict[str, float]:
     (folder / "1_first.sql").write_text(SCHEMA)
     (folder / "2_pinned.sql").write_text("ALTER TABLE note ADD COLUMN pinned")
     began = time.monotonic()
-    command = [str(cluster.command[-1]), "migrate", "t_*", str(folder), "--baseline=1", f"--server={cluster.members}"]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+    quire(cluster, "migrate", "t_*", str(folder), "--baseline=1")
     return {"a migration, µs for each tenant": (time.monotonic() - began) / count * 1e6}
 
 
@@ -268,12 +274,85 @@ def time_folds(args: argparse.Namespace, files_max: int) -> float:
         return metric("quire_checkpoint_duration_seconds_sum")
 
 
+def write_in_rounds(cluster: stores.Quire, busy: range, rounds: int, after_each: Callable[[], None]) -> float:
+    """Writes to each tenant every 5 s. Returns the microseconds of the leader's CPU time for a write."""
+    leader, process = leader_of(cluster)
+    before = cpu_seconds(process)
+    for _ in range(rounds):
+        end = time.monotonic() + 5
+        for number in busy:
+            leader.sql(tenant(number), INSERT)
+        after_each()
+        time.sleep(max(0.0, end - time.monotonic()))
+    return (cpu_seconds(process) - before) / (rounds * len(busy)) * 1e6
+
+
+def archive(args: argparse.Namespace) -> None:
+    os.environ.update(QUIRE_LIMITS__OPEN_DATABASES=str(args.tenants))
+    busy, plain_rounds, rounds = range(args.tenants // 2), 4, 24
+    with stores.scratch(args.disk) as place:
+        cluster = stores.Quire(*place, args.quire)
+        leader, process = leader_of(cluster)
+        for_each(leader.create, range(args.tenants))
+        plain = write_in_rounds(cluster, busy, plain_rounds, lambda: None)
+        files = cluster.directory / "archive"
+        began = time.monotonic()
+        quire(cluster, "archive", "on", "t_*", str(files))
+        print(f"| `archive on` | {time.monotonic() - began:.1f} s |")
+
+        first = set(files.rglob("*.log.zst"))
+        segments, lags = set(first), [0.0]
+
+        def look() -> None:
+            segments.update(files.rglob("*.log.zst"))
+            lags.extend(it["lag_seconds"] for it in leader.call("GET", "/archives")["archives"])
+
+        began = time.monotonic()
+        archived = write_in_rounds(cluster, busy, rounds, look)
+        print(f"| segments a second | {len(segments - first) / (time.monotonic() - began):.1f} |")
+        print(f"| longest lag | {max(lags):.0f} s |")
+        print(f"| the leader's CPU time for a write, against no archive | {archived / plain:.2f}x |")
+        print(f"| the leader's memory | {stores.memory_bytes(process) / MIB:.0f} MiB |")
+
+        process.kill()
+        choices = random.Random(1)
+        for _ in range(50):
+            # The two tables are the first two versions.
+            name, rows = tenant(choices.choice(busy)), choices.randint(plain_rounds, plain_rounds + rounds)
+            found = quire(cluster, "sql", name, "SELECT count(*) FROM note", f"--as-of={rows + 2}", "--mode=csv")
+            if int(found.split()[-1]) != rows:
+                sys.exit(f"version {rows + 2} of {name} has {found} rows, and not {rows}")
+        print("| random commits that come back after the leader is killed | 50 of 50 |")
+
+
+def copy(args: argparse.Namespace) -> None:
+    with stores.scratch(args.disk) as place:
+        cluster = stores.Quire(*place, args.quire)
+        leader, _ = leader_of(cluster)
+        leader.create(0)
+        for _ in range(500):
+            leader.sql(tenant(0), "INSERT INTO tag VALUES(randomblob(1000000))")
+        wait_until_folded(cluster)
+
+        began, longest = time.monotonic(), 0.0
+        with ThreadPoolExecutor(1) as pool:
+            copying = pool.submit(quire, cluster, "database", "copy", tenant(0), tenant(1))
+            while not copying.done():
+                sent = time.monotonic()
+                leader.sql(tenant(0), INSERT)
+                longest = max(longest, time.monotonic() - sent)
+            copying.result()
+        print(f"| a copy of 500 MB | {time.monotonic() - began:.1f} s |")
+        print(f"| the longest write to its source meanwhile | {longest:.2f} s |")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quire", type=lambda path: Path(path).resolve(), help="the program to measure")
     parser.add_argument("--tenants", type=int, default=2000, metavar="N", help="at least 1,000")
-    parser.add_argument("--large", action="store_true")
-    parser.add_argument("--folds", action="store_true")
+    kind = parser.add_mutually_exclusive_group()
+    for flag in ("--large", "--folds", "--archive", "--copy"):
+        kind.add_argument(flag, action="store_true")
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     parser.add_argument("--picture", type=Path, metavar="SVG", help="where to draw the comparison")
     args = parser.parse_args()
@@ -283,6 +362,10 @@ def main() -> None:
     os.environ.update(QUIRE_LIMITS__DATABASES=str(max(100_000, 10 * args.tenants)))
     if args.large:
         hold_many(args)
+    elif args.archive:
+        archive(args)
+    elif args.copy:
+        copy(args)
     elif args.folds:
         one, many = (time_folds(args, files_max) for files_max in (255, 4096))
         print(f"| a checkpoint of {args.tenants:,} tenants | {many:.1f} s, {one / many:.1f}x as fast as one thread |")

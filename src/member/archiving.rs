@@ -76,6 +76,8 @@ pub(crate) struct Parked {
 #[derive(Clone, Default)]
 pub(crate) struct ArchiveState {
     pub database: String,
+    /// The set whose rule covers the database's name at this destination.
+    pub set: Option<String>,
     pub keep: Duration,
     pub since: u64,
     /// First index of the log that this archive may lack.
@@ -84,6 +86,8 @@ pub(crate) struct ArchiveState {
     pub version: Option<u64>,
     /// Time on the monotonic clock up to which the archive has all commits.
     pub complete_at: Duration,
+    /// Time on that clock at which a tenant's last wait for its turn ends, or has ended.
+    pub turn_at: Duration,
     /// Changed pages since the last backup.
     pub replay: u64,
     /// At the last look, the archive had a backup that leads to its last version.
@@ -120,6 +124,11 @@ impl ArchiveState {
     pub(crate) fn ask_for_check(&mut self) -> u64 {
         self.checks_asked += 1;
         self.checks_asked
+    }
+
+    /// Returns how long commits may have waited, other than for their turn.
+    pub(crate) fn overdue(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.complete_at.max(self.turn_at))
     }
 
     pub(crate) fn has_requests(&self) -> bool {

@@ -52,5 +52,7 @@ pub(crate) use health::diagnosis;
 pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
-pub(crate) use system::{archives, builds, keys_off, lease_reads, losses, naming, replicas};
+pub(crate) use system::{
+    archives, builds, copies, keys_off, lease_reads, losses, naming, replicas,
+};
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

@@ -1,5 +1,6 @@
 //! A database for each tenant: many databases, sets of them, and copies.
 
+mod archives;
 mod backups;
 mod copies;
 mod example;
@@ -12,7 +13,7 @@ mod upgrade;
 use std::process::Output;
 
 use anyhow::{Context, Result};
-use cluster_tests::Cluster;
+use cluster_tests::{Cluster, wait_for};
 use futures::{StreamExt as _, TryStreamExt as _};
 use quire_client::{Client, params};
 
@@ -38,6 +39,15 @@ async fn sorted_names(cluster: &Cluster) -> Result<Vec<String>> {
     let mut names = cluster.client()?.databases().await?;
     names.sort();
     Ok(names)
+}
+
+/// Waits for a time that is later than all commits so far, whose times are rounded up. Returns it as
+/// `--as-of` takes it.
+async fn next_moment() -> Result<String> {
+    let now_ms = || anyhow::Ok(std::time::UNIX_EPOCH.elapsed()?.as_millis());
+    let moment = (now_ms()? + 20) / 1000 + 1;
+    wait_for("the moment", async || Ok((now_ms()? > moment * 1000 + 1).then_some(()))).await?;
+    Ok(format!("@{moment}"))
 }
 
 fn stderr(output: &Output) -> String {

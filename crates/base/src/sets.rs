@@ -53,6 +53,29 @@ impl DatabaseSet {
         name.starts_with(&self.prefix) && DatabaseName::is_valid(name)
     }
 
+    /// True when `pattern`, which is a name or a set, has no database outside of this set.
+    pub fn includes(&self, pattern: &str) -> bool {
+        pattern.starts_with(&self.prefix) && !pattern.starts_with('_')
+    }
+
+    /// Fails unless `pattern` is a name or a narrower set in this set.
+    pub fn check_part(&self, pattern: &str) -> Result<(), String> {
+        match DatabaseSet::parse(pattern).map_err(|error| error.to_string())? {
+            Some(set) if set == *self => return Err(format!("{set} is the whole set")),
+            Some(_) => {}
+            None => drop(DatabaseName::new(pattern).map_err(|error| error.to_string())?),
+        }
+        if self.includes(pattern) { Ok(()) } else { Err(format!("{pattern} is not in {self}")) }
+    }
+
+    /// Returns `pattern`, which is a name or a set, and then each set that includes it, from the
+    /// narrowest to `*`.
+    pub fn patterns_of(pattern: &str) -> impl Iterator<Item = String> {
+        let prefixes = pattern.rmatch_indices(SEPARATORS).map(|(at, _)| &pattern[..=at]);
+        let sets = prefixes.chain([""]).map(|prefix| format!("{prefix}*"));
+        [pattern.to_owned()].into_iter().chain(sets)
+    }
+
     /// Returns the prefixes of the sets that contain `name`, except for the set of all databases.
     pub fn prefixes_of(name: &str) -> impl Iterator<Item = &str> {
         let name = if DatabaseName::is_valid(name) { name } else { "" };

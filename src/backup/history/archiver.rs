@@ -127,7 +127,7 @@ impl Archiver {
 
     /// Writes one run after the other. After a drop of the database, waits until its files expire.
     async fn write_runs(&self) -> Result<()> {
-        let Upkeep { member, archive, state, storage, tenure } = &self.upkeep;
+        let Upkeep { member, archive, state, storage, tenure, .. } = &self.upkeep;
         state.send_modify(|state| state.tried = state.asked);
         let directory = self.upkeep.checked_directory().await?;
 
@@ -294,9 +294,10 @@ impl Archiver {
 
     /// Writes the new commits once a second, and when it is asked to, until the run must end.
     async fn copy_commits(&self, run: &Run, mut open: OpenRun) -> Result<Ending> {
-        let Upkeep { member, state, .. } = &self.upkeep;
+        let Upkeep { member, state, storage, .. } = &self.upkeep;
         let mut changes = state.subscribe();
         loop {
+            let room = storage.wait_for_room_for_round().await?;
             let began = member.env().clock.monotonic();
             let next_round = Instant::now() + EVERY;
             let version_before = open.position.version;
@@ -308,6 +309,7 @@ impl Archiver {
             if let Some(ending) = self.catch_up(&mut open, is_segment_wanted).await? {
                 return Ok(ending);
             }
+            drop(room);
 
             let checks_asked = state.borrow().checks_asked;
             let is_check_wanted = checks_asked > state.borrow().checks_done;
@@ -332,6 +334,30 @@ impl Archiver {
             if was_idle && !is_asked {
                 self.park(&mut open).await;
             }
+            self.wait_for_turn(&open).await;
+        }
+    }
+
+    /// If the database is a tenant with new commits, waits for its turn in the set. A request or
+    /// a rename ends the wait, and so does `watch` if the log grows fast.
+    async fn wait_for_turn(&self, open: &OpenRun) {
+        let Upkeep { member, archive, state, storage, .. } = &self.upkeep;
+        let is_urgent =
+            |state: &ArchiveState| state.has_requests() || state.database != open.writer.database();
+        let store = member.catalog().by_id(archive.id);
+        let has_commits = store.is_some_and(|it| it.applied().version != open.position.version);
+        let Some(set) = state.borrow().set.clone() else { return };
+        if !has_commits || is_urgent(&state.borrow()) {
+            return;
+        }
+
+        let now = member.env().clock.monotonic();
+        let turn = storage.pace.take_turn(&set, now);
+        if turn > now {
+            state.send_modify(|state| state.turn_at = turn);
+            let is_over = |state: &ArchiveState| is_urgent(state) || state.turn_at != turn;
+            let _ = tokio::time::timeout(turn - now, self.upkeep.wait_until(is_over)).await;
+            state.send_modify(|state| state.turn_at = member.env().clock.monotonic());
         }
     }
 
@@ -460,14 +486,14 @@ impl Archiver {
     /// Reads the log up to the goal, and writes each batch but the last one. Returns the last
     /// batch, and the time of the database's drop if the log has one.
     async fn read_log(&self, open: &mut OpenRun, goal: &Goal) -> Result<(Batch, Option<u64>)> {
-        let Upkeep { member, state, .. } = &self.upkeep;
+        let Upkeep { member, state, mentions, .. } = &self.upkeep;
         loop {
             let mut batch = open.next_batch();
             let archive_needs = state.borrow().needs;
             let scan =
                 Scan { end: goal.log_end, archive_needs, is_dropped: goal.database.is_none() };
 
-            match open.cursor.read(member, &mut batch, scan).await? {
+            match open.cursor.read(member, mentions, &mut batch, scan).await? {
                 Pause::Full => self.append(open, batch).await?,
                 Pause::Large { delta, time_ms } => {
                     self.append_large(open, batch, delta, time_ms).await?;

@@ -10,23 +10,19 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
 
+use super::entries::{first_index, read_entries, read_selected};
+use super::mentions::Mentions;
 use crate::member::{AppliedEnd, Member, STAMP_LEAD_MAX_MS};
-use crate::raft::calls::CallError;
 use crate::raft::command::{Decoded, STAMP, decode};
-use crate::raft::messages::{Question, decode_entries, encode_entries_wanted};
 use quire_backup::history::Batch;
 use quire_base::codec::Reader;
-use quire_base::{DatabaseId, DatabaseName, limits, millis};
+use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::{Entry, EntryKind};
 use quire_store::pages::{Change, DeltaHeader, Part, Snapshot};
-
-/// Time limit of a member's answer with log entries.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// The database at the last applied entry.
 pub(super) struct Moment {
@@ -67,51 +63,6 @@ impl Moment {
         };
         executor.blocking(look).await.context("the node is stopping")?
     }
-}
-
-/// Returns the first index that this member's log has not purged.
-fn first_index(member: &Member) -> u64 {
-    member.log().state().purged.map_or(0, |purged| purged.index + 1)
-}
-
-/// Reads applied entries from the start of `wanted`, here or at another member. Returns none only
-/// if no member that answers has them.
-async fn read_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>> {
-    if wanted.start < first_index(member) {
-        return fetch_entries(member, wanted).await;
-    }
-
-    let log = member.log().clone();
-    let Range { start, end } = wanted;
-    let read = move || log.read(start, end, limits::LOG_READ_BYTES_MAX);
-    let entries = member.env().executor.blocking(read).await.context("the node is stopping")??;
-
-    // A purge came first. That is an error and no gap, because another member may have the entry.
-    if entries.first().is_none_or(|first| first.id.index != start) {
-        bail!("the log has lost its entry {start} meanwhile");
-    }
-    Ok(entries)
-}
-
-/// Asks the other members in turn for entries that this member has purged.
-async fn fetch_entries(member: &Member, wanted: Range<u64>) -> Result<Vec<Entry>> {
-    for other in member.core().view().members.into_iter().filter(|it| it.id != member.id()) {
-        let body = encode_entries_wanted(&wanted);
-        let network = member.network();
-        match network.call(other.id, &other.address, Question::Entries, body, ANSWER_MAX).await {
-            Ok(answer) => {
-                let entries = decode_entries(answer)?;
-                if entries.first().is_some_and(|first| first.id.index == wanted.start) {
-                    return Ok(entries);
-                }
-            }
-            Err(CallError::Refused(_) | CallError::Unreachable(_)) => {}
-            Err(error) => {
-                tracing::warn!(node = other.id, %error, "cannot get entries for an archive");
-            }
-        }
-    }
-    Ok(Vec::new())
 }
 
 /// Reads a part of a large delta again.
@@ -204,7 +155,7 @@ pub(super) struct Cursor {
     database: DatabaseId,
     /// Index of the next entry to look at.
     next: u64,
-    /// Entries from `next` on that are in memory already.
+    /// Entries from `next` on that are in memory already. Those of other databases may be left out.
     unread: VecDeque<Entry>,
     stamp: Option<Stamp>,
     /// A large delta that lacks its last part.
@@ -276,6 +227,7 @@ impl Cursor {
     pub(super) async fn read(
         &mut self,
         member: &Member,
+        mentions: &Mentions,
         batch: &mut Batch,
         scan: Scan,
     ) -> Result<Pause> {
@@ -285,7 +237,11 @@ impl Cursor {
             }
 
             let Some(entry) = self.unread.pop_front() else {
-                self.unread = read_entries(member, self.next..scan.end).await?.into();
+                let wanted = self.next..scan.end;
+                self.unread = match mentions.select(member, self.database, wanted.clone()).await? {
+                    Some(indexes) => read_selected(member, indexes).await?.into(),
+                    None => read_entries(member, wanted).await?.into(),
+                };
                 if self.unread.is_empty() {
                     self.skip_purged(first_index(member), scan.archive_needs);
                 }

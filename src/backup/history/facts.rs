@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::forks::{FORK, ForkWatch};
 use super::tenure::{Tenure, read_entry};
 use crate::member::archives::{self, Archive};
-use crate::member::{ArchiveState, Failure, Member, naming};
+use crate::member::{ArchiveState, Failure, Member, copies, naming};
 use crate::raft::command::{Decoded, decode};
 use quire_backup::Place;
 use quire_backup::history::{Ancestor, Facts, Origin, check_mark};
@@ -31,8 +31,10 @@ use quire_store::pages::Change;
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_LEAVING: Duration = Duration::from_secs(10);
 
-/// Shortest time between two files that differ only in the versions of the users' databases.
+/// Shortest time between two files that differ only in the versions of the users' databases. It
+/// grows with the file.
 const VERSIONS_EVERY: Duration = Duration::from_secs(5);
+const PAUSE_PER_DATABASE: Duration = Duration::from_millis(2);
 
 /// An archive with this lag counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
@@ -181,7 +183,7 @@ impl Term {
         {
             // A long import may outlast the log's entry that began it.
             known.origin = if self.imports.contains(&known.id) {
-                Some(Origin::Imported)
+                copies::origin_of_import(member, known.id).await
             } else {
                 origin_in_log(member, known.id).await
             };
@@ -257,10 +259,10 @@ impl Term {
 }
 
 /// Returns the version that a restore must find in an archive. A sound archive lacks the last second,
-/// which must not stop a restore. But one that is stuck must not pass for current.
+/// or a tenant's last minute, which must not stop a restore. But one that is stuck must not pass for
+/// current.
 fn noted_version(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<u64> {
-    let lag = member.env().clock.monotonic().saturating_sub(state.complete_at);
-    if state.error.is_some() || lag > STUCK_AFTER {
+    if state.error.is_some() || state.overdue(member.env().clock.monotonic()) > STUCK_AFTER {
         let applied = member.catalog().by_id(id).map(|store| store.applied().version);
         return applied.or(state.version);
     }
@@ -290,7 +292,9 @@ pub(crate) async fn is_imported(member: &Member, id: DatabaseId) -> bool {
 async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<Origin> {
     let entry = read_entry(member, id).await?;
     match decode(&entry.payload).ok()? {
-        Decoded::Change(Change::Create { name: None, .. }) => Some(Origin::Imported),
+        Decoded::Change(Change::Create { name: None, .. }) => {
+            copies::origin_of_import(member, id).await
+        }
         Decoded::Change(Change::Create { .. }) | Decoded::Create { .. } => Some(Origin::Created),
         _ => None,
     }
@@ -312,9 +316,11 @@ impl Publisher {
         let versions = &new.facts.archived;
         let has_new_settings =
             system.is_some_and(|id| versions.get(&id) != self.sent_versions.get(&id));
+        let count = u32::try_from(new.facts.databases.len()).unwrap_or(u32::MAX);
+        let pause = VERSIONS_EVERY + PAUSE_PER_DATABASE * count;
         let is_due = has_new_settings
             || !versions.keys().eq(self.sent_versions.keys())
-            || (*versions != self.sent_versions && self.sent_at.elapsed() >= VERSIONS_EVERY);
+            || (*versions != self.sent_versions && self.sent_at.elapsed() >= pause);
 
         let is_sent = self.wanted.send_if_modified(|old| {
             // These change all the time, and are no reason to write.

@@ -23,9 +23,11 @@ pub(super) const FORK: &str = "has a fork";
 
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Time between two listings of an archive that changes. It grows with the number of files.
+/// Time between two listings of an archive that changes. It grows with the number of its files,
+/// and with that of the archives.
 const PAUSE_MIN: Duration = Duration::from_secs(3);
 const PAUSE_PER_FILE: Duration = Duration::from_millis(50);
+const PAUSE_PER_ARCHIVE: Duration = Duration::from_millis(100);
 
 /// Limit of that time.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -71,6 +73,9 @@ async fn watch(member: Arc<Member>, cluster: String, forked: Arc<Mutex<Option<St
         let states = member.archiving().states.lock().clone();
         listings.retain(|key, _| states.contains_key(key));
 
+        let archives = u32::try_from(states.len()).unwrap_or(u32::MAX);
+        let pause_min = PAUSE_MIN + PAUSE_PER_ARCHIVE * archives;
+
         let mut names = Vec::new();
         for (key, state) in states {
             let ArchiveState { version, keep, database, .. } = state.borrow().clone();
@@ -89,7 +94,7 @@ async fn watch(member: Arc<Member>, cluster: String, forked: Arc<Mutex<Option<St
                     forked_until_ms = forked_until(&listed);
                     files = u32::try_from(listed.count_files()).unwrap_or(u32::MAX);
                 }
-                let pause = PAUSE_MAX.min(PAUSE_MIN + PAUSE_PER_FILE.saturating_mul(files));
+                let pause = PAUSE_MAX.min(pause_min + PAUSE_PER_FILE.saturating_mul(files));
                 let listing = Listing { at: Instant::now(), pause, version, forked_until_ms };
                 listings.insert(key, listing);
             }

@@ -11,7 +11,9 @@
 //! 1. **Log.** A commit is a delta in the Raft log, and its client has its answer already.
 //!    `watch.rs` has started an archiver for the database, and wakes it if it was idle.
 //! 2. **Round.** Once a second, `catch_up` in `archiver.rs` brings the archive up to the database.
+//!    Many busy tenants of a set wait longer, because `pace.rs` makes them take turns.
 //! 3. **Cursor.** `cursor.rs` finds the database's deltas in the log, and gives each its time.
+//!    `mentions.rs` tells it in which entries to look, and `entries.rs` reads them.
 //! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.
 //! 5. **Segment.** `history/writer.rs` writes the batch as a file, and reads the file back.
 //! 6. **Release of the log.** Once the segment is read back, the archiver raises the index that it
@@ -44,9 +46,12 @@
 
 mod archiver;
 mod cursor;
+mod entries;
 pub(crate) mod facts;
 pub(crate) mod finish;
 mod forks;
+mod mentions;
+mod pace;
 pub(crate) mod requests;
 pub(crate) mod settings;
 pub(crate) mod status;

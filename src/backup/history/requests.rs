@@ -18,7 +18,7 @@ use quire_backup::encryption::Identities;
 use quire_backup::history::{Directory, Facts, Line, REPLAYED_BYTES_MAX, Report};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
-use quire_base::DatabaseName;
+use quire_base::{DatabaseName, DatabaseSet};
 
 /// Longest time for which a drop waits for a look at the archive's files.
 const CHECK_MAX: Duration = Duration::from_secs(2);
@@ -43,9 +43,13 @@ pub(crate) async fn flush(
     Ok(destinations(all))
 }
 
-/// Like [`flush`], for all archives.
-pub(crate) async fn flush_every(member: &Arc<Member>) -> Result<Vec<String>, Failure> {
+/// Like [`flush`], for the archives of a set, and those of the users and settings.
+pub(crate) async fn flush_set(
+    member: &Arc<Member>,
+    set: &DatabaseSet,
+) -> Result<Vec<String>, Failure> {
     let mut all = listed(member).await?;
+    all.retain(|it| it.is_system() || set.contains(&it.database));
     flush_all(member, &all).await?;
     all.retain(Archive::is_system);
     Ok(destinations(all))

@@ -3,6 +3,8 @@
 //! *Invariant*: an archive begins only at a destination that the members share. A shorter kept time
 //! needs no write to the destination, because it is the cure for a full one.
 
+pub(crate) mod sets;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,7 +14,7 @@ use super::facts::wait_until_written;
 use super::waiting::{LOOK, check_all, flush_all, listed, named, refuse, running, while_leading};
 use super::watch::ANSWER_MAX;
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
-use crate::member::archives::{self, ALL, Archive, Edit, Rules, Settings, Target};
+use crate::member::archives::{self, Archive, Edit, Settings, Target};
 use crate::member::{Failure, Member};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
@@ -25,9 +27,6 @@ use quire_base::{DatabaseId, DatabaseName, NodeId, limits, millis};
 /// The time that an archive keeps, in seconds: from one to that of a hundred years.
 const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
 const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
-
-/// Databases that a warning names.
-const NAMED_MAX: usize = 5;
 
 /// What an operator asks for.
 pub(crate) struct Wish {
@@ -116,13 +115,17 @@ impl Setting {
 
     /// Archives that were turned off have left their files at the destination, and a restore of
     /// those needs the users of their time. Returns the edit that keeps the users and settings for
-    /// that long, whatever the new archive of the database `id` keeps.
-    async fn keep_system_for_others(&self, member: &Member, id: DatabaseId) -> Option<Edit> {
+    /// that long, whatever the new archives keep. `is_new` tells their databases by name.
+    async fn keep_system_for_others(
+        &self,
+        member: &Member,
+        is_new: impl Fn(&DatabaseName) -> bool,
+    ) -> Option<Edit> {
         let times = self.stored_times(member).await.ok()?;
         let catalog = member.catalog();
         let system = catalog.by_name(&DatabaseName::system())?;
         let is_other =
-            |it: DatabaseId| it != id && it != system.id() && catalog.by_id(it).is_some();
+            |id| id != system.id() && catalog.by_id(id).is_some_and(|it| !is_new(&it.name()));
 
         let keep_ms = times.into_iter().filter(|(it, _)| is_other(*it)).map(|(_, ms)| ms).max()?;
         let target = Target { destination: self.destination.clone(), keep_ms };
@@ -253,7 +256,8 @@ pub(crate) async fn turn_on(
     let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
 
     let rules = archives::rules(member).await?;
-    let of_rule = rules.targets().find(|it| it.destination == setting.destination);
+    let mut targets = rules.target_of(name.as_str()).into_iter().chain(rules.targets());
+    let of_rule = targets.find(|it| it.destination == setting.destination);
     let mut target = setting.target(of_rule.map(|it| it.keep_ms));
     if let Some(earlier_ms) = setting.earlier_times(member).await?.get(&id) {
         target.keep_ms = target.keep_ms.max(*earlier_ms);
@@ -267,7 +271,7 @@ pub(crate) async fn turn_on(
 
     let mut edits = Vec::from_iter(restart);
     if all.iter().all(|it| it.destination != setting.destination) {
-        edits.extend(setting.keep_system_for_others(member, id).await);
+        edits.extend(setting.keep_system_for_others(member, |it| it == name).await);
     }
 
     let mut settings = Settings::lock(member).await?;
@@ -308,117 +312,7 @@ fn check_room(
         return Ok(());
     }
     refuse(format!(
-        "there are too many archives to add one for {name}: use `quire archive on --all`"
-    ))
-}
-
-/// Archives each database, also later ones, but none with a name in `except`.
-pub(crate) async fn turn_all_on(
-    member: &Arc<Member>,
-    wish: &Wish,
-    except: &[DatabaseName],
-) -> Result<Outcome, Failure> {
-    let all = listed(member).await?;
-    let setting = Setting::check(wish, &all).await?;
-    let kept_ms = kept_for_all(&archives::rules(member).await?, &setting.destination)?;
-    let mut target = setting.target(kept_ms);
-
-    // The rule also turns on the archives that are off.
-    let mut resumed = archives::list_off(member).await?;
-    resumed.retain(|off| {
-        let name = member.catalog().by_id(off.id).map(|store| store.name());
-        name.is_some_and(|name| !except.contains(&name)) && all.iter().all(|it| it.id != off.id)
-    });
-
-    let shortened_ms = setting.shortened_ms(all.iter().chain(&resumed));
-    if wish.keeps_history
-        && let Some(kept_ms) = shortened_ms
-    {
-        return Ok(Outcome::unchanged(kept_ms));
-    }
-    let only_shortens = kept_ms.is_some() && shortened_ms.is_some();
-    let restart =
-        if only_shortens { None } else { setting.prepare(member, all.iter().collect()).await? };
-
-    // The history of the node's own database is as long as that of any other at its place.
-    let system = member.catalog().by_name(&DatabaseName::system());
-    let earlier = setting.earlier_times(member).await?;
-    let is_unused = all.iter().all(|it| it.destination != setting.destination);
-    if let Some(earlier_ms) = system.as_ref().and_then(|it| earlier.get(&it.id()))
-        && is_unused
-    {
-        target.keep_ms = target.keep_ms.max(*earlier_ms);
-    }
-    if wish.keeps_history
-        && is_unused
-        && let Some(system) = &system
-        && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
-    {
-        return Ok(Outcome::unchanged(age_ms));
-    }
-
-    let mut settings = Settings::lock(member).await?;
-    // Another request may have come first.
-    kept_for_all(&settings.rules, &setting.destination)?;
-    // The exceptions are stored before the rule, which would else cover their databases.
-    let mut edits = Vec::from_iter(restart);
-    let exceptions = settings.rules.0.iter().filter(|(_, target)| target.is_none());
-    edits.extend(exceptions.map(|(pattern, _)| Edit::RemoveRule { pattern: pattern.clone() }));
-    edits.extend(except.iter().map(|it| Edit::PutRule { pattern: it.to_string(), target: None }));
-    // So are the archives that kept more than the rule will.
-    for (id, keep_ms) in earlier.into_iter().filter(|(_, keep_ms)| *keep_ms > target.keep_ms) {
-        let Some(name) = member.catalog().by_id(id).map(|it| it.name()) else { continue };
-        let is_on = settings.archives.iter().any(|it| it.id == id);
-        if !is_on && !name.is_hidden() && !except.contains(&name) {
-            let target = Target { keep_ms, ..target.clone() };
-            edits.push(Edit::Put { id, database: name.to_string(), target });
-        }
-    }
-    // Only a typed time may replace the one that such an archive has kept.
-    if setting.keep_ms.is_some() {
-        let here = resumed.iter().filter(|it| it.destination == setting.destination);
-        edits.extend(here.map(Edit::forget));
-    }
-    edits.push(Edit::PutRule { pattern: ALL.to_owned(), target: Some(target.clone()) });
-    if let Some(system) = system {
-        edits.push(Edit::Put { id: system.id(), database: system.name().to_string(), target });
-    }
-    edits.extend(setting.change_times(settings.archives.iter()));
-    settings.edit(edits).await?;
-
-    let elsewhere = warn_of_other_destinations(member, &settings.archives, &setting.destination);
-    drop(settings);
-    let warnings: Vec<String> =
-        elsewhere.into_iter().chain(warn_of_members(member).await).collect();
-    Ok(Outcome { warning: (!warnings.is_empty()).then(|| warnings.join("; ")), kept_seconds: None })
-}
-
-/// Returns the time that the rule for all databases keeps. Fails if it has another destination.
-fn kept_for_all(rules: &Rules, destination: &str) -> Result<Option<u64>, Failure> {
-    match rules.0.get(ALL).and_then(Option::as_ref) {
-        Some(Target { destination: other, .. }) if other != destination => refuse(format!(
-            "all databases are archived to {other}: run `quire archive off --all` first"
-        )),
-        target => Ok(target.map(|it| it.keep_ms)),
-    }
-}
-
-fn warn_of_other_destinations(
-    member: &Member,
-    all: &[Archive],
-    destination: &str,
-) -> Option<String> {
-    let is_elsewhere =
-        |it: &&Archive| !it.is_system() && it.destination != destination && exists(member, it);
-    let names: Vec<&str> = all.iter().filter(is_elsewhere).map(|it| &*it.database).collect();
-    if names.is_empty() {
-        return None;
-    }
-    let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
-    Some(format!(
-        "these databases keep their archives at other places: {}{more}. To move one, turn it off, \
-         and repeat this command",
-        names[..names.len().min(NAMED_MAX)].join(", ")
+        "there are too many archives to add one for {name}: use `quire archive on --all`, or a set"
     ))
 }
 
@@ -442,24 +336,6 @@ pub(crate) async fn turn_off(
     drop(settings);
 
     let lack = flushed.err().map(|why| format!("the archive may lack the last commits: {why}"));
-    Ok(finish_ending(member, &ended, lack).await)
-}
-
-/// Like [`turn_off`], for all archives and rules.
-pub(crate) async fn turn_all_off(member: &Arc<Member>) -> Result<Option<String>, Failure> {
-    let flushed = flush_all(member, &listed(member).await?).await;
-
-    let mut settings = Settings::lock(member).await?;
-    let ended = settings.archives.clone();
-    // The rules go first, or the next leader would begin the archives again.
-    let patterns = settings.rules.0.keys().cloned();
-    let mut edits: Vec<Edit> = patterns.map(|pattern| Edit::RemoveRule { pattern }).collect();
-    // The archive of the node's own database ends with the last other one.
-    edits.extend(ended.iter().filter(|it| !it.is_system()).map(Edit::turn_off));
-    settings.edit(edits).await?;
-    drop(settings);
-
-    let lack = flushed.err().map(|why| format!("an archive may lack the last commits: {why}"));
     Ok(finish_ending(member, &ended, lack).await)
 }
 

@@ -8,7 +8,7 @@ use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;
 use quire_base::{DatabaseId, millis};
 
-/// Lag at which an archive is a concern.
+/// Lag at which an archive is a concern. The time in which a tenant waits for its turn is extra.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// Time for which a gap is a concern.
@@ -75,7 +75,7 @@ fn lag(member: &Member, id: DatabaseId, state: &ArchiveState) -> Duration {
 fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trouble> {
     let recent_ms = millis(member.env().clock.unix().saturating_sub(GAP_TOLD_FOR));
     let lag = lag(member, id, state);
-    if lag > LAG_MAX {
+    if lag.min(state.overdue(member.env().clock.monotonic())) > LAG_MAX {
         Some(Trouble::Late { seconds: lag.as_secs() })
     } else if state.error.is_some() || state.upkeep_error.is_some() {
         Some(Trouble::Failing)

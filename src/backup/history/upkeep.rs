@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::cursor::Moment;
+use super::mentions::Mentions;
 use super::storage::Storage;
 use super::tenure::Tenure;
 use crate::backup::job::{header_of, pieces, recipients};
@@ -59,6 +60,7 @@ pub(super) struct Upkeep {
     pub archive: Archive,
     pub state: Arc<watch::Sender<ArchiveState>>,
     pub storage: Arc<Storage>,
+    pub mentions: Arc<Mentions>,
     pub tenure: Tenure,
 }
 

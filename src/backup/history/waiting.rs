@@ -113,10 +113,8 @@ pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), F
 /// Waits until each archive has checked its files, has all acknowledged commits, and knows that
 /// there are no others. An archive that fails is not waited for.
 pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Failure> {
-    let mut last_error = None;
-    let mut has_failed = false;
-    let flush = async {
-        let mut requests = Vec::new();
+    let mut requests = Vec::new();
+    let ask = async {
         for archive in all {
             let state = state_of(member, archive).await?;
             let mut asked = 0;
@@ -126,8 +124,15 @@ pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Fa
             });
             requests.push((state, asked));
         }
+        Ok(())
+    };
+    let mut is_late = while_leading(member, ask).await?.is_none();
 
-        for (state, asked) in requests {
+    // Each archive has its own time limit, because they take turns to write.
+    let mut last_error = None;
+    let mut has_failed = false;
+    for (state, asked) in requests {
+        let flush = async {
             let is_settled = |state: &ArchiveState| {
                 let is_answered = state.answered >= asked;
                 if !is_answered && state.error.is_some() {
@@ -137,11 +142,12 @@ pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Fa
                 is_answered || state.failed >= asked
             };
             drop(state.subscribe().wait_for(is_settled).await);
-        }
-        Ok(())
-    };
+            Ok(())
+        };
+        is_late = is_late || while_leading(member, flush).await?.is_none();
+    }
 
-    if while_leading(member, flush).await?.is_some() && !has_failed {
+    if !is_late && !has_failed {
         return Ok(());
     }
     let why = last_error.as_deref().unwrap_or("its destination is slow or away");

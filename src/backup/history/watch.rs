@@ -13,20 +13,25 @@ use futures::future::RemoteHandle;
 use tokio::sync::watch;
 
 use super::archiver::Archiver;
+use super::mentions::Mentions;
 use super::storage::Storage;
 use super::tenure::Tenure;
 use super::upkeep::Upkeep;
 use super::waiting::State;
 use super::{facts, status};
 use crate::backup::job::recipients;
-use crate::member::archives::{self, Archive};
+use crate::member::archives::{self, Archive, Rules};
 use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
-/// Time between two rounds of the task.
+/// Time between two rounds of the task. It grows with their work.
 const LOOK: Duration = Duration::from_millis(250);
+const LOOK_PER_ARCHIVE: Duration = Duration::from_micros(50);
+
+/// Tenants stop waiting for their turns when they hold this much log, or `limits.log_keep_bytes`.
+const WAITING_BYTES_MAX: u64 = 64 << 20;
 
 /// Databases that are looked at while the state machine waits.
 const WATCHED_AT_ONCE: usize = 256;
@@ -40,6 +45,7 @@ struct Running {
     keep_ms: u64,
     since: u64,
     storage: Arc<Storage>,
+    mentions: Arc<Mentions>,
     _task: RemoteHandle<()>,
 }
 
@@ -47,11 +53,11 @@ impl Running {
     fn start(upkeep: Upkeep) -> Running {
         let tenure = upkeep.tenure;
         let Archive { keep_ms, since, .. } = upkeep.archive;
-        let storage = upkeep.storage.clone();
+        let (storage, mentions) = (upkeep.storage.clone(), upkeep.mentions.clone());
 
         let (task, handle) = Archiver { upkeep }.run().remote_handle();
         tokio::spawn(task);
-        Running { tenure, keep_ms, since, storage, _task: handle }
+        Running { tenure, keep_ms, since, storage, mentions, _task: handle }
     }
 
     fn has_settings_of(&self, archive: &Archive) -> bool {
@@ -62,6 +68,7 @@ impl Running {
 /// Follows the settings of the archives and the leadership, until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
+    let mut rules = Rules::default();
     let mut key_fingerprint = String::new();
     let mut running = BTreeMap::new();
     let mut facts = facts::Keeper::default();
@@ -85,6 +92,10 @@ pub(crate) async fn keep(member: Arc<Member>) {
                     seen = current;
                 }
             }
+            match archives::rules(&member).await {
+                Ok(read) => rules = read,
+                Err(_) => seen = None,
+            }
             match recipients(&member).await {
                 Ok(keys) => key_fingerprint = keys.fingerprint().to_owned(),
                 Err(_) => seen = None,
@@ -94,7 +105,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
         // A drop waits for its archiver, so the facts miss no archived database.
         facts.follow(&member, &all, term).await;
         if has_changed {
-            run_archivers(&member, &mut running, &all, &key_fingerprint, facts.tenure());
+            run_archivers(&member, &mut running, &all, &rules, &key_fingerprint, facts.tenure());
         }
 
         // Find out how much of the log the archives need, and whether one of them fails.
@@ -109,7 +120,8 @@ pub(crate) async fn keep(member: Arc<Member>) {
             ask_leader(&member).await;
         }
 
-        tokio::time::sleep(LOOK).await;
+        let count = u32::try_from(all.len()).unwrap_or(u32::MAX);
+        tokio::time::sleep(LOOK + LOOK_PER_ARCHIVE * count).await;
     }
 }
 
@@ -118,6 +130,7 @@ fn run_archivers(
     member: &Arc<Member>,
     running: &mut BTreeMap<ArchiveKey, Running>,
     all: &[Archive],
+    rules: &Rules,
     key_fingerprint: &str,
     tenure: Option<Tenure>,
 ) {
@@ -133,6 +146,7 @@ fn run_archivers(
     states.retain(|key, _| running.contains_key(key));
     let Some(tenure) = tenure else { return };
 
+    let mentions = running.values().next().map(|it| it.mentions.clone()).unwrap_or_default();
     let mut storages = BTreeMap::new();
     for ((_, destination), archiver) in running.iter() {
         storages.insert(destination.clone(), archiver.storage.clone());
@@ -142,12 +156,14 @@ fn run_archivers(
         let state = states
             .entry(key.clone())
             .or_insert_with(|| Arc::new(watch::Sender::new(first_state(member, archive))));
-        // Only new encryption keys need to wake the upkeep.
+        // Only a new name and new encryption keys need to wake the archiver and the upkeep.
         state.send_if_modified(|state| {
+            let has_news =
+                state.database != archive.database || state.wanted_keys != key_fingerprint;
             state.database.clone_from(&archive.database);
-            let has_new_keys = state.wanted_keys != key_fingerprint;
+            state.set = rules.set_of(archive).map(str::to_owned);
             key_fingerprint.clone_into(&mut state.wanted_keys);
-            has_new_keys
+            has_news
         });
 
         if let Entry::Vacant(vacant) = running.entry(key) {
@@ -159,6 +175,7 @@ fn run_archivers(
                 archive: archive.clone(),
                 state: state.clone(),
                 storage: storage.clone(),
+                mentions: Arc::clone(&mentions),
                 tenure,
             }));
         }
@@ -191,9 +208,26 @@ fn release_log(member: &Member) {
         watch_idle_databases(member, some);
     }
 
+    hurry_tenants(member, &all);
+
     // If no archiver has started yet, the whole log is needed.
     let needs = all.iter().map(|(_, state)| state.borrow().needs).min();
     member.archiving().set_needs(needs.unwrap_or(0));
+}
+
+/// Ends the tenants' waits for their turns, before a purge could remove their commits from the log.
+fn hurry_tenants(member: &Member, archives: &[(DatabaseId, State)]) {
+    let now = member.env().clock.monotonic();
+    let states = archives.iter().map(|(_, state)| state);
+    let waiting: Vec<&State> = states.filter(|state| state.borrow().turn_at > now).collect();
+    let Some(needs) = waiting.iter().map(|state| state.borrow().needs).min() else { return };
+
+    let bytes_max = WAITING_BYTES_MAX.min(member.config().limits.log_keep_bytes);
+    if member.log().bytes_since(needs) > bytes_max || member.catalog().room().is_short() {
+        for state in waiting {
+            state.send_modify(|state| state.turn_at = now);
+        }
+    }
 }
 
 /// Wakes the parked archivers of databases that have changed. For the other parked ones, it notes

@@ -16,7 +16,7 @@ use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::{read, write};
-pub(crate) use rules::{ALL, Rules, Target};
+pub(crate) use rules::{Rules, Target};
 
 const ARCHIVES: &str = "CREATE TABLE IF NOT EXISTS archives(id INTEGER, destination TEXT, \
     database TEXT, keep_ms INTEGER, since INTEGER, PRIMARY KEY(id, destination))";

@@ -79,6 +79,14 @@ fn of_cluster() -> Rows {
                 delete(archives::turn_all_off).options(&options::OF_ARCHIVES),
             ],
         ),
+        (
+            "/archives/{set}",
+            vec![
+                put(archives::turn_set_on).options(&options::OF_ARCHIVES),
+                post(archives::flush_set).options(&options::OF_ARCHIVES),
+                delete(archives::turn_set_off).options(&options::OF_ARCHIVES),
+            ],
+        ),
         ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),
         ("/schedules", vec![get(admin::list_schedules)]),
         ("/invitations", vec![post(admin::invite)]),

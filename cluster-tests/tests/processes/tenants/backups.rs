@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{quire, refused, refused_at_last, refused_to_begin, run, warned};
 use cluster_tests::{Cluster, Options, file_names, wait_for};
 
-use super::{names, number, on_each, sorted_names, stderr};
+use super::{names, next_moment, number, on_each, sorted_names, stderr};
 
 const CREATE: &str = "CREATE TABLE t AS SELECT 1 AS n";
 const CHANGE: &str = "UPDATE t SET n = n + 1";
@@ -170,15 +170,11 @@ async fn a_set_goes_back_in_time_without_the_other_databases_and_the_users() -> 
     let except = ["--except", "t_unarchived", "--except", "unarchived"];
     run(&cluster, &[&["archive", "on", "--all", place][..], &except].concat())?;
 
-    // A commit's time is rounded up to the millisecond, so the moment must lie between two of them.
-    let now_ms = || anyhow::Ok(std::time::UNIX_EPOCH.elapsed()?.as_millis());
-    let moment = now_ms()? / 1000 + 1;
-    wait_for("the moment", async || Ok((now_ms()? > moment * 1000 + 1).then_some(()))).await?;
+    let as_of = &next_moment().await?;
     on_each(&client, &["t_a", "t_b", "shop"], CHANGE).await?;
     client.rename_database("t_b", "left").await?;
     run(&cluster, &["user", "remove", "gone"])?;
 
-    let as_of = &format!("@{moment}");
     let output = cluster.quire(&["restore", "t_*", place, "--as-of", as_of, "--replace"])?;
     refused_at_last(&output, "quire: t_unarchived: ")?;
     ensure!(stderr(&output).trim_end().ends_with("2 databases are restored"), "{output:?}");

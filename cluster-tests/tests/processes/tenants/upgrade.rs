@@ -20,8 +20,9 @@ async fn each_command_works_or_waits_for_the_upgrade() -> Result<()> {
     std::fs::write(format!("{folder}/1_t.sql"), "CREATE TABLE t(n)")?;
 
     let role = ["user", "add", "tenants", "--role", "t_*=write"];
-    let waiting: [&[&str]; 4] = [
+    let waiting: [&[&str]; 5] = [
         &role,
+        &["archive", "on", "t_*", place],
         &["database", "copy", "t_a", "t_c"],
         &["migrate", "t_*", folder, "--baseline=1"],
         &["backup", "schedule", "add", "t_*", place, "--every=1h", "--keep=2"],

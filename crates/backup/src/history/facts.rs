@@ -22,7 +22,7 @@ const SUFFIX: &str = "-facts.json";
 
 /// Dropped databases that stay in the list, and the limit of the file.
 const DROPPED_MAX: usize = 2000;
-const BYTES_MAX: u64 = 16 << 20;
+const BYTES_MAX: u64 = 256 << 20;
 
 /// Earlier names of a database that stay in the list.
 const EARLIER_NAMES_MAX: usize = 8;
@@ -97,6 +97,8 @@ pub enum Origin {
     Created,
     /// An import or a restore has made it, so an operator meant it to have this name.
     Imported,
+    /// It began as a copy of another database. A service may have done that for a new tenant.
+    Copied,
 }
 
 /// One member's time as the leader.

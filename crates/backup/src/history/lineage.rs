@@ -87,6 +87,15 @@ impl Line {
         self.known()?.origin
     }
 
+    /// Returns each name that the database has in a file, or in its cluster's list. Some repeat.
+    #[doc(hidden)]
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let in_files = self.pieces.iter().map(|it| &it.file.name.database);
+        let listed =
+            self.known().into_iter().flat_map(|it| it.earlier_names.iter().chain([&it.name]));
+        in_files.chain(listed).map(String::as_str)
+    }
+
     /// Returns the id of the database that has `name`, by the last list of its cluster.
     #[doc(hidden)]
     pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
@@ -94,10 +103,13 @@ impl Line {
         all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
     }
 
-    /// If this database began empty after another of its name was dropped, returns the drop's time.
+    /// If this database began empty or as a copy after another of its name was dropped, returns
+    /// the drop's time.
     #[doc(hidden)]
     pub fn earlier_drop_ms(&self) -> Option<u64> {
-        let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
+        let own = self
+            .known()
+            .filter(|it| matches!(it.origin, Some(Origin::Created | Origin::Copied)))?;
         let mut all = self.facts.as_ref()?.databases.iter();
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
@@ -252,6 +264,7 @@ impl Line {
             (Link::Continues(_), _) => "its start has expired or is lost",
             (_, Some(Origin::Imported)) => "an import or a restore made the database",
             (_, Some(Origin::Created)) => "the database was created empty",
+            (_, Some(Origin::Copied)) => "the database began as a copy of another one",
             (_, None) => "began with a backup",
         };
         let ended = match self.replaced_by {

@@ -66,7 +66,7 @@ pub use {
     directory::renew_mark,
     facts::Leader,
     facts::{Ancestor, Facts, Known, Origin},
-    plan::{Missing, Plan, Scope, plan},
+    plan::{Missing, Plan, Scope, plan, plan_some},
     segment::PageUse,
     summary::{Notable, Report, report},
     survey::Survey,

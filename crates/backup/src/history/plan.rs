@@ -193,6 +193,17 @@ pub async fn plan<'a>(
     scope: &Scope<'_>,
     keys: &Identities,
 ) -> Result<Plan<'a>> {
+    plan_some(survey, scope, keys, |_| true).await
+}
+
+/// Like [`plan`], for the databases that have had a name which `is_wanted`. Others may be listed as
+/// missing, but nothing is asked about them.
+pub async fn plan_some<'a>(
+    survey: &'a Survey,
+    scope: &Scope<'_>,
+    keys: &Identities,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Plan<'a>> {
     let as_of = scope.as_of;
     let asked = survey.asked_lines(scope.lines)?;
     let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
@@ -218,6 +229,9 @@ pub async fn plan<'a>(
     let mut options = Vec::new();
     for lines in by_database(&own, &asked).values() {
         let [.., newest] = lines[..] else { continue };
+        if !lines.iter().flat_map(|line| line.names()).any(&is_wanted) {
+            continue;
+        }
         match find(lines, &own, as_of, keys).await {
             Finding::Target(choice) => {
                 choices.extend(plan.unless_stale(choice, scope, is_asked(newest)));

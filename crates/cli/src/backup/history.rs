@@ -22,7 +22,7 @@ use anyhow::{Context as _, Result};
 use clap::Subcommand;
 
 use crate::output::table::Mode;
-use quire_base::DatabaseName;
+use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
 use crate::backup::keys::IdentityArgs;
@@ -30,6 +30,7 @@ use crate::backup::statuses;
 use crate::process::unless_interrupted;
 pub use listing::HistoryArgs;
 pub(crate) use listing::history;
+use switch::Which;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ArchiveCommand {
@@ -37,7 +38,7 @@ pub enum ArchiveCommand {
     #[command(override_usage = "quire archive on [OPTIONS] <DATABASE> <PLACE>\n       \
         quire archive on [OPTIONS] --all <PLACE>")]
     On {
-        /// Name of the database
+        /// Name of the database, or a set such as 't_*'
         #[arg(value_parser = name_or_place)]
         database: String,
         /// Directory that all members share, or s3://bucket/prefix
@@ -46,10 +47,9 @@ pub enum ArchiveCommand {
         /// Archive all databases, also those that are created later
         #[arg(long)]
         all: bool,
-        /// With --all: begin no archive for this name; may be repeated
-        #[arg(long, value_name = "DATABASE", value_parser = DatabaseName::new)]
-        #[arg(conflicts_with = "place")]
-        except: Vec<DatabaseName>,
+        /// With --all or a set: begin no archive for this name or set; may be repeated
+        #[arg(long, value_name = "DATABASE", value_parser = name_or_set)]
+        except: Vec<String>,
         /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
         #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
         keep: Option<Duration>,
@@ -59,9 +59,9 @@ pub enum ArchiveCommand {
     },
     /// End the archive of a database; its files stay
     Off {
-        /// Name of the database; `on --all` then leaves this name out
-        #[arg(value_parser = DatabaseName::new, required_unless_present = "all")]
-        database: Option<DatabaseName>,
+        /// Name of the database, or a set; `on --all` then leaves it out
+        #[arg(value_parser = name_or_set, required_unless_present = "all")]
+        database: Option<String>,
         /// End all archives, and begin none for new databases
         #[arg(long, conflicts_with = "database")]
         all: bool,
@@ -79,7 +79,7 @@ pub enum ArchiveCommand {
     #[command(override_usage = "quire archive verify [OPTIONS] <DATABASE> [PLACE]\n       \
         quire archive verify [OPTIONS] --all [PLACE]")]
     Verify {
-        /// Name of the database, or _quire for the users and settings
+        /// Name of the database, a set, or _quire for the users and settings
         #[arg(value_parser = name_or_place, required_unless_present = "all")]
         database: Option<String>,
         /// Directory or s3://bucket/prefix; with it, no cluster is needed
@@ -95,30 +95,41 @@ pub enum ArchiveCommand {
 
 /// Checks the first word of a command, which after `--all` is a place.
 fn name_or_place(text: &str) -> Result<String> {
-    if !text.contains('/') && text != "." {
+    if !text.contains('/') && text != "." && DatabaseSet::parse(text)?.is_none() {
         DatabaseName::stored(text)?;
     }
     Ok(text.to_owned())
 }
 
+fn name_or_set(text: &str) -> Result<String> {
+    Which::parse(text).map(|_| text.to_owned())
+}
+
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
         ArchiveCommand::On { database: first, place, except, keep, yes, .. } => {
-            let (database, place) = match place {
-                Some(place) => (Some(DatabaseName::new(first)?), place),
-                None => (None, first),
+            let (which, place) = match place {
+                Some(place) => (Which::parse(first)?, place),
+                None => (Which::Set(DatabaseSet::all()), first),
             };
-            switch::turn_on(api, database.as_ref(), except, place, *keep, *yes).await
+            switch::turn_on(api, &which, except, place, *keep, *yes).await
         }
-        ArchiveCommand::Off { database, .. } => switch::turn_off(api, database.as_ref()).await,
+        ArchiveCommand::Off { database, .. } => {
+            switch::turn_off(api, &Which::parse(database.as_deref().unwrap_or("*"))?).await
+        }
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
         ArchiveCommand::Verify { database: place, all: true, identity, .. } => {
-            unless_interrupted(verify::all(api, place.as_deref(), &identity.read()?)).await
+            let (all, keys) = (DatabaseSet::all(), identity.read()?);
+            unless_interrupted(verify::set(api, &all, place.as_deref(), &keys)).await
         }
         ArchiveCommand::Verify { database, place, identity, .. } => {
-            let name = DatabaseName::stored(database.as_deref().unwrap_or_default())
-                .context("write the name of a database first, or --all before a place")?;
-            unless_interrupted(verify::one(api, &name, place.as_deref(), &identity.read()?)).await
+            const FIRST: &str = "write the name of a database first, or --all before a place";
+            let (text, place) = (database.as_deref().unwrap_or_default(), place.as_deref());
+            if let Some(set) = DatabaseSet::parse(text).context(FIRST)? {
+                return unless_interrupted(verify::set(api, &set, place, &identity.read()?)).await;
+            }
+            let name = DatabaseName::stored(text).context(FIRST)?;
+            unless_interrupted(verify::one(api, &name, place, &identity.read()?)).await
         }
     }
 }

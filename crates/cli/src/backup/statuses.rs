@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use crate::output::table::{Mode, Output};
 use quire_backup::history::show_time;
+use quire_base::DatabaseSet;
 use quire_client::Value;
 
 use crate::api::Api;
@@ -16,9 +17,6 @@ use crate::process::note;
 
 /// The name under which the users and settings are archived.
 pub(crate) const SYSTEM: &str = "_quire";
-
-/// The pattern of `quire archive on --all`.
-const ALL: &str = "*";
 
 /// Warnings that `quire archive status` prints. Its table has all archives.
 const WARNINGS_MAX: usize = 10;
@@ -61,13 +59,15 @@ impl Archives {
         Ok(serde_json::from_value(api.get(&format!("/archives{filter}")).await?)?)
     }
 
-    pub(crate) fn rule_for_all(&self) -> Option<&Rule> {
-        self.rules.iter().find(|it| it.pattern == ALL && it.destination.is_some())
+    /// Returns the rule that `quire archive on` has set for `set`.
+    pub(crate) fn rule_of(&self, set: &DatabaseSet) -> Option<&Rule> {
+        self.rules.iter().find(|it| it.pattern == set.to_string() && it.destination.is_some())
     }
 
-    /// True when a new database with this name gets an archive.
-    pub(crate) fn rule_covers(&self, name: &str) -> bool {
-        self.rule_for_all().is_some() && self.exceptions().all(|it| it != name)
+    /// Returns the rule that gives an archive to a new database with this name.
+    pub(crate) fn rule_for_name(&self, name: &str) -> Option<&Rule> {
+        let find = |pattern| self.rules.iter().find(|it| it.pattern == pattern);
+        DatabaseSet::patterns_of(name).find_map(find).filter(|it| it.destination.is_some())
     }
 
     pub(crate) fn exceptions(&self) -> impl Iterator<Item = &str> {
@@ -94,6 +94,11 @@ impl Status {
         };
         self.concern.clone().or_else(|| self.gaps.last().map(gap))
     }
+}
+
+/// Returns the route for the archives of `set`.
+pub(crate) fn route_of(set: &DatabaseSet) -> String {
+    if set.is_all() { "/archives".to_owned() } else { format!("/archives/{set}") }
 }
 
 /// Writes a time as `--keep` takes it.
@@ -123,10 +128,14 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let columns = ["database", "destination", "keep", "version", "lag", "gaps", "error"];
     Output::stdout(mode).table(&columns, &listed.archives.iter().map(row).collect::<Vec<_>>())?;
 
-    if let Some(Rule { destination: Some(place), .. }) = listed.rule_for_all() {
-        let names = Vec::from_iter(listed.exceptions()).join(", ");
+    for Rule { pattern, destination, .. } in &listed.rules {
+        let (Ok(Some(set)), Some(place)) = (DatabaseSet::parse(pattern), destination) else {
+            continue;
+        };
+        let of = if set.is_all() { String::new() } else { format!(" of {set}") };
+        let names = Vec::from_iter(listed.exceptions().filter(|it| set.includes(it))).join(", ");
         let except = if names.is_empty() { names } else { format!(", except {names}") };
-        note(format_args!("note: each new database is archived to {place}{except}"));
+        note(format_args!("note: each new database{of} is archived to {place}{except}"));
     }
     if let Some(failing) = listed.archives.iter().find(|it| it.error.is_some()) {
         let error = failing.error.as_deref().unwrap_or_default();
@@ -134,7 +143,8 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     }
 
     let has_database = listed.archives.iter().any(|it| it.database != SYSTEM && !it.is_dropped);
-    let covers_all = listed.rule_for_all().is_some() && listed.exceptions().next().is_none();
+    let covers_all =
+        listed.rule_of(&DatabaseSet::all()).is_some() && listed.exceptions().next().is_none();
     if is_strict && !has_database && !covers_all {
         bail!("no database is archived: see `quire archive on --all PLACE`");
     }

@@ -190,8 +190,8 @@ async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<S
     if own.keep_seconds < earlier_seconds {
         return Some(shorter_history(new, own.keep_seconds, earlier_seconds));
     }
-    if archives.rule_covers(old) {
-        let next_seconds = archives.rule_for_all()?.keep_seconds?;
+    if let Some(rule) = archives.rule_for_name(old) {
+        let next_seconds = rule.keep_seconds?;
         let next = format!("a database that takes the name {old}");
         return (next_seconds < own.keep_seconds)
             .then(|| shorter_history(&next, next_seconds, own.keep_seconds));

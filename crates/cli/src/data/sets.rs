@@ -55,6 +55,11 @@ pub(crate) async fn check_leader(client: &Client) -> Result<()> {
     page.details.map(drop).context(OLD_LEADER)
 }
 
+/// Like [`check_leader`], for a command without a [`Client`].
+pub(crate) async fn check_leader_over_http(api: &Api) -> Result<()> {
+    api.get_as::<DatabasePage>("/db?limit=1").await?.details.map(drop).context(OLD_LEADER)
+}
+
 /// The error of a command whose set is empty. It is more likely mistyped than finished.
 pub(crate) fn no_match(set: &DatabaseSet) -> anyhow::Error {
     anyhow::anyhow!("no database that you may read belongs to {set}: see `quire database list`")
@@ -141,7 +146,7 @@ pub(crate) fn some_of(names: &[String]) -> String {
     names[..names.len().min(NAMED_MAX)].join(", ") + more
 }
 
-fn progress_bar(tenants: usize) -> ProgressBar {
+pub(crate) fn progress_bar(tenants: usize) -> ProgressBar {
     match ProgressStyle::with_template("{wide_bar} {pos} of {len} databases, {eta} left") {
         Ok(style) if tenants > AT_ONCE => ProgressBar::new(tenants as u64).with_style(style),
         _ => ProgressBar::hidden(),

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-/// The pattern that fits each name.
-pub(crate) const ALL: &str = "*";
+use super::Archive;
+use quire_base::DatabaseSet;
 
 /// Where a rule archives its databases.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,17 +14,28 @@ pub(crate) struct Target {
     pub keep_ms: u64,
 }
 
-/// The target of each pattern. A pattern is a name, or the start of names with `*` after it. One
-/// without a target is an exception: its databases get no archive.
+/// The target of each pattern. A pattern is a name or a set. One without a target is
+/// an exception: its databases get no archive.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules(pub BTreeMap<String, Option<Target>>);
 
 impl Rules {
-    /// Returns the target of the most exact pattern that fits `name`.
+    /// Returns the most exact pattern that fits `name`, with its target, unless it is an exception.
+    fn rule_of(&self, name: &str) -> Option<(&str, &Target)> {
+        let mut patterns = DatabaseSet::patterns_of(name);
+        let (pattern, target) = patterns.find_map(|it| self.0.get_key_value(&it))?;
+        Some((pattern, target.as_ref()?))
+    }
+
+    /// `name` may also be a set.
     pub(crate) fn target_of(&self, name: &str) -> Option<&Target> {
-        let starts = (0..=name.len()).rev().filter_map(|end| name.get(..end));
-        let mut fitting = starts.filter_map(|start| self.0.get(&format!("{start}*")));
-        self.0.get(name).or_else(|| fitting.next())?.as_ref()
+        self.rule_of(name).map(|(_, target)| target)
+    }
+
+    /// Returns the set whose rule would give the database this archive.
+    pub(crate) fn set_of(&self, archive: &Archive) -> Option<&str> {
+        let (set, target) = self.rule_of(&archive.database).filter(|_| !archive.is_system())?;
+        (target.destination == archive.destination).then_some(set)
     }
 
     pub(crate) fn targets(&self) -> impl Iterator<Item = &Target> {
@@ -39,14 +50,15 @@ mod tests {
     #[test]
     fn the_most_exact_pattern_decides() {
         let to = |place: &str| Some(Target { destination: place.to_owned(), keep_ms: 1 });
-        let rules = [(ALL, to("/all")), ("t_*", to("/tenants")), ("t_test", None), ("tmp*", None)];
+        let rules = [("*", to("/all")), ("t_*", to("/tenants")), ("t_test", None), ("tmp-*", None)];
         let rules = Rules(rules.map(|(pattern, target)| (pattern.to_owned(), target)).into());
         for (name, expected) in [
             ("shop", Some("/all")),
             ("t_1", Some("/tenants")),
             ("t_test", None),
             ("t_test2", Some("/tenants")),
-            ("tmp", None),
+            ("tmp-1", None),
+            ("t_eu_*", Some("/tenants")),
         ] {
             assert_eq!(rules.target_of(name).map(|it| &*it.destination), expected, "{name}");
         }

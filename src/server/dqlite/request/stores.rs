@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 
 use crate::backup::schedule;
-use crate::member::ImportTarget;
+use crate::member::{ImportTarget, copies};
 use crate::server::admin::databases;
 use crate::server::dqlite::dump::Dumping;
 use crate::sqlite::Cancel;
@@ -67,11 +67,19 @@ impl DqliteConnection {
         let checked = |target: wire::ImportTarget| {
             let wire::ImportTarget { pages, replace, check, .. } = target;
             let page_size = usize::try_from(target.page_size).unwrap_or(0);
-            name(&target.name).map(|name| ImportTarget { name, page_size, pages, replace, check })
+            let text = target.name.to_string_lossy();
+            let name = name(&Text::from(text.strip_suffix(copies::SUFFIX).unwrap_or(&text)))?;
+            Ok::<_, Refusal>(ImportTarget { name, page_size, pages, replace, check })
         };
         match action {
             ImportAction::Begin(target) => {
+                let is_copy = target.name.to_string_lossy().ends_with(copies::SUFFIX);
                 let id = member.begin_import(&checked(target)?).await?;
+                if is_copy && let Err(failure) = copies::note(member, id).await {
+                    // If this fails too, the import is removed after `timeouts.import`.
+                    let _ = member.cancel_import(id).await;
+                    return Err(failure.into());
+                }
                 return Ok(Response::ImportOk { id, pages: 0 });
             }
             ImportAction::Pages { id, first, pages } => {

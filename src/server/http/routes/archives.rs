@@ -6,12 +6,13 @@ use serde_json::json;
 use super::admin::act;
 use crate::access::Need;
 use crate::backup::history::requests::{self, Details};
-use crate::backup::history::settings::{self, Wish};
+use crate::backup::history::settings::{self, Wish, sets};
 use crate::member::archives;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
+use crate::server::http::router::Variables;
 use quire_backup::owner::cluster_name;
-use quire_base::{DatabaseName, Permission};
+use quire_base::{DatabaseName, DatabaseSet, InvalidDatabaseSet, Permission};
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
@@ -52,7 +53,27 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     act(&call, audit_line(name.as_str(), &wish), add).await
 }
 
+/// Returns the set of the path, if the client may manage archives. `None` stands for all databases.
+async fn admit_set(call: &HttpRequest, text: Option<&str>) -> Result<DatabaseSet, Problem> {
+    call.client.require(Need::ADMIN).await?;
+    let Some(text) = text else { return Ok(DatabaseSet::all()) };
+    let set = DatabaseSet::parse(text).and_then(|set| set.ok_or(InvalidDatabaseSet));
+    set.map_err(|error| Problem::bad("BAD_REQUEST", error))
+}
+
+fn in_words(set: &DatabaseSet) -> String {
+    if set.is_all() { "all databases".to_owned() } else { set.to_string() }
+}
+
 pub(super) async fn turn_all_on(call: HttpRequest) -> Answer {
+    add_rule(&call, None).await
+}
+
+pub(super) async fn turn_set_on(Variables(set): Variables<String>, call: HttpRequest) -> Answer {
+    add_rule(&call, Some(&set)).await
+}
+
+async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Rule {
@@ -61,14 +82,15 @@ pub(super) async fn turn_all_on(call: HttpRequest) -> Answer {
         #[serde(default)]
         except: Vec<String>,
     }
-    call.client.require(Need::ADMIN).await?;
+    let set = admit_set(call, set).await?;
     let Rule { destination, keep_seconds, except } = call.read_json().await?;
-    let except = except.iter().map(|name| DatabaseName::new(name)).collect::<Result<Vec<_>, _>>();
-    let except = except.map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+    for pattern in &except {
+        set.check_part(pattern).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+    }
 
     let wish = Wish { destination, keep_seconds, keeps_history: call.flag("keep_history")? };
-    let add = || settings::turn_all_on(call.member(), &wish, &except);
-    act(&call, audit_line("all databases", &wish), add).await
+    let add = || sets::turn_on(call.member(), &set, &wish, &except);
+    act(call, audit_line(&in_words(&set), &wish), add).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
@@ -80,10 +102,22 @@ pub(super) async fn turn_off(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn turn_all_off(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
-    let remove =
-        || async { Ok(json!({ "warning": settings::turn_all_off(call.member()).await? })) };
-    act(&call, "end all archives".to_owned(), remove).await
+    remove_rule(&call, None).await
+}
+
+pub(super) async fn turn_set_off(Variables(set): Variables<String>, call: HttpRequest) -> Answer {
+    remove_rule(&call, Some(&set)).await
+}
+
+async fn remove_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
+    let set = admit_set(call, set).await?;
+    let remove = || async { Ok(json!({ "warning": sets::turn_off(call.member(), &set).await? })) };
+    let line = if set.is_all() {
+        "end all archives".to_owned()
+    } else {
+        format!("end the archives of {set}")
+    };
+    act(call, line, remove).await
 }
 
 /// Returns the database of the path, if the client may read its history.
@@ -108,8 +142,17 @@ pub(super) async fn flush(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn flush_all(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
-    call.at_leader(|| async { flushed(&call, &requests::flush_every(call.member()).await?) }).await
+    flush_some(&call, None).await
+}
+
+pub(super) async fn flush_set(Variables(set): Variables<String>, call: HttpRequest) -> Answer {
+    flush_some(&call, Some(&set)).await
+}
+
+async fn flush_some(call: &HttpRequest, set: Option<&str>) -> Answer {
+    let set = admit_set(call, set).await?;
+    call.at_leader(|| async { flushed(call, &requests::flush_set(call.member(), &set).await?) })
+        .await
 }
 
 pub(super) async fn describe(call: HttpRequest) -> Answer {

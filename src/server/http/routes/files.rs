@@ -20,7 +20,7 @@ use crate::access::Need;
 use crate::backup::history::facts::is_imported;
 use crate::backup::job::{header_of, pieces};
 use crate::backup::{self, Header};
-use crate::member::Failure;
+use crate::member::{Failure, copies};
 use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, Problem, json};
@@ -207,11 +207,19 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     let Header { page_size, pages, digest, version, .. } =
         header_of(call.member(), &snapshot, &from);
     // The digest proves that the copy is the same. It need not be any better than its source.
-    let target =
-        ImportTarget { name: to.as_str().into(), page_size, pages, replace: false, check: false };
+    let name = format!("{to}{}", copies::SUFFIX).as_str().into();
+    let target = ImportTarget { name, page_size, pages, replace: false, check: false };
     let mut answer = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
         // Another client has taken the name meanwhile. A copy has no option to replace.
         Err(problem) if problem.message.contains("?replace") => return Err(taken()),
+        Err(problem) if problem.code == "REFUSED" && catalog.by_id(store.id()).is_none() => {
+            return Err(refused(format!("{from} was dropped or replaced during the copy")));
+        }
+        Err(problem) if problem.message.contains("invalid database name") => {
+            return Err(refused(
+                "the leader runs a version before 0.16: upgrade all members first",
+            ));
+        }
         imported => imported?,
     };
     answer["version"] = version.into();

@@ -328,7 +328,8 @@ pub(crate) fn note_surprises(database: &str, line: &Line, rebuilt: &Rebuilt) {
     // The place may have lost all files of the earlier one, which then is no choice.
     if let Some(drop_ms) = line.earlier_drop_ms() {
         note(format_args!(
-            "warning: this {last_name} began empty, after an earlier one was dropped at {}",
+            "warning: this {last_name} began empty or as a copy, after an earlier one was dropped \
+             at {}",
             show_time(drop_ms)
         ));
     }

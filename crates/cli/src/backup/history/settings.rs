@@ -8,6 +8,7 @@
 mod archived;
 mod users;
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -17,13 +18,13 @@ use hyper::Method;
 use serde_json::{Value as Json, json};
 
 use quire_backup::destination::find_same;
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
 use crate::backup::identity::Identity;
-use crate::backup::statuses::show_keep;
+use crate::backup::statuses::{route_of, show_keep};
 use crate::data::database::explain;
 use crate::process::{note, say, shell_word};
 pub(crate) use archived::Archived;
@@ -228,23 +229,32 @@ impl<'a> Changes<'a> {
     ) {
         let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
         let archived = self.archived;
-        if let Some(rule) = &archived.rule {
-            let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
-            // The rule must not capture the databases that have a place of their own.
-            let mut rule = rule.clone();
-            for archive in archived.archives.iter().filter(|it| it.destination != rule.destination)
-            {
-                if !archive.database.starts_with('_') && !rule.except.contains(&archive.database) {
-                    rule.except.push(archive.database.clone());
-                }
+        let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
+        let mut restored_sets = Vec::new();
+        for rule in &archived.rules {
+            if self.restore_rule(rule, places, has_rules || !present.is_empty()).await {
+                restored_sets.push(&rule.set);
             }
-            self.restore_rule(&rule, places, has_rules || !present.is_empty()).await;
         }
 
+        let present_names: BTreeSet<&str> =
+            present.iter().filter_map(|it| it["database"].as_str()).collect();
         for (name, id) in restored {
             let Some(archive) = self.archived.archive_of(name, *id) else { continue };
             // An earlier `--keep` could be shorter, and would remove history.
-            if present.iter().any(|it| it["database"] == name.as_str()) {
+            if present_names.contains(name.as_str()) {
+                continue;
+            }
+            // The rule of a set has given each of its many tenants its archive already.
+            let has_given_it = |rule: &Rule| {
+                rule.set != "*"
+                    && restored_sets.contains(&&rule.set)
+                    && (&rule.destination, rule.keep_seconds)
+                        == (&archive.destination, archive.keep_seconds)
+            };
+            if archived.rule_for(name.as_str()).is_some_and(has_given_it)
+                && !archived.is_exception(name.as_str())
+            {
                 continue;
             }
 
@@ -262,7 +272,7 @@ impl<'a> Changes<'a> {
 
         for (name, id) in failed {
             let archive = archived.archives.iter().find(|it| it.id == *id);
-            let is_present = present.iter().any(|it| it["database"] == *name);
+            let is_present = present_names.contains(name);
             if let Some(archive) = archive.filter(|_| !is_present) {
                 note(format_args!(
                     "warning: the archive of {name} stays off, because that database is not \
@@ -274,23 +284,35 @@ impl<'a> Changes<'a> {
     }
 
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
-    async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) {
-        let keep = show_keep(rule.keep_seconds);
-        let what = format!("the archive of all databases to {}", rule.destination);
-        let except: String = rule.except.iter().map(|name| format!(" --except {name}")).collect();
-        let place = shell_word(&rule.destination);
-        let command = format!("archive on --all {place} --keep {}{except}", shell_word(&keep));
+    /// Returns true if the rule is set.
+    async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) -> bool {
+        let Rule { destination, keep_seconds, .. } = rule;
+        let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
+        let (of, which) = if set.is_all() {
+            ("all databases", "--all".to_owned())
+        } else {
+            (rule.set.as_str(), shell_word(&rule.set))
+        };
+        let except = self.archived.exceptions_of(&set);
+        let flags: String =
+            except.iter().map(|it| format!(" --except {}", shell_word(it))).collect();
+        let keep = show_keep(*keep_seconds);
+        let what = format!("the archive of {of} to {destination}");
+        let place = shell_word(destination);
+        let command = format!("archive on {which} {place} --keep {}{flags}", shell_word(&keep));
 
         if has_archives {
             note(format_args!(
                 "note: this cluster keeps its own archives. The archived one had `quire {command}`"
             ));
-        } else if is_among(&rule.destination, places).await {
+        } else if is_among(destination, places).await {
             self.has_taken_over = true;
-            self.put(format!("{what}, for {keep}"), "/archives", json!(rule)).await;
+            let body = json!({ "destination": destination, "keep_seconds": keep_seconds, "except": except });
+            return self.put(format!("{what}, for {keep}"), &route_of(&set), body).await;
         } else {
             warn_unnamed(&what, &command);
         }
+        false
     }
 
     async fn restore_schedules(

@@ -1,4 +1,4 @@
-//! `quire archive on` and `quire archive off`, for one database or for all.
+//! `quire archive on` and `quire archive off`, for one database or for a set.
 //!
 //! *Invariant*: `on` succeeds only when each of its databases has a backup, and the users and
 //! settings too. The exception is a shorter kept time, which must work while the place is full.
@@ -6,15 +6,59 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use hyper::Method;
 use serde_json::{Value as Json, json};
 
-use quire_base::DatabaseName;
+use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
-use crate::backup::statuses::{Archives, SYSTEM, Status, show_keep};
+use crate::backup::statuses::{Archives, SYSTEM, Status, route_of, show_keep};
+use crate::data::sets::{self, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
+
+/// The databases that a command names. `--all` is the set of all databases.
+pub(super) enum Which {
+    One(DatabaseName),
+    Set(DatabaseSet),
+}
+
+impl Which {
+    pub(super) fn parse(text: &str) -> Result<Which> {
+        Ok(match DatabaseSet::parse(text)? {
+            Some(set) => Which::Set(set),
+            None => Which::One(DatabaseName::new(text)?),
+        })
+    }
+
+    fn name(&self) -> Option<&str> {
+        match self {
+            Which::One(name) => Some(name.as_str()),
+            Which::Set(_) => None,
+        }
+    }
+
+    fn in_words(&self) -> String {
+        match self {
+            Which::One(name) => name.to_string(),
+            Which::Set(set) if set.is_all() => "all databases".to_owned(),
+            Which::Set(set) => set.to_string(),
+        }
+    }
+
+    /// Returns the route for these archives. Fails if the leader has none.
+    async fn route(&self, api: &Api) -> Result<String> {
+        match self {
+            Which::One(name) => Ok(format!("/db/{name}/archive")),
+            Which::Set(set) => {
+                if !set.is_all() {
+                    sets::check_leader_over_http(api).await?;
+                }
+                Ok(route_of(set))
+            }
+        }
+    }
+}
 
 /// Writes a time so that no unit can be mistaken: `6m` is "6 minutes".
 fn in_words(seconds: u64) -> String {
@@ -25,10 +69,6 @@ fn warn(answer: &Json) {
     if let Some(warning) = answer["warning"].as_str() {
         note(format_args!("warning: {warning}"));
     }
-}
-
-fn route(database: Option<&DatabaseName>) -> String {
-    database.map_or_else(|| "/archives".to_owned(), |name| format!("/db/{name}/archive"))
 }
 
 /// Asks at a terminal. A script gets a warning, because it was written when nothing asked.
@@ -44,27 +84,32 @@ fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
     Ok(())
 }
 
-/// Without `database`, it turns all archives on, but none for the names in `except`.
+/// `except` has the names and the narrower sets that a set leaves out.
 pub(super) async fn turn_on(
     api: &Api,
-    database: Option<&DatabaseName>,
-    except: &[DatabaseName],
+    which: &Which,
+    except: &[String],
     place: &str,
     keep: Option<Duration>,
     is_confirmed: bool,
 ) -> Result<()> {
-    let name = database.map(DatabaseName::as_str);
     let keep_seconds = keep.map(|it| it.as_secs());
     let mut body = json!({ "destination": place, "keep_seconds": keep_seconds });
-    if database.is_none() {
-        body["except"] = except.iter().map(DatabaseName::as_str).collect();
+    match which {
+        Which::Set(set) => {
+            for pattern in except {
+                set.check_part(pattern).map_err(|why| anyhow!("--except: {why}"))?;
+            }
+            body["except"] = except.into();
+        }
+        Which::One(_) => ensure!(except.is_empty(), "--except needs --all, or a set"),
     }
-    let careful_route = format!("{}?keep_history", route(database));
-    let mut answer = api.call(Method::PUT, &careful_route, body.clone()).await?;
+    let route = which.route(api).await?;
+    let mut answer = api.call(Method::PUT, &format!("{route}?keep_history"), body.clone()).await?;
 
     let mut only_shortens = false;
     if let Some(kept_seconds) = answer["kept_seconds"].as_u64() {
-        let what = name.unwrap_or("all databases there");
+        let what = which.in_words() + if which.name().is_some() { "" } else { " there" };
         let new = keep_seconds.map_or_else(|| "the default of --keep".to_owned(), in_words);
         let old = in_words(kept_seconds);
         let loss = format!(
@@ -72,18 +117,22 @@ pub(super) async fn turn_on(
         );
         confirm(&loss, is_confirmed)?;
 
-        let before = Archives::get(api, name).await?;
-        only_shortens = match name {
-            Some(_) => covered(&before, name).iter().any(|it| it.database != SYSTEM),
-            None => before.rule_for_all().is_some(),
+        let before = Archives::get(api, which.name()).await?;
+        only_shortens = match which {
+            Which::One(_) => covered(&before, which).iter().any(|it| it.database != SYSTEM),
+            Which::Set(set) => before.rule_of(set).is_some(),
         };
-        answer = api.call(Method::PUT, &route(database), body).await?;
+        answer = api.call(Method::PUT, &route, body).await?;
     }
     warn(&answer);
 
-    let listed = unless_interrupted(wait_for_backups(api, name, only_shortens)).await;
-    let listed = listed.context("the archive is on, but has no backup yet")?;
-    let mut own = covered(&listed, name);
+    let listed = unless_interrupted(wait_for_backups(api, which, only_shortens)).await;
+    report(&listed.context("the archive is on, but has no backup yet")?, which, except)
+}
+
+/// Says what is archived now.
+fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
+    let mut own = covered(listed, which);
     let failure = own.iter().find_map(|it| it.error.clone());
     if let Some(gap) =
         own.iter().filter(|it| !it.gaps.is_empty()).find_map(|it| it.concern.as_ref())
@@ -92,90 +141,129 @@ pub(super) async fn turn_on(
     }
     own.retain(|it| it.database != SYSTEM);
 
-    let is_excepted = |it: &&&Status| except.iter().any(|name| name.as_str() == it.database);
-    for Status { database, .. } in own.iter().filter(is_excepted) {
-        note(format_args!("warning: {database} keeps its archive: see `quire archive off`"));
+    for pattern in except {
+        let fits = |it: &&Status| DatabaseSet::patterns_of(&it.database).any(|it| it == *pattern);
+        if own.iter().any(fits) {
+            note(format_args!("warning: {pattern} keeps its archive: see `quire archive off`"));
+        }
     }
 
-    let seconds = match name {
-        Some(_) => own.first().map(|it| it.keep_seconds),
-        None => listed.rule_for_all().and_then(|it| it.keep_seconds),
+    let seconds = match which {
+        Which::One(_) => own.first().map(|it| it.keep_seconds),
+        Which::Set(set) => listed.rule_of(set).and_then(|it| it.keep_seconds),
     };
     let seconds = seconds.context("the archive was turned off meanwhile")?;
     let keep = format!("for {} ({})", show_keep(seconds), in_words(seconds));
+    let version = own.first().and_then(|it| it.version);
     if let Some(error) = failure {
-        say(format_args!("{}: kept {keep}", name.unwrap_or("all databases")));
+        say(format_args!("{}: kept {keep}", which.in_words()));
         note(format_args!("warning: the archive fails: {error}"));
-    } else if let Some((name, version)) = name.zip(own.first().and_then(|it| it.version)) {
+    } else if let Some((name, version)) = which.name().zip(version) {
         say(format_args!("{name}: archived up to version {version}, and from now on, {keep}"));
     } else {
+        let of = match which {
+            Which::Set(set) if !set.is_all() => format!(" of {set}"),
+            _ => String::new(),
+        };
         let count = own.len();
         say(format_args!(
-            "databases archived there: {count}, and each new one from now on, {keep}"
+            "databases{of} archived there: {count}, and each new one from now on, {keep}"
         ));
     }
     Ok(())
 }
 
-/// Returns the archive of `name` or those under the rule for all, with that of the users and
-/// settings at their place.
-fn covered<'a>(listed: &'a Archives, name: Option<&str>) -> Vec<&'a Status> {
+/// Returns the archive of one database, or those of a set at the place of its rule. That of the
+/// users and settings at their place is among them.
+fn covered<'a>(listed: &'a Archives, which: &Which) -> Vec<&'a Status> {
     let live = listed.archives.iter().filter(|it| !it.is_dropped);
     // A replaced database has the same name, and is listed first.
-    let own = live.clone().rfind(|it| Some(it.database.as_str()) == name);
-    let place = match name {
-        Some(_) => own.map(|it| &it.destination),
-        None => listed.rule_for_all().and_then(|it| it.destination.as_ref()),
+    let own = live.clone().rfind(|it| Some(it.database.as_str()) == which.name());
+    let place = match which {
+        Which::One(_) => own.map(|it| &it.destination),
+        Which::Set(set) => listed.rule_of(set).and_then(|it| it.destination.as_ref()),
     };
+    let is_in_set = |name: &str| matches!(which, Which::Set(set) if set.contains(name));
     let there = live.filter(|it| Some(&it.destination) == place);
-    there.filter(|it| name.is_none() || it.database == SYSTEM).chain(own).collect()
+    there.filter(|it| is_in_set(&it.database) || it.database == SYSTEM).chain(own).collect()
 }
 
-/// With `may_fail`, an archive that fails ends the wait without an error.
-async fn wait_for_backups(api: &Api, name: Option<&str>, may_fail: bool) -> Result<Archives> {
+/// Waits until each archive has a backup, or fails. With `may_fail`, the latter is no error.
+async fn wait_for_backups(api: &Api, which: &Which, may_fail: bool) -> Result<Archives> {
+    let mut progress = None;
     loop {
-        let listed = Archives::get(api, name).await?;
-        let all = covered(&listed, name);
-        if let Some(error) = all.iter().find_map(|it| it.error.as_ref()) {
+        let listed = Archives::get(api, which.name()).await?;
+        let all = covered(&listed, which);
+        let failed: Vec<(&String, &String)> =
+            all.iter().filter_map(|it| Some((&it.database, it.error.as_ref()?))).collect();
+        let settled = all.iter().filter(|it| it.version.is_some() || it.error.is_some()).count();
+        let progress = progress.get_or_insert_with(|| progress_bar(all.len()));
+        progress.set_position(settled as u64);
+
+        if let Some((_, error)) = failed.first() {
             if may_fail {
                 return Ok(listed);
             }
-            bail!("{error}");
+            // Without the users and settings, the whole place probably fails.
+            if which.name().is_some() || failed.iter().any(|(name, _)| *name == SYSTEM) {
+                bail!("{error}");
+            }
         }
-        if all.iter().all(|it| it.version.is_some()) {
+        if settled == all.len() {
+            progress.finish_and_clear();
             // The settings that were just changed belong into the archive too. A leader of 0.15
             // refuses this name, and writes them within a second.
             let _ = api.call(Method::POST, &format!("/db/{SYSTEM}/archive"), Json::Null).await;
+
+            let mut names = Vec::new();
+            for (name, error) in failed {
+                note(format_args!("error: {name}: {error}"));
+                names.push(name.clone());
+            }
+            ensure!(names.is_empty(), "{} failed (see above): {}", names.len(), some_of(&names));
             return Ok(listed);
         }
         tokio::time::sleep(listed.pause()).await;
     }
 }
 
-/// Without `database`, it turns all archives off.
-pub(super) async fn turn_off(api: &Api, database: Option<&DatabaseName>) -> Result<()> {
-    warn(&api.call(Method::DELETE, &route(database), Json::Null).await?);
-    let Some(database) = database else {
-        say("all archives are off; their files stay");
-        // On a copy of a cluster, a schedule would remove the backups of the original.
-        let answer = api.get("/schedules").await.unwrap_or_default();
-        if answer["schedules"].as_array().is_some_and(|all| !all.is_empty()) {
-            note(
-                "warning: the schedules of backups stay on. On a copy of a cluster, remove them \
-                 too: see `quire backup schedule list`",
-            );
+pub(super) async fn turn_off(api: &Api, which: &Which) -> Result<()> {
+    warn(&api.call(Method::DELETE, &which.route(api).await?, Json::Null).await?);
+    let pattern = which.in_words();
+    let later = match which {
+        Which::Set(set) if set.is_all() => {
+            say("all archives are off; their files stay");
+            warn_of_schedules(api).await;
+            return Ok(());
         }
-        return Ok(());
+        Which::Set(set) => {
+            say(format_args!("{set}: the archives are off; their files stay"));
+            format!("a later database of {set}")
+        }
+        Which::One(name) => {
+            say(format_args!("{name}: the archive is off; its files stay"));
+            format!("a later database with the name {name}")
+        }
     };
-    say(format_args!("{database}: the archive is off; its files stay"));
 
     // The change is made, so a failure to say more is none of the command.
-    let listed = Archives::get(api, Some(database.as_str())).await;
-    if listed.is_ok_and(|listed| listed.exceptions().any(|it| it == database.as_str())) {
+    let listed = Archives::get(api, Some(SYSTEM)).await;
+    if listed.is_ok_and(|listed| listed.exceptions().any(|it| it == pattern)) {
         note(format_args!(
-            "note: a later database with the name {database} gets no archive either, until you \
-             run `quire archive on` for it or for all"
+            "note: {later} gets no archive either, until you run `quire archive on` for it or for \
+             all"
         ));
     }
     Ok(())
+}
+
+/// On a copy of a cluster, a schedule would remove the backups of the original.
+async fn warn_of_schedules(api: &Api) {
+    let answer = api.get("/schedules").await.unwrap_or_default();
+    if answer["schedules"].as_array().is_some_and(|all| !all.is_empty()) {
+        note(
+            "warning: the schedules of backups stay on. On a copy of a cluster, remove them too: \
+             see `quire backup schedule list`",
+        );
+    }
 }

@@ -1,4 +1,4 @@
-//! `quire archive verify`: reads and replays the files of one archive, or of a whole place.
+//! `quire archive verify`: reads and replays the files of one archive, a set or a whole place.
 //!
 //! *Invariant*: it succeeds only if it has checked the content of each file. One fault does not
 //! hide the next.
@@ -14,12 +14,12 @@ use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
 use quire_backup::history::{self, AsOf, Line, Missing, Scope, SpanEnd, Survey, show_time};
 use quire_backup::{BackupReader, Place, listing};
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 use super::absolute;
 use super::settings::Archived;
 use crate::api::{Api, text};
-use crate::backup::statuses::{Archives, SYSTEM, Status};
+use crate::backup::statuses::{Archives, SYSTEM, Status, route_of};
 use crate::process::{note, say};
 
 /// The leader merges and removes files while they are read. This is the most checks of one line.
@@ -46,11 +46,18 @@ fn id_of(line: &Line) -> Option<DatabaseId> {
 
 struct Check<'a> {
     keys: &'a Identities,
+    /// The databases to check.
+    set: &'a DatabaseSet,
     faults: usize,
     lacks_key: bool,
 }
 
 impl Check<'_> {
+    /// A set cannot be restored without the list of archives in the users and settings.
+    fn wants(&self, name: &str) -> bool {
+        self.set.is_all() || self.set.contains(name) || name == SYSTEM
+    }
+
     fn fault(&mut self, text: impl std::fmt::Display) {
         note(format_args!("error: {text}"));
         self.faults += 1;
@@ -189,7 +196,9 @@ impl Check<'_> {
         let Ok(plan) = history::plan(survey, &scope, self.keys).await else { return };
         for Missing { id, database, why, .. } in &plan.missing {
             let is_own = |line: &&Line| line.cluster() == cluster && line.id() == *id;
-            if survey.lines.iter().rfind(is_own).is_some_and(Line::is_dropped) {
+            if self.wants(database)
+                && survey.lines.iter().rfind(is_own).is_some_and(Line::is_dropped)
+            {
                 self.fault(format_args!("a restore would lack {database}: {why}"));
             }
         }
@@ -220,6 +229,9 @@ impl Check<'_> {
     }
 
     fn status(&mut self, status: &Status) {
+        if !self.wants(&status.database) {
+            return;
+        }
         if let Some(error) = &status.error {
             self.fault(format_args!("the archive of {} fails: {error}", status.database));
         } else if let Some(warning) = status.warning() {
@@ -263,7 +275,11 @@ impl Check<'_> {
     }
 
     fn lacks_files(&mut self, cluster: &str, name: &str) {
-        self.fault(format_args!("the cluster {cluster} archives {name} here, but it has no files"));
+        if self.wants(name) {
+            self.fault(format_args!(
+                "the cluster {cluster} archives {name} here, but it has no files"
+            ));
+        }
     }
 
     /// Checks that the archive has not ended before its database.
@@ -279,7 +295,9 @@ impl Check<'_> {
 
     /// Reads the plain backups that share the place.
     async fn backups(&mut self, place: &Place) -> Result<()> {
-        for database in listing::databases(place).await? {
+        let mut databases = listing::databases(place).await?;
+        databases.retain(|it| self.wants(it.as_str()));
+        for database in databases {
             for backup in listing::backups(place, &database).await? {
                 let read = async {
                     BackupReader::open_with(&backup.file, self.keys).await?.verify().await
@@ -340,7 +358,7 @@ pub(super) async fn one(
     keys: &Identities,
 ) -> Result<()> {
     let name = database.as_str();
-    let mut check = Check { keys, faults: 0, lacks_key: false };
+    let mut check = Check { keys, set: &DatabaseSet::all(), faults: 0, lacks_key: false };
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
     let (places, cluster, is_complete) = match (place, flushed) {
         (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
@@ -386,8 +404,13 @@ pub(super) async fn one(
     check.finish(&format!("the archive of {database}"))
 }
 
-/// Checks all archives of `place`, or of each place of the cluster.
-pub(super) async fn all(api: &Api, place: Option<&str>, keys: &Identities) -> Result<()> {
+/// Checks the archives of `set` in `place`, or in each place of the cluster that has some.
+pub(super) async fn set(
+    api: &Api,
+    set: &DatabaseSet,
+    place: Option<&str>,
+    keys: &Identities,
+) -> Result<()> {
     let running = match Archives::get(api, None).await {
         Ok(listed) => Some(listed),
         Err(_) if place.is_some() => None,
@@ -395,11 +418,16 @@ pub(super) async fn all(api: &Api, place: Option<&str>, keys: &Identities) -> Re
     };
     let places: Vec<&str> = match place {
         Some(place) => vec![place],
-        None => running.iter().flat_map(|listed| listed.places_of(SYSTEM)).collect(),
+        None => {
+            let archives = running.iter().flat_map(|listed| &listed.archives);
+            let own = archives.filter(|it| set.is_all() || set.contains(&it.database));
+            BTreeSet::from_iter(own.map(|it| it.destination.as_str())).into_iter().collect()
+        }
     };
-    ensure!(!places.is_empty(), "the cluster has no archive: name a place to check");
+    let of = if set.is_all() { String::new() } else { format!(" of {set}") };
+    ensure!(!places.is_empty(), "the cluster has no archive{of}: name a place to check");
 
-    let mut check = Check { keys, faults: 0, lacks_key: false };
+    let mut check = Check { keys, set, faults: 0, lacks_key: false };
     for place in &places {
         check_place(api, running.as_ref(), place, &mut check).await?;
     }
@@ -422,7 +450,7 @@ async fn check_place(
             live.extend(&listed.archives);
             live.retain(|it| it.destination == *destination && !it.is_dropped);
             is_complete = complete(api, &live, check).await;
-            warn_of_others(api, &live, text).await;
+            warn_of_others(api, check.set, &live, text).await;
         }
     }
 
@@ -432,6 +460,9 @@ async fn check_place(
         check.fault(format_args!("{error:#}"));
     }
     ensure!(!survey.lines.is_empty(), "{text} has no archive");
+    let set = check.set;
+    let is_in_set = |line: &Line| line.names().any(|name| set.contains(name));
+    ensure!(set.is_all() || survey.lines.iter().any(is_in_set), "{text} has no archive of {set}");
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
     let system = live.iter().find(|it| it.database == SYSTEM);
     let has_concern =
@@ -440,15 +471,18 @@ async fn check_place(
     check.clusters_without_lines(&survey, None);
     check.backups(&place).await?;
     for (cluster, facts) in survey.facts.iter().filter(|(it, _)| Some(it.as_str()) != confirmed) {
-        let has_files = |id| survey.lines.iter().any(|it| it.cluster() == cluster && it.id() == id);
-        let lacking =
-            facts.databases.iter().filter(|it| it.until_ms.is_none() && !has_files(it.id));
+        let own = survey.lines.iter().filter(|it| it.cluster() == cluster);
+        let with_files: BTreeSet<DatabaseId> = own.map(Line::id).collect();
+        let present = facts.databases.iter().filter(|it| it.until_ms.is_none());
+        let lacking = present.filter(|it| check.wants(&it.name) && !with_files.contains(&it.id));
         warn_of_unarchived(&Vec::from_iter(lacking.map(|it| it.name.as_str())), text);
         check.last_replacement(&survey, cluster).await;
     }
 
     for line in &mut survey.lines {
-        check.line(&place, line).await;
+        if check.wants(line.database()) || is_in_set(line) {
+            check.line(&place, line).await;
+        }
     }
 
     let mut clusters = BTreeMap::<&str, Vec<&Line>>::new();
@@ -481,7 +515,7 @@ fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &Status) -> b
 
 /// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.
 async fn complete(api: &Api, live: &[&Status], check: &mut Check<'_>) -> bool {
-    let flushed = flush(api, "/archives").await;
+    let flushed = flush(api, &route_of(check.set)).await;
     // The cluster may have found a loss just now. An archive at another place is no fault here.
     let Ok(listed) = Archives::get(api, None).await else { return false };
     let destination = live.first().map(|it| &it.destination);
@@ -492,11 +526,12 @@ async fn complete(api: &Api, live: &[&Status], check: &mut Check<'_>) -> bool {
 }
 
 /// Names the cluster's databases that a restore from this place would not bring back.
-async fn warn_of_others(api: &Api, live: &[&Status], place: &str) {
+async fn warn_of_others(api: &Api, set: &DatabaseSet, live: &[&Status], place: &str) {
     let Ok(listed) = api.get("/db").await else { return };
     let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
     let names = listed["databases"].as_array().into_iter().flatten().map(text);
-    let others: Vec<&str> = names.filter(|name| !archived.contains(name)).collect();
+    let others: Vec<&str> =
+        names.filter(|name| set.contains(name) && !archived.contains(name)).collect();
     warn_of_unarchived(&others, place);
 }
 

@@ -5,9 +5,12 @@
 //! *Invariant*: nothing changes while the cluster or a fork is unclear. After that, no fault keeps
 //! a sound database away, and the command fails if anything that existed is not back.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use hyper::Method;
+use serde_json::Value as Json;
 
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
@@ -27,6 +30,7 @@ use crate::backup::history::past::{
     list_readings, note_open_end, note_passed, note_surprises, offer_earlier,
 };
 use crate::backup::history::settings::{self, Archived, Changes, Keys};
+use crate::backup::statuses::SYSTEM;
 use crate::data::sets::SetRoles;
 use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
@@ -46,10 +50,15 @@ const NEWER: &str = "it is newer than all that this place knows of its cluster";
 /// Lines of absent databases that get a note each.
 const ABSENT_MAX: usize = 20;
 
+/// Archives that are completed one by one.
+const COMPLETED_ALONE_MAX: usize = 20;
+
 struct Restore<'a> {
     args: &'a RestoreArgs,
     /// `None` for the whole cluster.
     set: Option<DatabaseSet>,
+    /// With `--only-missing`: the databases that exist.
+    existing: BTreeSet<String>,
     api: Api,
     client: Client,
     /// The place, also as the operator wrote it.
@@ -75,6 +84,7 @@ pub(super) async fn restore(
     let mut restore = Restore {
         args,
         set,
+        existing: BTreeSet::new(),
         api: args.cluster.api(),
         client: args.cluster.client()?,
         place: Place::parse(place).await?,
@@ -84,6 +94,9 @@ pub(super) async fn restore(
         fork: None,
     };
     let own = unless_interrupted(super::own_cluster(args)).await?;
+    if args.only_missing {
+        restore.existing.extend(restore.client.databases().await?);
+    }
     let scope = Scope {
         as_of,
         from_cluster: args.from_cluster.as_deref(),
@@ -97,12 +110,14 @@ pub(super) async fn restore(
 
 impl Restore<'_> {
     fn wants(&self, name: &str) -> bool {
-        self.set.as_ref().is_none_or(|set| set.contains(name))
+        self.set.as_ref().is_none_or(|set| set.contains(name)) && !self.existing.contains(name)
     }
 
     async fn run(&self, survey: &Survey, scope: &Scope<'_>) -> Result<()> {
         let plan = async {
-            history::plan(survey, scope, &self.keys).await.map_err(|error| self.explain(error))
+            let is_needed = |name: &str| name == SYSTEM || self.wants(name);
+            let planned = history::plan_some(survey, scope, &self.keys, is_needed).await;
+            planned.map_err(|error| self.explain(error))
         };
         let mut plan = unless_interrupted(plan).await?;
         let system = plan.targets.remove(DatabaseName::system().as_str());
@@ -110,7 +125,10 @@ impl Restore<'_> {
         for (name, choice) in plan.targets.iter().filter(|(name, _)| self.wants(name)) {
             targets.push((DatabaseName::new(name)?, choice));
         }
-        let has_match = !targets.is_empty();
+        let stays = |name: &str| {
+            self.existing.contains(name) && self.set.as_ref().is_some_and(|set| set.contains(name))
+        };
+        let has_match = !targets.is_empty() || survey.lines.iter().any(|it| stays(it.database()));
         check_free(self.args, &self.client, targets.iter().map(|(name, _)| name)).await?;
         let saved_id = async |choice: &&Choice<'_>| Some(choice.line.id());
         unless_interrupted(set::check_tokens(self.args, &self.client, &targets, saved_id)).await?;
@@ -232,18 +250,35 @@ impl Restore<'_> {
     /// last second, and an idle one does not show that a copy of the cluster has forked it.
     async fn complete_archives(&mut self) {
         let answer = self.api.get("/archives").await.unwrap_or_default();
-        let archives = answer["archives"].as_array().into_iter().flatten();
+        let mut names = Vec::new();
         let mut is_complete = true;
-        for archive in archives.filter(|it| it["is_dropped"] == false) {
+        let mut has_other_places = false;
+        for archive in answer["archives"].as_array().into_iter().flatten() {
+            let name = archive["database"].as_str().unwrap_or_default();
             let destination = archive["destination"].as_str().unwrap_or_default();
-            if !settings::is_among(destination, &[self.place_text.to_owned()]).await {
+            // A database outside of the set may have been in it at the wanted time.
+            if archive["is_dropped"] != false {
                 continue;
             }
-            let name = archive["database"].as_str().and_then(|it| DatabaseName::stored(it).ok());
-            let Some(name) = name.filter(|_| archive["error"].is_null()) else {
-                is_complete = false;
+            if !settings::is_among(destination, &[self.place_text.to_owned()]).await {
+                has_other_places = true;
                 continue;
-            };
+            }
+            match DatabaseName::stored(name) {
+                Ok(name) if archive["error"].is_null() => names.push(name),
+                _ => is_complete = false,
+            }
+        }
+
+        // One request is much faster for many, but it would also wait for other places.
+        if names.len() > COMPLETED_ALONE_MAX
+            && !has_other_places
+            && self.api.call(Method::POST, "/archives", Json::Null).await.is_ok()
+        {
+            names.clear();
+            self.confirmed = answer["cluster"].as_str().map(str::to_owned);
+        }
+        for name in names {
             // A leader of 0.15 refuses the name of the users and settings.
             if !Source::complete(&self.api, &name).await && !name.is_hidden() {
                 is_complete = false;
@@ -419,12 +454,21 @@ impl Restore<'_> {
             );
         }
 
+        let mut lines_by_id: BTreeMap<DatabaseId, Vec<&Line>> = BTreeMap::new();
+        for line in survey.lines.iter().filter(|it| it.cluster() == plan.cluster) {
+            lines_by_id.entry(line.id()).or_default().push(line);
+        }
         for (id, name, why) in missing {
-            if name == DatabaseName::system().as_str() || !self.wants(name) {
+            let lines = lines_by_id.get(&id).map_or(&[][..], Vec::as_slice);
+            // It may have had one of its other names at the wanted time.
+            let known = survey.facts.get(&plan.cluster).and_then(|facts| facts.database(id));
+            let earlier = known.into_iter().flat_map(|it| &it.earlier_names).map(String::as_str);
+            let mut names = lines.iter().flat_map(|it| it.names()).chain(earlier).chain([name]);
+            if name == SYSTEM || !names.any(|it| self.wants(it)) {
                 continue;
             }
-            let has_lines =
-                survey.lines.iter().any(|it| it.cluster() == plan.cluster && it.id() == id);
+
+            let has_lines = !lines.is_empty();
             let archive = archives.iter().find(|it| it.id == id);
             let is_several =
                 archives.windows(2).any(|two| two[0].destination != two[1].destination);

@@ -17,7 +17,7 @@ pub(super) async fn writes_copies(cluster: &ClusterArgs) -> Result<bool> {
     }
 
     let archives = Archives::get(&api, None).await?;
-    let has_archives = !archives.archives.is_empty() || archives.rule_for_all().is_some();
+    let has_archives = !archives.archives.is_empty() || !archives.rules.is_empty();
     Ok(has_archives || !cluster.client()?.schedules().await?.is_empty())
 }
 

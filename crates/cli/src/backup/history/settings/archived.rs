@@ -5,10 +5,10 @@ use std::path::Path;
 
 use anyhow::Result;
 use rusqlite::Connection;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use quire_backup::history::Line;
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 use super::users::Accounts;
 use crate::access::users::saved::SavedSchedule;
@@ -33,11 +33,12 @@ const READ: &str = "SELECT json_object(
             'id', id, 'database', database, 'destination', destination,
             'keep_seconds', keep_ms / 1000))
         FROM (SELECT * FROM archives ORDER BY id))),
-    'rule', json((SELECT json_object(
-            'destination', destination, 'keep_seconds', keep_ms / 1000,
-            'except', json((SELECT json_group_array(pattern) FROM archive_rules
-                WHERE destination IS NULL)))
-        FROM archive_rules WHERE pattern = '*' AND destination IS NOT NULL)),
+    'rules', json((SELECT json_group_array(json_object(
+            'set', pattern, 'destination', destination, 'keep_seconds', keep_ms / 1000))
+        FROM (SELECT * FROM archive_rules WHERE destination IS NOT NULL
+            ORDER BY length(pattern)))),
+    'exceptions', json((SELECT json_group_array(pattern) FROM archive_rules
+        WHERE destination IS NULL)),
     'schedules', json((SELECT json_group_array(json_object(
             'database', database, 'destination', destination, 'every_ms', every_ms, 'keep', keep))
         FROM backup_schedules)),
@@ -66,7 +67,9 @@ pub(crate) struct Archived {
     leaders: Vec<u64>,
     /// Ordered by id.
     pub archives: Vec<Archive>,
-    pub(super) rule: Option<Rule>,
+    /// A set stands before each narrower one.
+    pub(super) rules: Vec<Rule>,
+    exceptions: Vec<String>,
     pub(super) schedules: Vec<SavedSchedule>,
     pub(super) accounts: Accounts,
 }
@@ -79,12 +82,12 @@ pub(crate) struct Archive {
     pub(super) keep_seconds: u64,
 }
 
-/// What `quire archive on --all` has set. It is the body of `PUT /archives`.
-#[derive(Clone, Serialize, Deserialize)]
+/// What `quire archive on` has set for a set, or with `--all`.
+#[derive(Deserialize)]
 pub(super) struct Rule {
+    pub set: String,
     pub destination: String,
     pub keep_seconds: u64,
-    pub except: Vec<String>,
 }
 
 impl Archived {
@@ -109,6 +112,28 @@ impl Archived {
     pub(crate) fn destinations(&self) -> BTreeSet<&str> {
         let archives = self.archives.iter().map(|it| it.destination.as_str());
         archives.chain(self.schedules.iter().map(|it| it.destination.as_str())).collect()
+    }
+
+    /// Returns the rule of the narrowest set that has the name, whether it makes an exception or not.
+    pub(super) fn rule_for(&self, name: &str) -> Option<&Rule> {
+        DatabaseSet::patterns_of(name).find_map(|set| self.rules.iter().find(|it| it.set == set))
+    }
+
+    /// True when an exception fits the name.
+    pub(super) fn is_exception(&self, name: &str) -> bool {
+        DatabaseSet::patterns_of(name).any(|pattern| self.exceptions.contains(&pattern))
+    }
+
+    /// Returns what the rule of `set` must leave out when it is restored. It must not capture the
+    /// databases that have a place of their own, nor the narrower sets, whose rules follow.
+    pub(super) fn exceptions_of(&self, set: &DatabaseSet) -> BTreeSet<&str> {
+        let has_own_place = |archive: &&Archive| {
+            self.rule_for(&archive.database).is_some_and(|it| it.destination != archive.destination)
+        };
+        let names = self.archives.iter().filter(has_own_place).map(|it| &it.database);
+        let sets = self.rules.iter().map(|it| &it.set).filter(|it| **it != set.to_string());
+        let all = self.exceptions.iter().chain(names).chain(sets);
+        all.map(String::as_str).filter(|pattern| set.includes(pattern)).collect()
     }
 
     /// Returns the archive of a restored database. One that has just replaced another may still

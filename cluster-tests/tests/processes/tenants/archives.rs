@@ -1,0 +1,211 @@
+//! The continuous archive of a set.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use cluster_tests::commands::{refused, refused_at_last, run, warned};
+use cluster_tests::{Cluster, file_names};
+use serde_json::Value;
+
+use super::{names, next_moment, number, on_each, sorted_names, stderr};
+use crate::protocols::Http;
+
+const CREATE: &str = "CREATE TABLE t AS SELECT 1 AS n";
+const CHANGE: &str = "UPDATE t SET n = n + 1";
+
+async fn statuses(cluster: &Cluster) -> Result<Vec<Value>> {
+    let mut http = Http::plain(cluster.address(cluster.wait_for_leader().await?));
+    Ok(serde_json::from_value(http.ok("GET /archives", Value::Null).await?["archives"].take())?)
+}
+
+/// Returns `NAME PLACE DAYS` for each archive of a database that exists.
+async fn archives(cluster: &Cluster) -> Result<Vec<String>> {
+    let mut lines = Vec::new();
+    for it in statuses(cluster).await? {
+        let name = it["database"].as_str().context("a name")?;
+        let place = it["destination"].as_str().and_then(|it| it.rsplit('/').next());
+        let days = it["keep_seconds"].as_u64().context("a time")? / 86_400;
+        if name != "_quire" && it["is_dropped"] == false {
+            lines.push(format!("{name} {} {days}", place.context("a place")?));
+        }
+    }
+    lines.sort();
+    Ok(lines)
+}
+
+/// Returns the value of `t` in a past version of a database.
+fn value_as_of(cluster: &Cluster, database: &str, as_of: &str) -> Result<i64> {
+    let query = ["sql", database, "SELECT n FROM t", "--as-of", as_of, "--mode=csv"];
+    Ok(run(cluster, &query)?.lines().last().context("a row")?.parse()?)
+}
+
+/// Past bug: each tenant needed a command of its own, and the 257th was refused.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_on_a_set_changes_nothing_outside_of_it() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let [all, tenants, europe] = ["all", "tenants", "europe"].map(|it| cluster.scratch(it));
+    on_each(&client, &["t_a", "t_eu_a", "t_test", "shop"], CREATE).await?;
+    refused(&cluster.quire(&["archive", "off", "t_*"])?, "t_* has no archive now")?;
+    refused(&cluster.quire(&["archive", "on", "t_*", &all, "--except=shop"])?, "not in t_*")?;
+
+    run(&cluster, &["archive", "on", "t_eu_*", &europe, "--keep=9d"])?;
+    let on = cluster.quire(&["archive", "on", "t_*", &tenants, "--except=t_test"])?;
+    warned(&on, "keep their archives at other places: t_eu_a")?;
+    ensure!(on.stdout.starts_with(b"databases of t_* archived there: 1, and each new"), "{on:?}");
+    refused(&cluster.quire(&["archive", "on", "t_*", &all])?, "`quire archive off 't_*'` first")?;
+
+    on_each(&client, &["t_b", "t_eu_b", "t2"], CREATE).await?;
+    client.rename_database("t_a", "left").await?;
+    client.rename_database("t2", "t_came").await?;
+    run(&cluster, &["archive", "on", "t_*", &tenants, "--keep=40d", "--except=t_test"])?;
+    let of_europe = ["t_eu_a europe 9", "t_eu_b europe 9"];
+    let of_others = ["left tenants 30", "t_b tenants 40", "t_came tenants 40"];
+    assert_eq!(archives(&cluster).await?, [&of_others[..], &of_europe].concat());
+
+    let said = run(&cluster, &["archive", "verify", "t_eu_*"])?;
+    ensure!(said.contains("can restore t_eu_b") && !said.contains("t_came"), "{said}");
+    let other = cluster.quire(&["archive", "verify", "u_*", &tenants])?;
+    refused_at_last(&other, "has no archive of u_*")?;
+
+    run(&cluster, &["archive", "on", "--all", &all, "--except=t_test"])?;
+    warned(&cluster.quire(&["archive", "off", "t_*"])?, "a later database of t_* gets no archive")?;
+    on_each(&client, &["t_c", "t_eu_c", "later"], CREATE).await?;
+    assert_eq!(archives(&cluster).await?, ["later all 30", "left tenants 30", "shop all 30"]);
+    Ok(())
+}
+
+fn count_segments(place: &str) -> Result<usize> {
+    let root = Path::new(place).join("_archive");
+    let directories = file_names(&root)?.into_iter().map(|it| root.join(it));
+    let files: Result<Vec<_>> =
+        directories.filter(|it| it.is_dir()).map(|it| file_names(&it)).collect();
+    Ok(files?.concat().iter().filter(|name| name.ends_with(".log.zst")).count())
+}
+
+/// Past bug: each busy tenant made a file a second, and read the whole log for it.
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_tenants_take_turns_and_each_commit_survives_the_leader() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("archive");
+    let tenants = names(80);
+    on_each(&client, &tenants, CREATE).await?;
+    run(&cluster, &["archive", "on", "t_*", place])?;
+
+    let (began, segments_before) = (Instant::now(), count_segments(place)?);
+    let mut moments = BTreeMap::new();
+    for value in 2..=6 {
+        on_each(&client, &tenants, CHANGE).await?;
+        moments.insert(value, next_moment().await?);
+    }
+    let segments = count_segments(place)? - segments_before;
+    let segments_max = 20 * (began.elapsed().as_secs() as usize + 2) + tenants.len();
+    ensure!((1..=segments_max).contains(&segments), "{segments}");
+
+    on_each(&client, &["t_0001"], "CREATE TABLE large AS SELECT randomblob(3000000)").await?;
+    client.rename_database("t_0002", "t_renamed").await?;
+    cluster.kill(cluster.wait_for_leader().await?)?;
+    assert_eq!(number(&cluster, "t_renamed", "SELECT n FROM t").await?, 6);
+
+    run(&cluster, &["archive", "verify", "t_*"])?;
+    for (value, moment) in &moments {
+        for tenant in ["t_0001", "t_renamed", &tenants[13 * *value as usize]] {
+            assert_eq!(value_as_of(&cluster, tenant, &value.to_string())?, *value, "{tenant}");
+        }
+        assert_eq!(value_as_of(&cluster, &tenants[11 * *value as usize], moment)?, *value);
+    }
+    let is_whole = |it: &Value| it["gaps"] == Value::Array(Vec::new());
+    ensure!(statuses(&cluster).await?.iter().all(is_whole));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_gets_the_rules_of_sets_back() -> Result<()> {
+    let mut old = Cluster::start(1).await?;
+    let place = &old.scratch("archive");
+    on_each(&old.client()?, &["t_a", "t_own", "shop"], CREATE).await?;
+    run(&old, &["archive", "on", "--all", place, "--keep=3d", "--except=tmp_*"])?;
+    run(&old, &["archive", "on", "t_*", place, "--keep=5d"])?;
+    run(&old, &["archive", "on", "t_own", place, "--keep=8d"])?;
+    old.kill(1)?;
+
+    let new = Cluster::start(1).await?;
+    run(&new, &["restore", "--all", place, "--as-of=latest"])?;
+    on_each(&new.client()?, &["t_b", "tmp_a", "later"], CREATE).await?;
+    let expected =
+        ["later archive 3", "shop archive 3", "t_a archive 5", "t_b archive 5", "t_own archive 8"];
+    assert_eq!(archives(&new).await?, expected);
+    Ok(())
+}
+
+/// Past bug: a copy counted as an import, so a restore took the new tenant and reported success.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_the_template_does_not_hide_a_dropped_tenant() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let (place, backups) = (&cluster.scratch("archive"), &cluster.scratch("backups"));
+    on_each(&client, &["template", "t_a"], CREATE).await?;
+    on_each(&client, &["t_a"], CHANGE).await?;
+    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["backup", "t_a", backups])?;
+
+    client.drop_database("t_a").await?;
+    run(&cluster, &["database", "copy", "template", "t_a"])?;
+    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["backup", "t_a", backups])?;
+
+    let of_backup = cluster.quire(&["restore", "t_a", backups, "--replace"])?;
+    refused_at_last(&of_backup, "may have been dropped by mistake")?;
+    for which in ["t_a", "t_*"] {
+        let output = cluster.quire(&["restore", which, place, "--as-of=latest", "--replace"])?;
+        ensure!(
+            !output.status.success() && stderr(&output).contains("began as a copy"),
+            "{output:?}"
+        );
+    }
+    Ok(())
+}
+
+/// Past bug: a doubt about another database, or about one that exists, stopped the whole set.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = &cluster.scratch("archive");
+    on_each(&cluster.client()?, &["shop", "t_a", "t_b", "t_off"], CREATE).await?;
+    let on = ["archive", "on", "--all", place, "--except=t_off"];
+    run(&cluster, &on)?;
+    for name in ["shop", "t_a"] {
+        cluster.client()?.drop_database(name).await?;
+        on_each(&cluster.client()?, &[name], CREATE).await?;
+    }
+    run(&cluster, &on)?;
+
+    let new = Cluster::start(1).await?;
+    on_each(&new.client()?, &["t_a", "t_off"], "CREATE TABLE t AS SELECT 7 AS n").await?;
+    for _ in 0..2 {
+        run(&new, &["restore", "t_*", place, "--as-of=latest", "--only-missing"])?;
+    }
+    assert_eq!(sorted_names(&new).await?, ["t_a", "t_b", "t_off"]);
+    assert_eq!(number(&new, "t_a", "SELECT n FROM t").await?, 7);
+    Ok(())
+}
+
+/// Past bug: a tenant that could not be restored was not named, because it had left the set since.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_missing_tenant_is_named_also_after_a_rename() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("archive");
+    on_each(&client, &["t_a", "t_b"], CREATE).await?;
+    run(&cluster, &["archive", "on", "t_*", place])?;
+    run(&cluster, &["archive", "off", "t_b"])?;
+    let moment = next_moment().await?;
+    client.rename_database("t_b", "left").await?;
+    run(&cluster, &["cluster", "name", "written"])?;
+
+    let output = cluster.quire(&["restore", "t_*", place, "--as-of", &moment, "--replace"])?;
+    refused_at_last(&output, "quire: left: ")
+}

@@ -1,0 +1,203 @@
+//! On the leader: reads the log once for all archives, and notes which entries mention which
+//! database. Otherwise each of a thousand tenants would read the commits of all the others.
+//!
+//! *Invariant*: a cursor finds the same commits and times in the entries that are selected here as
+//! in all entries. It reads a part of the log that is not noted by itself.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use anyhow::Result;
+use tokio::sync::Mutex;
+
+use super::entries::{first_index, read_entries};
+use crate::member::Member;
+use crate::raft::command::{Decoded, STAMP, decode};
+use quire_base::DatabaseId;
+use quire_base::codec::Reader;
+use quire_store::log::{Entry, EntryKind};
+use quire_store::pages::{Change, DeltaHeader};
+
+/// With no more archives than this, it is cheaper that each reads the whole log.
+const FEW_ARCHIVES: usize = 4;
+
+/// Mentions that are remembered: at most, and without a look for purged ones. Each takes 8 bytes.
+const MENTIONS_MAX: usize = 8 << 20;
+const MENTIONS_UNSWEPT: usize = 1 << 16;
+
+/// Mentions of a database that one call selects.
+const SELECTED_MAX: usize = 1024;
+
+#[derive(Default)]
+pub(super) struct Mentions(Mutex<Noted>);
+
+impl Mentions {
+    /// Returns the indexes that the cursor of `database` must read next in `wanted`, which is not
+    /// empty. Returns `None` if it must read all entries.
+    pub(super) async fn select(
+        &self,
+        member: &Member,
+        database: DatabaseId,
+        wanted: Range<u64>,
+    ) -> Result<Option<Vec<u64>>> {
+        let has_few = member.archiving().states.lock().len() <= FEW_ARCHIVES;
+        let mut noted = self.0.lock().await;
+        if has_few || wanted.start < noted.forgotten_before.max(first_index(member)) {
+            return Ok(None);
+        }
+
+        if !(noted.range.start..=noted.range.end).contains(&wanted.start) {
+            noted.begin_at(wanted.start);
+        }
+        while noted.range.end < wanted.end {
+            let entries = read_entries(member, noted.range.end..wanted.end).await?;
+            if entries.is_empty() {
+                return Ok(None);
+            }
+            entries.iter().try_for_each(|entry| noted.add(entry))?;
+            noted.shrink(first_index(member));
+        }
+        Ok(noted.select(database, wanted))
+    }
+}
+
+/// What the entries of one range of the log mention.
+#[derive(Default)]
+struct Noted {
+    range: Range<u64>,
+    /// The indexes for each database, and for [`STAMP`], in their order.
+    by_database: BTreeMap<DatabaseId, Vec<u64>>,
+    /// The number of all these indexes: now, and after the last sweep.
+    count: usize,
+    swept_count: usize,
+    /// Earlier entries are not noted again, because there was no room for them.
+    forgotten_before: u64,
+}
+
+impl Noted {
+    fn begin_at(&mut self, index: u64) {
+        let forgotten_before = self.forgotten_before;
+        *self = Noted { range: index..index, forgotten_before, ..Noted::default() };
+    }
+
+    /// Notes the entry at the end of the range.
+    fn add(&mut self, entry: &Entry) -> Result<()> {
+        let index = entry.id.index;
+        debug_assert_eq!(index, self.range.end, "no entry is left out");
+        for database in mentioned_in(entry)? {
+            let indexes = self.by_database.entry(database).or_default();
+            if indexes.last() != Some(&index) {
+                indexes.push(index);
+                self.count += 1;
+            }
+        }
+        self.range.end = index + 1;
+        Ok(())
+    }
+
+    /// From time to time, forgets the entries before `first_index`. If too many are left, it forgets
+    /// the older half.
+    fn shrink(&mut self, first_index: u64) {
+        if self.count > (2 * self.swept_count).clamp(MENTIONS_UNSWEPT, MENTIONS_MAX) {
+            self.forget_before(first_index);
+        }
+        if self.count > MENTIONS_MAX {
+            self.forget_before(self.range.start.midpoint(self.range.end));
+        }
+    }
+
+    fn forget_before(&mut self, index: u64) {
+        self.forgotten_before = self.forgotten_before.max(index);
+        self.range.start = index.clamp(self.range.start, self.range.end);
+        self.by_database.retain(|_, indexes| {
+            indexes.retain(|it| *it >= index);
+            indexes.shrink_to_fit();
+            !indexes.is_empty()
+        });
+        self.count = self.by_database.values().map(Vec::len).sum();
+        self.swept_count = self.count;
+    }
+
+    fn within(&self, database: DatabaseId, range: Range<u64>) -> &[u64] {
+        let all = self.by_database.get(&database).map_or(&[][..], Vec::as_slice);
+        let position = |index| all.partition_point(|it| *it < index);
+        &all[position(range.start)..position(range.end)]
+    }
+
+    /// Selects the first entries in `wanted` that mention the database, each after the stamp that
+    /// gives it its time. The last entry of `wanted` follows the last of them, because it tells
+    /// the cursor the term.
+    fn select(&self, database: DatabaseId, wanted: Range<u64>) -> Option<Vec<u64>> {
+        if wanted.start < self.range.start {
+            return None;
+        }
+        let own = self.within(database, wanted.clone()).iter().copied();
+
+        let mut selected = Vec::new();
+        let mut next = wanted.start;
+        for index in own.chain([wanted.end - 1]).take(SELECTED_MAX) {
+            if index >= next {
+                selected.extend(self.within(STAMP, next..index).last());
+                selected.push(index);
+                next = index + 1;
+            }
+        }
+        Some(selected)
+    }
+}
+
+/// Returns the databases whose cursors may take something from `entry`, or [`STAMP`].
+fn mentioned_in(entry: &Entry) -> Result<Vec<DatabaseId>> {
+    if entry.kind != EntryKind::Command {
+        return Ok(Vec::new());
+    }
+    Ok(match decode(&entry.payload)? {
+        Decoded::Deltas(deltas) => {
+            let headers = deltas.into_iter().map(|it| DeltaHeader::decode(&mut Reader::new(it)));
+            headers.map(|header| Ok(header?.database)).collect::<Result<_>>()?
+        }
+        Decoded::Part(part) => vec![part.database],
+        Decoded::Discard { database, .. } => vec![database],
+        Decoded::Change(Change::Drop { id, .. }) => vec![id],
+        Decoded::Change(Change::Rename { id, replaces, .. }) => {
+            [id].into_iter().chain(replaces).collect()
+        }
+        Decoded::Create { .. } | Decoded::Change(Change::Create { .. }) => Vec::new(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The entries 10 to 29. Each fifth is a stamp.
+    fn noted() -> Noted {
+        let by_database =
+            [(STAMP, vec![10, 15, 20, 25]), (1, vec![11, 12, 22]), (2, vec![12, 16, 29])].into();
+        Noted { range: 10..30, by_database, count: 10, ..Noted::default() }
+    }
+
+    #[test]
+    fn a_cursor_gets_its_entries_with_their_stamps_and_the_last_entry() {
+        let select = |database, wanted| noted().select(database, wanted).unwrap();
+        assert_eq!(select(1, 10..30), [10, 11, 12, 20, 22, 25, 29]);
+        assert_eq!(select(2, 11..30), [12, 15, 16, 25, 29]);
+        assert_eq!(select(1, 13..21), [15, 20]);
+        assert_eq!(select(3, 26..27), [26]);
+    }
+
+    #[test]
+    fn a_long_selection_ends_with_an_entry_of_the_database() {
+        let by_database = [(1, Vec::from_iter((0..3000).map(|it| 2 * it)))].into();
+        let noted = Noted { range: 0..6000, by_database, ..Noted::default() };
+        assert_eq!(noted.select(1, 0..6000).unwrap().last(), Some(&2046));
+    }
+
+    #[test]
+    fn a_cursor_reads_forgotten_entries_by_itself() {
+        let mut noted = noted();
+        noted.forget_before(16);
+        assert_eq!((noted.select(1, 15..30), noted.count), (None, 5));
+        assert_eq!(noted.select(2, 16..29).unwrap(), [16, 25, 28]);
+    }
+}

@@ -1,0 +1,233 @@
+//! On the leader: turns the archives of a set on and off. `--all` is the set of all databases.
+//!
+//! A set has a *rule*, which gives each of its databases an archive of its own, also the later ones.
+//!
+//! *Invariant*: a command on a set changes no archive and no rule outside of it.
+
+use std::sync::Arc;
+
+use super::{Outcome, Setting, Wish, exists, finish_ending, warn_of_members};
+use crate::backup::history::waiting::{flush_all, listed, refuse};
+use crate::member::archives::{self, Archive, Edit, Rules, Settings, Target};
+use crate::member::{Failure, Member};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
+
+/// Databases that a warning names.
+const NAMED_MAX: usize = 5;
+
+/// True for the archives of `set`. Those of the users and settings belong to no set.
+fn is_in(set: &DatabaseSet, archive: &Archive) -> bool {
+    set.contains(&archive.database)
+}
+
+/// Archives each database of `set`, also later ones. `except` has names and narrower sets.
+pub(crate) async fn turn_on(
+    member: &Arc<Member>,
+    set: &DatabaseSet,
+    wish: &Wish,
+    except: &[String],
+) -> Result<Outcome, Failure> {
+    let all = listed(member).await?;
+    if !set.is_all() && member.has_member_before_0_16().await {
+        return refuse(
+            "a member runs a version before 0.16, which would archive no new database of a set: \
+             upgrade all members first",
+        );
+    }
+    let setting = Setting::check(wish, &all).await?;
+    let rules = archives::rules(member).await?;
+    let kept_ms = kept_for(set, &rules, &setting.destination)?;
+    let wider =
+        rules.target_of(&set.to_string()).filter(|it| it.destination == setting.destination);
+    let mut target = setting.target(kept_ms.or(wider.map(|it| it.keep_ms)));
+
+    // A narrower set with a rule of its own keeps that rule.
+    let is_covered = |name: &DatabaseName| {
+        let patterns = DatabaseSet::patterns_of(name.as_str());
+        let mut narrower = patterns.take_while(|it| *it != set.to_string());
+        let is_elsewhere = |pattern: &String| {
+            let target = rules.0.get(pattern).and_then(Option::as_ref);
+            target.is_some_and(|it| it.destination != setting.destination)
+        };
+        set.contains(name.as_str()) && !narrower.any(|it| except.contains(&it) || is_elsewhere(&it))
+    };
+
+    // The rule also turns on the archives that are off.
+    let mut resumed = archives::list_off(member).await?;
+    resumed.retain(|off| {
+        let name = member.catalog().by_id(off.id).map(|store| store.name());
+        name.is_some_and(|name| is_covered(&name)) && !has_archive(&all, off.id)
+    });
+
+    let own = all.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
+    let shortened_ms = setting.shortened_ms(own.chain(&resumed));
+    if wish.keeps_history
+        && let Some(kept_ms) = shortened_ms
+    {
+        return Ok(Outcome::unchanged(kept_ms));
+    }
+    let only_shortens = kept_ms.is_some() && shortened_ms.is_some();
+    let needed = all.iter().filter(|it| is_in(set, it) || it.is_system()).collect();
+    let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
+
+    // The history of the node's own database is as long as that of any other at its place.
+    let system = member.catalog().by_name(&DatabaseName::system());
+    let earlier = setting.earlier_times(member).await?;
+    let is_unused = all.iter().all(|it| it.destination != setting.destination);
+    if let Some(earlier_ms) = system.as_ref().and_then(|it| earlier.get(&it.id()))
+        && is_unused
+    {
+        target.keep_ms = target.keep_ms.max(*earlier_ms);
+    }
+    if wish.keeps_history
+        && is_unused
+        && let Some(system) = &system
+        && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
+    {
+        return Ok(Outcome::unchanged(age_ms));
+    }
+
+    let mut edits = Vec::from_iter(restart);
+    if is_unused {
+        edits.extend(setting.keep_system_for_others(member, |it| set.contains(it.as_str())).await);
+    }
+
+    let mut settings = Settings::lock(member).await?;
+    // Another request may have come first.
+    kept_for(set, &settings.rules, &setting.destination)?;
+    // The exceptions are stored before the rule, which would else cover their databases.
+    edits.extend(replace_exceptions(set, &settings.rules, except));
+    // So are the archives that kept more than the rule will.
+    for (id, keep_ms) in earlier.into_iter().filter(|(_, keep_ms)| *keep_ms > target.keep_ms) {
+        let Some(name) = member.catalog().by_id(id).map(|it| it.name()) else { continue };
+        if is_covered(&name) && !has_archive(&settings.archives, id) {
+            let target = Target { keep_ms, ..target.clone() };
+            edits.push(Edit::Put { id, database: name.to_string(), target });
+        }
+    }
+    // Only a typed time may replace the one that an archive which is off, or a narrower set, keeps.
+    if setting.keep_ms.is_some() {
+        let here = resumed.iter().filter(|it| it.destination == setting.destination);
+        edits.extend(here.map(Edit::forget));
+        edits.extend(change_narrower_rules(set, &settings.rules, &target));
+    }
+    edits.push(Edit::PutRule { pattern: set.to_string(), target: Some(target.clone()) });
+    if let Some(system) = system {
+        edits.push(Edit::Put { id: system.id(), database: system.name().to_string(), target });
+    }
+    let own =
+        settings.archives.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
+    edits.extend(setting.change_times(own));
+    settings.edit(edits).await?;
+
+    let elsewhere = warn_of_other_destinations(member, set, &settings, &setting.destination);
+    drop(settings);
+    let warnings: Vec<String> =
+        elsewhere.into_iter().chain(warn_of_members(member).await).collect();
+    Ok(Outcome { warning: (!warnings.is_empty()).then(|| warnings.join("; ")), kept_seconds: None })
+}
+
+/// `all` is ordered by id.
+fn has_archive(all: &[Archive], id: DatabaseId) -> bool {
+    all.binary_search_by_key(&id, |it| it.id).is_ok()
+}
+
+/// Returns the edits that make `except` the only exceptions in `set`.
+fn replace_exceptions(set: &DatabaseSet, rules: &Rules, except: &[String]) -> Vec<Edit> {
+    let old = rules.0.iter().filter(|(pattern, target)| set.includes(pattern) && target.is_none());
+    let new = except.iter().filter(|pattern| rules.0.get(*pattern).is_none_or(Option::is_none));
+
+    let removals = old.map(|(pattern, _)| Edit::RemoveRule { pattern: pattern.clone() });
+    removals.chain(new.map(|it| Edit::PutRule { pattern: it.clone(), target: None })).collect()
+}
+
+/// Returns the edits that give `target` to the rules in `set` that have its destination.
+fn change_narrower_rules(set: &DatabaseSet, rules: &Rules, target: &Target) -> Vec<Edit> {
+    let mut edits = Vec::new();
+    for (pattern, old) in rules.0.iter().filter(|(pattern, _)| set.includes(pattern)) {
+        if old.as_ref().is_some_and(|it| it.destination == target.destination) {
+            edits.push(Edit::PutRule { pattern: pattern.clone(), target: Some(target.clone()) });
+        }
+    }
+    edits
+}
+
+/// Returns the time that the rule of `set` keeps. Fails if it has another destination.
+fn kept_for(set: &DatabaseSet, rules: &Rules, destination: &str) -> Result<Option<u64>, Failure> {
+    let Some(target) = rules.0.get(&set.to_string()).and_then(Option::as_ref) else {
+        return Ok(None);
+    };
+    let other = &target.destination;
+    if other == destination {
+        Ok(Some(target.keep_ms))
+    } else if set.is_all() {
+        refuse(format!(
+            "all databases are archived to {other}: run `quire archive off --all` first"
+        ))
+    } else {
+        refuse(format!("{set} is archived to {other}: run `quire archive off '{set}'` first"))
+    }
+}
+
+fn warn_of_other_destinations(
+    member: &Member,
+    set: &DatabaseSet,
+    settings: &Settings<'_>,
+    destination: &str,
+) -> Option<String> {
+    let is_elsewhere =
+        |it: &&Archive| is_in(set, it) && it.destination != destination && exists(member, it);
+    let elsewhere = settings.archives.iter().filter(is_elsewhere);
+    let names: Vec<&str> = elsewhere.map(|it| it.database.as_str()).collect();
+    if names.is_empty() {
+        return None;
+    }
+    let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
+    Some(format!(
+        "these databases keep their archives at other places: {}{more}. To move one, turn it off, \
+         and repeat this command",
+        names[..names.len().min(NAMED_MAX)].join(", ")
+    ))
+}
+
+/// Ends the archives and the rules of `set`. The files stay. Under a wider rule, the set becomes an
+/// exception. Returns a warning if the files may lack the last commits.
+pub(crate) async fn turn_off(
+    member: &Arc<Member>,
+    set: &DatabaseSet,
+) -> Result<Option<String>, Failure> {
+    let mut all = listed(member).await?;
+    all.retain(|it| is_in(set, it) || it.is_system());
+    let flushed = flush_all(member, &all).await;
+
+    let mut settings = Settings::lock(member).await?;
+    let (inner, wider) = settings.rules.0.clone().into_iter().partition(|(it, _)| set.includes(it));
+    let (inner, wider) = (Rules(inner), Rules(wider));
+    let pattern = set.to_string();
+    let mut ended = settings.archives.clone();
+    ended.retain(|it| is_in(set, it));
+
+    // The rules change first, or the next leader would begin the archives again.
+    let mut edits = Vec::new();
+    if wider.target_of(&pattern).is_some() {
+        edits.push(Edit::PutRule { pattern: pattern.clone(), target: None });
+    } else if !set.is_all() && ended.is_empty() && inner.0.is_empty() {
+        return refuse(format!("{set} has no archive now: see `quire archive status`"));
+    } else {
+        edits.push(Edit::RemoveRule { pattern: pattern.clone() });
+    }
+    let narrower = inner.0.into_keys().filter(|it| *it != pattern);
+    edits.extend(narrower.map(|pattern| Edit::RemoveRule { pattern }));
+    edits.extend(ended.iter().map(Edit::turn_off));
+    settings.edit(edits).await?;
+
+    // The archive of the node's own database ends with the last other one at its place.
+    all.retain(|it| {
+        it.is_system() && !settings.archives.iter().any(|on| on.destination == it.destination)
+    });
+    ended.extend(all);
+    drop(settings);
+
+    let lack = flushed.err().map(|why| format!("an archive may lack the last commits: {why}"));
+    Ok(finish_ending(member, &ended, lack).await)
+}
