@@ -223,7 +223,7 @@ async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Resul
         }
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(error)) => Err(Miss::Lost(format!(
-            "{address} did not answer (does it run an earlier version?): {error}"
+            "{address} did not answer (has it stopped, or does it run an earlier version?): {error}"
         ))),
         Err(_) => Err(Miss::Lost(format!("{address} did not answer in time"))),
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{refused, refused_at_last, run, warned};
-use cluster_tests::{Cluster, file_names};
+use cluster_tests::{Cluster, copy_dir, file_names};
 use serde_json::Value;
 
 use super::{names, next_moment, number, on_each, sorted_names, stderr};
@@ -70,7 +70,7 @@ async fn a_command_on_a_set_changes_nothing_outside_of_it() -> Result<()> {
     let other = cluster.quire(&["archive", "verify", "u_*", &tenants])?;
     refused_at_last(&other, "has no archive of u_*")?;
 
-    run(&cluster, &["archive", "on", "--all", &all, "--except=t_test"])?;
+    warned(&cluster.quire(&["archive", "on", "--all", &all])?, "no --except names them: t_test")?;
     warned(&cluster.quire(&["archive", "off", "t_*"])?, "a later database of t_* gets no archive")?;
     on_each(&client, &["t_c", "t_eu_c", "later"], CREATE).await?;
     assert_eq!(archives(&cluster).await?, ["later all 30", "left tenants 30", "shop all 30"]);
@@ -208,4 +208,52 @@ async fn a_missing_tenant_is_named_also_after_a_rename() -> Result<()> {
 
     let output = cluster.quire(&["restore", "t_*", place, "--as-of", &moment, "--replace"])?;
     refused_at_last(&output, "quire: left: ")
+}
+
+/// Returns the databases for which the cluster has tokens.
+async fn with_tokens(cluster: &Cluster) -> Result<Vec<String>> {
+    let users = Http::plain(cluster.address(1)).ok("GET /users", Value::Null).await?;
+    let tokens = users["users"][0]["tokens"].as_array().context("tokens")?;
+    let mut names: Vec<String> =
+        tokens.iter().filter_map(|it| it["database"].as_str()).map(str::to_owned).collect();
+    names.sort();
+    Ok(names)
+}
+
+/// Past bug: the users' archive ended before two renames, and the tenants' archives after them. So
+/// a restored token reached another customer's rows.
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()> {
+    let mut old = Cluster::start(1).await?;
+    let client = old.client()?;
+    let (place, earlier) = (&old.scratch("archive"), &old.scratch("earlier"));
+    let tenants = ["t_a", "t_b", "t_c"];
+    on_each(&client, &tenants, CREATE).await?;
+    run(&old, &["user", "add", "app", "--role", "t_*=write"])?;
+    for tenant in tenants {
+        run(&old, &["user", "token", "app", "--database", tenant])?;
+    }
+    run(&old, &["archive", "on", "t_*", place])?;
+    old.stop(1)?;
+    copy_dir(Path::new(place), Path::new(earlier))?;
+    old.restart(1)?;
+    client.rename_database("t_a", "t_old").await?;
+    client.rename_database("t_b", "t_a").await?;
+    run(&old, &["archive", "verify", "t_*"])?;
+    old.kill(1)?;
+
+    // The place keeps only the earlier files of the users.
+    let root = |place: &str| Path::new(place).join("_archive");
+    for directory in file_names(&root(place))? {
+        let (now, then) = (root(place).join(&directory), root(earlier).join(&directory));
+        if now.is_dir() && file_names(&now)?.iter().any(|it| it.contains("__quire.")) {
+            std::fs::remove_dir_all(&now)?;
+            copy_dir(&then, &now)?;
+        }
+    }
+    let new = Cluster::start(1).await?;
+    let output = new.quire(&["restore", "--all", place, "--as-of=latest", "--allow-stale"])?;
+    refused_at_last(&output, "the tokens and roles of t_a, t_b: ")?;
+    assert_eq!(with_tokens(&new).await?, ["t_c"]);
+    Ok(())
 }

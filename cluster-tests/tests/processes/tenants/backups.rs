@@ -205,9 +205,35 @@ async fn a_restore_gives_no_token_the_rows_of_another_database() -> Result<()> {
     assert_eq!(sorted_names(&cluster).await?, ["former", "t_a"]);
     assert_eq!(values(&cluster, ["t_a"]).await?, [2]);
 
+    for which in ["--all", "t_a"] {
+        let output = cluster.quire(&["restore", which, place, "--replace", "--dry-run"])?;
+        warned(&output, "t_a. Their tokens and roles would reach")?;
+    }
+
     run(&cluster, &[&restore[..], &["--keep-tokens"]].concat())?;
     assert_eq!(values(&cluster, ["t_a", "t_b"]).await?, [1, 2]);
-    Ok(())
+    run(&cluster, &restore).map(drop)
+}
+
+/// Past bug: two clusters that were set up alike had equal ids, and so passed the check of tokens.
+/// And a tenant without a backup passed for restored.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_of_another_cluster_is_not_the_saved_one() -> Result<()> {
+    let (saved, other) = (Cluster::start(1).await?, Cluster::start(1).await?);
+    let place = &saved.scratch("backups");
+    on_each(&saved.client()?, &["t_a"], CREATE).await?;
+    on_each(&other.client()?, &["t_a"], "CREATE TABLE t AS SELECT 7 AS n").await?;
+    run(&saved, &["backup", "t_*", place])?;
+    run(&other, &["user", "add", "app", "--role", "t_a=write"])?;
+    let restore = ["restore", "t_*", place, "--replace"];
+    refused(&other.quire(&restore)?, "t_a. Their tokens and roles would reach")?;
+
+    on_each(&saved.client()?, &["t_later"], CREATE).await?;
+    saved.client()?.create_database("t_empty").await?;
+    refused_at_last(
+        &saved.quire(&restore)?,
+        "t_later: it has no backup there, and stays as it is; 1",
+    )
 }
 
 /// Starts a command, and freezes it after its first line. `meanwhile` is then called with a function

@@ -83,7 +83,8 @@ impl Line {
         self.facts.as_ref()?.database(self.id())
     }
 
-    pub(super) fn origin(&self) -> Option<Origin> {
+    #[doc(hidden)]
+    pub fn origin(&self) -> Option<Origin> {
         self.known()?.origin
     }
 

@@ -12,6 +12,7 @@ mod live;
 mod past;
 mod plain;
 mod set;
+mod tokens;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,7 @@ use crate::events::erasures::{Erasures, RepeatArgs};
 use crate::process::{CommandError, note, remember_interruption, say, unless_interrupted};
 use choice::{Asked, Candidates, Chosen};
 use live::Origin;
+use tokens::Saved;
 
 #[derive(Clone, Debug, Args)]
 #[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
@@ -50,8 +52,8 @@ pub struct RestoreArgs {
     /// With a set: leave the databases that exist as they are
     #[arg(long, conflicts_with_all = ["replace", "all"])]
     only_missing: bool,
-    /// With a set: also replace a database that has tokens or roles, and is not the one that was saved
-    #[arg(long, requires = "replace", conflicts_with = "all")]
+    /// Let the tokens and roles of a name reach the restored rows, even if those are another database's
+    #[arg(long)]
     keep_tokens: bool,
     /// Check the restore, and print what it would replace and with what; change nothing
     #[arg(long)]
@@ -185,10 +187,7 @@ async fn restore_one(args: &RestoreArgs, name: &str, source: &str) -> Result<()>
 async fn restore_several(args: &RestoreArgs, set: &DatabaseSet, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
     let mut chosen = unless_interrupted(choose_all(args, &client, set, source)).await?;
-    let keys = args.past.identity.read()?;
-    let saved_id =
-        async |file: &Place| BackupReader::open_with(file, &keys).await.ok()?.header().database_id;
-    unless_interrupted(set::check_tokens(args, &client, &chosen.files, saved_id)).await?;
+    unless_interrupted(set::add_unsaved(args, &client, &mut chosen)).await?;
     set::leave_out_existing(args, &client, &mut chosen.files).await?;
     restore_chosen(args, &client, chosen, false).await
 }
@@ -201,6 +200,9 @@ async fn restore_chosen(
     is_one: bool,
 ) -> Result<()> {
     let Chosen { mut files, mut failures, .. } = chosen;
+    let saved =
+        files.iter().map(|(name, file)| (args.into.as_ref().unwrap_or(name), Saved::Backup(file)));
+    unless_interrupted(tokens::check(args, client, saved)).await?;
     put_gate_last(client, &mut files).await;
 
     let mut restored = Vec::new();

@@ -95,6 +95,7 @@ pub(crate) async fn turn_on(
     let mut settings = Settings::lock(member).await?;
     // Another request may have come first.
     kept_for(set, &settings.rules, &setting.destination)?;
+    let ended = warn_of_ended_exceptions(set, &settings.rules, except);
     // The exceptions are stored before the rule, which would else cover their databases.
     edits.extend(replace_exceptions(set, &settings.rules, except));
     // So are the archives that kept more than the rule will.
@@ -123,7 +124,7 @@ pub(crate) async fn turn_on(
     let elsewhere = warn_of_other_destinations(member, set, &settings, &setting.destination);
     drop(settings);
     let warnings: Vec<String> =
-        elsewhere.into_iter().chain(warn_of_members(member).await).collect();
+        elsewhere.into_iter().chain(ended).chain(warn_of_members(member).await).collect();
     Ok(Outcome { warning: (!warnings.is_empty()).then(|| warnings.join("; ")), kept_seconds: None })
 }
 
@@ -139,6 +140,24 @@ fn replace_exceptions(set: &DatabaseSet, rules: &Rules, except: &[String]) -> Ve
 
     let removals = old.map(|(pattern, _)| Edit::RemoveRule { pattern: pattern.clone() });
     removals.chain(new.map(|it| Edit::PutRule { pattern: it.clone(), target: None })).collect()
+}
+
+/// An operator who only wants another time may have forgotten to repeat `--except`.
+fn warn_of_ended_exceptions(set: &DatabaseSet, rules: &Rules, except: &[String]) -> Option<String> {
+    let old = rules.0.iter().filter(|(pattern, target)| set.includes(pattern) && target.is_none());
+    let is_ended = |pattern: &&String| **pattern != set.to_string() && !except.contains(pattern);
+    let ended: Vec<&str> =
+        old.map(|(pattern, _)| pattern).filter(is_ended).map(String::as_str).collect();
+    Some(format!(
+        "these are no longer left out, because no --except names them: {}",
+        some_of(&ended)?
+    ))
+}
+
+/// Joins the first of `names`, if there is any.
+fn some_of(names: &[&str]) -> Option<String> {
+    let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
+    (!names.is_empty()).then(|| names[..names.len().min(NAMED_MAX)].join(", ") + more)
 }
 
 /// Returns the edits that give `target` to the rules in `set` that have its destination.
@@ -179,14 +198,10 @@ fn warn_of_other_destinations(
         |it: &&Archive| is_in(set, it) && it.destination != destination && exists(member, it);
     let elsewhere = settings.archives.iter().filter(is_elsewhere);
     let names: Vec<&str> = elsewhere.map(|it| it.database.as_str()).collect();
-    if names.is_empty() {
-        return None;
-    }
-    let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
     Some(format!(
-        "these databases keep their archives at other places: {}{more}. To move one, turn it off, \
+        "these databases keep their archives at other places: {}. To move one, turn it off, \
          and repeat this command",
-        names[..names.len().min(NAMED_MAX)].join(", ")
+        some_of(&names)?
     ))
 }
 

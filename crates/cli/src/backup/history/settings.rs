@@ -26,6 +26,7 @@ use crate::api::Api;
 use crate::backup::identity::Identity;
 use crate::backup::statuses::{route_of, show_keep};
 use crate::data::database::explain;
+use crate::data::sets::some_of;
 use crate::process::{note, say, shell_word};
 pub(crate) use archived::Archived;
 use archived::{Archive, Rule};
@@ -388,6 +389,12 @@ impl<'a> Changes<'a> {
             return Ok(());
         }
 
+        if !archived.without_grants.is_empty() {
+            let what = format!("the tokens and roles of {}", some_of(&archived.without_grants));
+            let why = "they may have been those of another database with that name: make new ones, \
+                       or restore with --keep-tokens";
+            self.failures.push((what, why.to_owned()));
+        }
         for name in with_readers {
             let what = format!("replicas of {name} on, for readers");
             self.put(what, &format!("/db/{name}/replicas"), Json::Null).await;

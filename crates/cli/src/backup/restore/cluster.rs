@@ -20,6 +20,7 @@ use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
 use super::live::{Live, Origin};
+use super::tokens::{self, Saved};
 use super::{
     Failures, Original, RestoreArgs, check_free, is_interruption, is_still_there, later, past,
     plain, preview, put_gate_last, set,
@@ -128,13 +129,15 @@ impl Restore<'_> {
         let stays = |name: &str| {
             self.existing.contains(name) && self.set.as_ref().is_some_and(|set| set.contains(name))
         };
-        let has_match = !targets.is_empty() || survey.lines.iter().any(|it| stays(it.database()));
+        let has_match = !targets.is_empty()
+            || plan.missing.iter().any(|it| self.wants(&it.database))
+            || survey.lines.iter().any(|it| stays(it.database()));
         check_free(self.args, &self.client, targets.iter().map(|(name, _)| name)).await?;
-        let saved_id = async |choice: &&Choice<'_>| Some(choice.line.id());
-        unless_interrupted(set::check_tokens(self.args, &self.client, &targets, saved_id)).await?;
+        let saved = targets.iter().map(|(name, it)| (name, Saved::Archive(it.line, it.version)));
+        unless_interrupted(tokens::check(self.args, &self.client, saved)).await?;
         set::leave_out_existing(self.args, &self.client, &mut targets).await?;
         put_gate_last(&self.client, &mut targets).await;
-        let archived = match &system {
+        let mut archived = match &system {
             Some(choice) => self.read_settings(choice.line, choice.version).await,
             None => Err(anyhow!(why_no_settings(&plan))),
         };
@@ -142,6 +145,12 @@ impl Restore<'_> {
             Ok(archived) => self.check_write_to(archived).await?,
             Err(error) if is_interruption(error) => bail!("{error:#}"),
             Err(_) => {}
+        }
+        if let Ok(archived) = &mut archived
+            && !self.args.keep_tokens
+        {
+            let names = tokens::names_in_doubt(archived, &targets, scope.as_of == AsOf::Latest);
+            archived.leave_out_grants(&names);
         }
         note_unused(survey, &plan);
 

@@ -15,6 +15,7 @@ use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
 use super::live::{Live, Origin};
+use super::tokens::{self, Saved};
 use super::{RestoreArgs, check_free, check_origin, later, plain, preview};
 use crate::backup::history::past::{Request, describe};
 use crate::backup::keys::persist;
@@ -66,6 +67,8 @@ pub(super) async fn restore_one(
     }
     if args.file.is_none() {
         unless_interrupted(check_target(args, &request, &line)).await?;
+        let saved = [(target, Saved::Archive(&line, rebuilt.version))];
+        unless_interrupted(tokens::check(args, &args.cluster.client()?, saved)).await?;
     }
     match &args.file {
         Some(path) if args.dry_run => {

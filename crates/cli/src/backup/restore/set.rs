@@ -2,18 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
-use serde::Deserialize as _;
+use anyhow::Result;
 
 use super::RestoreArgs;
-use crate::api::answers::Users;
-use crate::data::database::look_up;
+use super::choice::Chosen;
 use crate::data::sets::some_of;
-use crate::data::upload::UNCHANGED;
 use crate::process::{CommandError, note};
-use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
-use quire_client::wire::code;
-use quire_client::{Client, DriverError};
+use quire_base::{DatabaseName, DatabaseSet};
+use quire_client::Client;
 
 /// Returns the set that the command names, if any. Fails for flags that do not fit.
 pub(super) fn of(args: &RestoreArgs) -> Result<Option<DatabaseSet>, CommandError> {
@@ -21,9 +17,6 @@ pub(super) fn of(args: &RestoreArgs) -> Result<Option<DatabaseSet>, CommandError
     if !args.which.is_set() {
         if args.only_missing {
             return usage("--only-missing needs a set, such as 't_*', or '*' for all databases");
-        }
-        if args.keep_tokens {
-            return usage("--keep-tokens needs a set, such as 't_*'");
         }
         if args.allow_stale && args.which.one().is_some() {
             return usage("--allow-stale needs --all, or a set");
@@ -37,44 +30,6 @@ pub(super) fn of(args: &RestoreArgs) -> Result<Option<DatabaseSet>, CommandError
     DatabaseSet::parse(text.unwrap_or_default()).or_else(|error| usage(&error.to_string()))
 }
 
-/// A token stays with its name. Fails if one would then reach the rows of another database, which
-/// may be another customer's. `saved_id` tells of which database a target was made.
-pub(super) async fn check_tokens<T>(
-    args: &RestoreArgs,
-    client: &Client,
-    targets: &[(DatabaseName, T)],
-    saved_id: impl AsyncFn(&T) -> Option<DatabaseId>,
-) -> Result<()> {
-    if !args.which.is_set() || !args.replace || args.keep_tokens {
-        return Ok(());
-    }
-    let mut granted = BTreeSet::new();
-    for user in Users::deserialize(look_up(client, None, "/users").await?)?.users {
-        granted.extend(user.roles.into_keys());
-        granted.extend(user.tokens.into_iter().filter_map(|token| token.database));
-    }
-
-    let mut others = Vec::new();
-    for (name, target) in targets.iter().filter(|(name, _)| granted.contains(name.as_str())) {
-        let present = match client.digest(name.as_str(), false).await {
-            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => continue,
-            digest => digest?.database,
-        };
-        if saved_id(target).await.is_some_and(|saved| saved != present) {
-            others.push(name.to_string());
-        }
-    }
-    ensure!(
-        others.is_empty(),
-        "{} databases are not the saved ones of their names, as after a rename, a drop or an \
-         earlier restore: {}. Their tokens and roles would reach the restored rows. Revoke those, \
-         or give --keep-tokens{UNCHANGED}",
-        others.len(),
-        some_of(&others)
-    );
-    Ok(())
-}
-
 /// With `--only-missing`, removes the databases that exist from `targets`.
 pub(super) async fn leave_out_existing<T>(
     args: &RestoreArgs,
@@ -84,6 +39,28 @@ pub(super) async fn leave_out_existing<T>(
     if args.only_missing {
         let existing: BTreeSet<String> = client.databases().await?.into_iter().collect();
         targets.retain(|(name, _)| !existing.contains(name.as_str()));
+    }
+    Ok(())
+}
+
+/// With `--replace`, adds the tenants that have data and no backup. They would else pass for restored.
+pub(super) async fn add_unsaved(
+    args: &RestoreArgs,
+    client: &Client,
+    chosen: &mut Chosen,
+) -> Result<()> {
+    let Some(set) = of(args).ok().flatten().filter(|_| args.replace) else { return Ok(()) };
+    let failed = chosen.failures.0.iter().map(|(name, _)| name.clone());
+    let known: BTreeSet<String> =
+        chosen.files.iter().map(|(name, _)| name.to_string()).chain(failed).collect();
+
+    for name in client.databases().await? {
+        if set.contains(&name) && !known.contains(&name) {
+            let is_empty = client.digest(&name, false).await.is_ok_and(|it| it.version == 0);
+            if !is_empty {
+                chosen.failures.add(name, "it has no backup there, and stays as it is");
+            }
+        }
     }
     Ok(())
 }

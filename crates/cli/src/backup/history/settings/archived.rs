@@ -72,6 +72,9 @@ pub(crate) struct Archived {
     exceptions: Vec<String>,
     pub(super) schedules: Vec<SavedSchedule>,
     pub(super) accounts: Accounts,
+    /// The databases whose tokens and roles were taken out of `accounts`.
+    #[serde(skip)]
+    pub(super) without_grants: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -106,6 +109,11 @@ impl Archived {
     /// settings. If the place has no facts all the same, they are lost.
     pub(crate) fn implies_facts(&self, system: &Line) -> bool {
         self.leaders.iter().any(|token| system.has_file_of(*token))
+    }
+
+    /// Removes the tokens and roles that are for one of these databases alone.
+    pub(crate) fn leave_out_grants(&mut self, names: &BTreeSet<String>) {
+        self.without_grants = self.accounts.remove_grants(names).into_iter().collect();
     }
 
     /// Returns the places of the archives and schedules.

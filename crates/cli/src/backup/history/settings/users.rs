@@ -1,6 +1,6 @@
 //! Compares the users of an archived cluster with those of the running one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +55,18 @@ impl Accounts {
             }
             _ => true,
         }
+    }
+
+    /// Removes the tokens and roles for the databases `names`. Returns the names that had some.
+    pub(super) fn remove_grants(&mut self, names: &BTreeSet<String>) -> BTreeSet<String> {
+        let is_named =
+            |token: &mut Token| token.database.as_ref().is_some_and(|it| names.contains(it));
+        let mut found = BTreeSet::new();
+        for user in &mut self.users {
+            found.extend(names.iter().filter(|name| user.roles.remove(*name).is_some()).cloned());
+            found.extend(user.tokens.extract_if(.., is_named).filter_map(|token| token.database));
+        }
+        found
     }
 
     pub(super) fn is_open(&self) -> bool {
