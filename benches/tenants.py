@@ -288,7 +288,6 @@ def write_in_rounds(cluster: stores.Quire, busy: range, rounds: int, after_each:
 
 
 def archive(args: argparse.Namespace) -> None:
-    os.environ.update(QUIRE_LIMITS__OPEN_DATABASES=str(args.tenants))
     busy, plain_rounds, rounds = range(args.tenants // 2), 4, 24
     with stores.scratch(args.disk) as place:
         cluster = stores.Quire(*place, args.quire)
@@ -317,11 +316,11 @@ def archive(args: argparse.Namespace) -> None:
         process.kill()
         choices = random.Random(1)
         for _ in range(50):
-            # The two tables are the first two versions.
+            # The schema is the first version.
             name, rows = tenant(choices.choice(busy)), choices.randint(plain_rounds, plain_rounds + rounds)
-            found = quire(cluster, "sql", name, "SELECT count(*) FROM note", f"--as-of={rows + 2}", "--mode=csv")
+            found = quire(cluster, "sql", name, "SELECT count(*) FROM note", f"--as-of={rows + 1}", "--mode=csv")
             if int(found.split()[-1]) != rows:
-                sys.exit(f"version {rows + 2} of {name} has {found} rows, and not {rows}")
+                sys.exit(f"version {rows + 1} of {name} has {found} rows, and not {rows}")
         print("| random commits that come back after the leader is killed | 50 of 50 |")
 
 

@@ -43,6 +43,11 @@ impl Archiving {
         }
     }
 
+    /// Returns the number of archives that this member writes.
+    pub(crate) fn count(&self) -> usize {
+        self.states.lock().len()
+    }
+
     /// Returns the first index of the log that an archive may lack.
     pub(crate) fn needs(&self) -> u64 {
         self.needs.load(Ordering::Relaxed)

@@ -573,6 +573,7 @@ impl Archiver {
 
         // The commits are safe. A merge that fails only leaves more files.
         open.writer.merge_nothing_before(self.upkeep.start_ms());
+        open.writer.share_memory_among(self.upkeep.member.archiving().count());
         if let Err(error) = open.writer.merge(&keys).await {
             let database = &self.upkeep.archive.database;
             tracing::warn!(database, %error, "cannot merge an archive's files");

@@ -40,7 +40,7 @@ impl Mentions {
         database: DatabaseId,
         wanted: Range<u64>,
     ) -> Result<Option<Vec<u64>>> {
-        let has_few = member.archiving().states.lock().len() <= FEW_ARCHIVES;
+        let has_few = member.archiving().count() <= FEW_ARCHIVES;
         let mut noted = self.0.lock().await;
         if has_few || wanted.start < noted.forgotten_before.max(first_index(member)) {
             return Ok(None);

@@ -88,6 +88,12 @@ impl Line {
         self.known()?.origin
     }
 
+    /// True when the place has the facts of its cluster.
+    #[doc(hidden)]
+    pub fn has_facts(&self) -> bool {
+        self.facts.is_some()
+    }
+
     /// Returns each name that the database has in a file, or in its cluster's list. Some repeat.
     #[doc(hidden)]
     pub fn names(&self) -> impl Iterator<Item = &str> {

@@ -21,6 +21,9 @@ pub(super) const MERGED: usize = if cfg!(test) { 3 } else { 16 };
 /// Size of the records that a writer keeps for merging. A segment of this size is large enough.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
+/// The same for all writers of a leader together.
+const ALL_KEPT_BYTES_MAX: usize = 64 << 20;
+
 /// What one leader writes to one archive without a break. The name of each file has its run.
 #[derive(Clone)]
 pub struct Run {
@@ -84,12 +87,13 @@ pub struct Writer {
     previous: String,
     /// The newest segments, the oldest first. No other segment stands between them or after them.
     kept: Vec<Kept>,
+    kept_bytes_max: usize,
 }
 
 impl Writer {
     /// `previous` is the name of the file that the first segment follows.
     pub fn new(run: Run, database: String, previous: String) -> Writer {
-        Writer { run, database, previous, kept: Vec::new() }
+        Writer { run, database, previous, kept: Vec::new(), kept_bytes_max: KEPT_BYTES_MAX }
     }
 
     /// Returns the database's name, as the next file will have it.
@@ -110,6 +114,12 @@ impl Writer {
     pub fn merge_nothing_before(&mut self, start_ms: u64) {
         let old = self.kept.iter().take_while(|kept| kept.batch.earliest_ms < start_ms).count();
         self.kept.drain(..old);
+    }
+
+    /// Makes it keep no more than its share of the memory, among this many writers.
+    #[doc(hidden)]
+    pub fn share_memory_among(&mut self, writers: usize) {
+        self.kept_bytes_max = KEPT_BYTES_MAX.min(ALL_KEPT_BYTES_MAX / writers.max(1));
     }
 
     /// Returns the name of the last file if that is gone, as after a change of the mounted storage.
@@ -172,7 +182,7 @@ impl Writer {
 
             // They take too much memory. Merge them for the last time, if that saves enough files.
             let bytes: usize = kept.iter().map(|kept| kept.batch.records.len()).sum();
-            if bytes > KEPT_BYTES_MAX {
+            if bytes > self.kept_bytes_max {
                 if kept.len() >= MERGED / 2 {
                     self.replace_by_one(&kept, to).await?;
                 }

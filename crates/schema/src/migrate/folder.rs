@@ -403,6 +403,9 @@ impl File {
         down: DownSection,
     ) -> Result<File, Error> {
         let path = dir.join(&name);
+        if path.is_symlink() && !path.exists() {
+            return Err(refused(&name, "is a link to a file that does not exist"));
+        }
         if !name.to_ascii_lowercase().ends_with(".sql") || !path.is_file() {
             return Err(refused(&name, "is no file that ends in .sql"));
         }

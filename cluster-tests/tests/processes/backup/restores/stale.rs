@@ -263,8 +263,17 @@ async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()
     says(&cluster, &format!("{one} --into store"), 1, &["lacks the last commits"])?;
     assert_eq!(rows(&cluster, "store").await?, [1, 2]);
 
-    run(&cluster, &format!("{one} --into late"))?;
-    assert_eq!(rows(&cluster, "late").await?, [1]);
+    // Past bug: under a free name, or that of another database, the old rows passed for the latest.
+    for into in ["", "--into copy", "--into late"] {
+        says(
+            &cluster,
+            format!("{one} {into}").trim_end(),
+            1,
+            &["store has version 3", "--as-of 2"],
+        )?;
+    }
+    run(&cluster, &format!("restore shop {mirror} --as-of 2 --into copy"))?;
+    assert_eq!(rows(&cluster, "copy").await?, [1]);
     Ok(())
 }
 
@@ -319,6 +328,26 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
         says(&new, words, 1, &["shop has gone on in the running cluster"])?;
     }
     Ok(())
+}
+
+/// Past bug: with a free name, nothing said that a successor may have had later rows. And nothing
+/// said that a place without its list of databases may have lost a later line.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, "cluster name production")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let new = start_another().await?;
+    run(&new, "cluster name production")?;
+    let restore = format!("restore shop {place} --as-of latest");
+    says(&new, &restore, 0, &["has taken the place of the archived one"])?;
+    let root = Path::new(&place).join("_archive");
+    for name in file_names(&root)?.iter().filter(|it| it.ends_with("-facts.json")) {
+        fs::remove_file(root.join(name))?;
+    }
+    says(&new, &format!("{restore} --into copy"), 0, &["warning: this place has no list"]).map(drop)
 }
 
 /// The new cluster has the name before its restore, and never gets an archive.

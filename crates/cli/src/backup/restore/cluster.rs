@@ -114,6 +114,10 @@ impl Restore<'_> {
         self.set.as_ref().is_none_or(|set| set.contains(name)) && !self.existing.contains(name)
     }
 
+    async fn is_here(&self, destination: &str) -> bool {
+        settings::is_among(destination, &[self.place_text.to_owned()]).await
+    }
+
     async fn run(&self, survey: &Survey, scope: &Scope<'_>) -> Result<()> {
         let plan = async {
             let is_needed = |name: &str| name == SYSTEM || self.wants(name);
@@ -269,7 +273,7 @@ impl Restore<'_> {
             if archive["is_dropped"] != false {
                 continue;
             }
-            if !settings::is_among(destination, &[self.place_text.to_owned()]).await {
+            if !self.is_here(destination).await {
                 has_other_places = true;
                 continue;
             }
@@ -485,6 +489,9 @@ impl Restore<'_> {
             match archive {
                 _ if (has_lines && !has_moved) || archived.is_none() => failures.add(name, why),
                 None => failures.add(name, format!("{why}, because it had no archive")),
+                Some(archive) if self.is_here(&archive.destination).await => {
+                    failures.add(name, why)
+                }
                 Some(archive) => {
                     let place = shell_word(&archive.destination);
                     let why = format!(

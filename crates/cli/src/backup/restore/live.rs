@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 
 use quire_backup::history::Line;
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError};
 
@@ -16,6 +16,10 @@ use crate::api::{Api, unless_refused};
 use crate::backup::history::past::Source;
 use crate::backup::identity::Identity;
 use crate::backup::statuses::Archives;
+use crate::data::sets;
+use crate::process::note;
+
+const DROPPED_SINCE: &str = "that database was dropped or replaced since";
 
 /// Where a restore takes its data from.
 pub(super) struct Origin<'a> {
@@ -75,6 +79,11 @@ async fn relation_to(api: &Api, origin: &Origin<'_>) -> Result<Relation> {
     } else {
         Relation::Stranger
     })
+}
+
+fn lacks_last_commits(line: &Line, since: &str) -> String {
+    let last = line.last_version();
+    format!("this archive lacks the last commits: it ends with version {last}, but {since}")
 }
 
 async fn is_imported(api: &Api, id: DatabaseId) -> Result<bool> {
@@ -181,7 +190,7 @@ impl Live {
             (Relation::Same, Some(live)) if live.version <= line.last_version() => return None,
             (Relation::Same, Some(live)) => format!("{} has version {}", live.name, live.version),
             // Its archive would have ended with a last file.
-            (Relation::Same, None) => "that database was dropped or replaced since".to_owned(),
+            (Relation::Same, None) => DROPPED_SINCE.to_owned(),
             (Relation::Namesake, _) if self.awaits_data(name, line) => return None,
             // Versions prove nothing here. A recovery can lose some, and then use them again.
             (Relation::Recovered | Relation::Namesake, _) => {
@@ -191,10 +200,44 @@ impl Live {
                 format!("{name} has gone on in the running cluster, which does not archive it here")
             }
         };
-        let last = line.last_version();
-        Some(format!(
-            "this archive lacks the last commits: it ends with version {last}, but {since}"
-        ))
+        Some(lacks_last_commits(line, &since))
+    }
+
+    /// Like [`Live::why_ahead_of`], for a restore under a name that is free or of another database.
+    /// The archived database may have any name now.
+    pub(super) async fn why_ahead_elsewhere(
+        &self,
+        api: &Api,
+        origin: &Origin<'_>,
+        line: &Line,
+    ) -> Result<Option<String>> {
+        if self.relation == Relation::Stranger || line.is_dropped() || origin.place.is_none() {
+            return Ok(None);
+        }
+        let name = line.database();
+        if self.relation != Relation::Same {
+            // An operator may want just the old data, or the successor may not have got any yet.
+            note(format_args!(
+                "warning: the running cluster has taken the place of the archived one. What it has \
+                 written to {name} since is not in this line"
+            ));
+            return Ok(None);
+        }
+
+        let Some(all) = sets::list(api, &DatabaseSet::all()).await? else { return Ok(None) };
+        let since = match all.iter().find(|it| it.id == line.id()) {
+            Some(live) if live.version <= line.last_version() => return Ok(None),
+            // Its writers have gone on since the archive was read.
+            Some(live)
+                if Source::is_complete_at(api, &DatabaseName::new(&live.name)?, origin.place)
+                    .await =>
+            {
+                return Ok(None);
+            }
+            Some(live) => format!("{} has version {}", live.name, live.version),
+            None => DROPPED_SINCE.to_owned(),
+        };
+        Ok(Some(lacks_last_commits(line, &since)))
     }
 
     /// Returns the names of the databases for which `is_known` fails.

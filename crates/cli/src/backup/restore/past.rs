@@ -65,6 +65,12 @@ pub(super) async fn restore_one(
     {
         note(format_args!("warning: {why}"));
     }
+    if place.is_some() && as_of == AsOf::Latest && !line.has_facts() {
+        note(format_args!(
+            "warning: this place has no list of that cluster's databases, so nothing shows whether \
+             it has lost later files of {name}"
+        ));
+    }
     if args.file.is_none() {
         unless_interrupted(check_target(args, &request, &line)).await?;
         let saved = [(target, Saved::Archive(&line, rebuilt.version))];
@@ -109,9 +115,12 @@ async fn check_target(args: &RestoreArgs, request: &Request<'_>, line: &Line) ->
             let flags = format!("--line {} --as-of {last}", line.name);
             bail!("{why}. To go back all the same, give {flags}{UNCHANGED}");
         }
-        if (has_its_name || live.has_id(line.id()))
-            && let Some(why) = live.why_ahead_of(&api, &origin, target, line).await
-        {
+        let why_ahead = if has_its_name || live.has_id(line.id()) {
+            live.why_ahead_of(&api, &origin, target, line).await
+        } else {
+            live.why_ahead_elsewhere(&api, &origin, line).await?
+        };
+        if let Some(why) = why_ahead {
             bail!("{why}. To go back all the same, give --as-of {last}{UNCHANGED}");
         }
     }
