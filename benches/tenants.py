@@ -288,12 +288,15 @@ def write_in_rounds(cluster: stores.Quire, busy: range, rounds: int, after_each:
 
 
 def archive(args: argparse.Namespace) -> None:
-    busy, plain_rounds, rounds = range(args.tenants // 2), 4, 24
+    busy, plain_rounds, rounds = range(args.tenants // 2), 13, 24
     with stores.scratch(args.disk) as place:
         cluster = stores.Quire(*place, args.quire)
         leader, process = leader_of(cluster)
         for_each(leader.create, range(args.tenants))
-        plain = write_in_rounds(cluster, busy, plain_rounds, lambda: None)
+        # The first round opens the tenants' connections.
+        write_in_rounds(cluster, busy, 1, lambda: None)
+        wait_until_folded(cluster)
+        plain = write_in_rounds(cluster, busy, plain_rounds - 1, lambda: None)
         files = cluster.directory / "archive"
         began = time.monotonic()
         quire(cluster, "archive", "on", "t_*", str(files))
