@@ -103,6 +103,11 @@ impl Accounts {
     }
 }
 
+/// A token that exists has followed each rename of its database. The old name may be another
+/// customer's now, so the token keeps the present one.
+const PUT_TOKEN: &str = "REPLACE INTO tokens VALUES(?1, ?2, ?3, coalesce( \
+    (SELECT database FROM tokens WHERE id = ?1 AND hash = ?2 AND ?4 IS NOT NULL), ?4), ?5, ?6)";
+
 impl Account {
     fn add_statements(&self, statements: &mut Vec<BatchStatement>) -> Result<(), Failure> {
         let Account { name, password_hash, roles, tokens } = self;
@@ -121,7 +126,7 @@ impl Account {
             check_scope(database.as_deref(), role.as_deref())?;
             let expires = (*expires).into();
             let row = [id.into(), hash.into(), name.into(), database.into(), role.into(), expires];
-            statements.push(statement("REPLACE INTO tokens VALUES(?, ?, ?, ?, ?, ?)", row));
+            statements.push(statement(PUT_TOKEN, row));
         }
         Ok(())
     }

@@ -98,4 +98,16 @@ impl Concerns {
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.0.lock().values().filter(|it| !it.is_unhealthy).map(|it| it.text.clone()).collect()
     }
+
+    /// Like [`Concerns::warnings`], for a tenant. It must not learn the names of the others.
+    pub(crate) fn warnings_without_names(&self) -> Vec<String> {
+        let all = self.0.lock();
+        let warnings = all.iter().filter(|(_, it)| !it.is_unhealthy);
+        let text = |(concern, it): (&Concern, &Report)| match concern {
+            Concern::Backups => "a backup schedule fails".to_owned(),
+            Concern::Archive => "an archive fails, lags or has a gap".to_owned(),
+            _ => it.text.clone(),
+        };
+        warnings.map(text).collect()
+    }
 }

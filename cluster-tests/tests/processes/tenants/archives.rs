@@ -257,3 +257,42 @@ async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()>
     assert_eq!(with_tokens(&new).await?, ["t_c"]);
     Ok(())
 }
+
+/// Past bug: the token of a dropped tenant came back, and reached its successor.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_token_comes_back_for_a_database_that_is_not_restored() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = &cluster.scratch("archive");
+    on_each(&cluster.client()?, &["t_a", "t_b"], CREATE).await?;
+    run(&cluster, &["user", "add", "app", "--role", "t_*=write"])?;
+    run(&cluster, &["user", "token", "app", "--database", "t_a"])?;
+    run(&cluster, &["archive", "on", "t_*", place, "--except=t_a"])?;
+    let moment = next_moment().await?;
+    run(&cluster, &["database", "drop", "t_a"])?;
+    on_each(&cluster.client()?, &["t_a"], CREATE).await?;
+
+    let restore = ["restore", "--all", place, "--as-of", &moment, "--replace", "--with-users"];
+    refused_at_last(&cluster.quire(&restore)?, "the tokens and roles of t_a")?;
+    assert_eq!(with_tokens(&cluster).await?, [""; 0]);
+    Ok(())
+}
+
+/// Past bug: an import of the users moved a token back to the name that its database had left.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_of_users_moves_no_token_and_says_what_it_reaches() -> Result<()> {
+    let (old, new) = (Cluster::start(1).await?, Cluster::start(1).await?);
+    let (file, backups) = (&old.scratch("users.json"), &old.scratch("backups"));
+    on_each(&old.client()?, &["t_a"], CREATE).await?;
+    run(&old, &["user", "add", "app", "--role", "t_*=write"])?;
+    run(&old, &["user", "token", "app", "--database", "t_a"])?;
+    run(&old, &["user", "export", file])?;
+    run(&old, &["backup", "t_*", backups])?;
+    run(&old, &["database", "rename", "t_a", "t_moved"])?;
+    run(&old, &["user", "import", file])?;
+    assert_eq!(with_tokens(&old).await?, ["t_moved"]);
+
+    run(&new, &["user", "import", file])?;
+    warned(&new.quire(&["restore", "t_*", backups])?, "tokens or roles exist for t_a")?;
+    run(&new, &["user", "remove", "app"])?;
+    warned(&new.quire(&["user", "import", file])?, "go by name, and now reach t_a")
+}

@@ -47,6 +47,18 @@ async fn a_role_on_a_set_gives_nothing_outside_of_it() -> Result<()> {
         assert_eq!(metrics.contains("database=\"shop\""), sees_shop);
     }
 
+    // The place is gone, so each archive fails. Only an admin learns whose.
+    std::fs::rename(secure.file("archive"), secure.file("away"))?;
+    admin.rows("shop", "INSERT INTO t VALUES(1)").await?;
+    wait_for("the warning", async || {
+        let warnings = admin.ok("GET /cluster", "").await?["warnings"].to_string();
+        Ok(warnings.contains("the archive of shop").then_some(()))
+    })
+    .await?;
+    let warnings = &app.ok("GET /cluster", "").await?["warnings"];
+    assert_eq!(*warnings, json!(["an archive fails, lags or has a gap"]));
+    std::fs::rename(secure.file("away"), secure.file("archive"))?;
+
     // The role stays with the prefix. An operator is told who gains access.
     let gain = "roles on t_* reach t_2: app (admin)";
     warned(&at_control(&secure.cluster, "database rename shop t_2")?, gain)?;

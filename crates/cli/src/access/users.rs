@@ -2,6 +2,7 @@
 //!
 //! *Invariant*: a token is the only line on stdout, so that `> FILE` saves it.
 
+pub(crate) mod accounts;
 pub(crate) mod saved;
 
 use std::path::PathBuf;

@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use hyper::Method;
 use serde_json::json;
 
-use super::database::explain;
+use super::database::{explain, granted_on, look_up};
 use super::sets::{self, SetRoles};
 use crate::api::Api;
 use crate::api::answers::Copied;
@@ -50,7 +50,15 @@ pub(super) async fn run(
 
     // The copy is made, so a closed output is no failure.
     let _ = output.line(&format!("{to}: copied version {version} of {from}, {}", ByteSize(bytes)));
-    SetRoles::read(client).await.note_gains(&[to], None);
+    let users = look_up(client, None, "/users").await.unwrap_or_default();
+    SetRoles::of(&users).note_gains(&[to], None);
+    let granted = granted_on(&users, to);
+    if !granted.is_empty() {
+        note(format_args!(
+            "note: these existed for the name {to}, and reach it: {}",
+            granted.join(", ")
+        ));
+    }
     note(format_args!("note: later deletions and erasures in {from} do not reach {to}"));
     Ok(())
 }

@@ -83,10 +83,16 @@ async fn here_or_at_leader<F: Future<Output = Answer>>(
 }
 
 pub(super) async fn cluster(call: HttpRequest) -> Answer {
-    here_or_at_leader(&call, || async { Ok(json(&describe_cluster(call.context()))) }).await
+    here_or_at_leader(&call, || async { Ok(json(&describe_cluster(&call.client))) }).await
 }
 
-fn describe_cluster(context: &ConnectionContext) -> serde_json::Value {
+fn describe_cluster(client: &Client) -> serde_json::Value {
+    let context = &*client.context;
+    let is_tenant =
+        context.access.rules().has_role_on_set(&client.caller) && !client.has(Need::ADMIN);
+    let concerns = context.member.concerns();
+    let warnings = if is_tenant { concerns.warnings_without_names() } else { concerns.warnings() };
+
     let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
     let silences = context.member.core().silences();
     let member = |it: &crate::member::diagnosis::MemberStatus| {
@@ -106,8 +112,8 @@ fn describe_cluster(context: &ConnectionContext) -> serde_json::Value {
         "leader": context.member.leadership().leader.map(|(id, _)| id),
         "members": status.members.iter().map(member).collect::<Vec<_>>(),
         "trouble": why_not_ready(context),
-        "warnings": context.member.concerns().warnings(),
-        "unreachable": context.member.concerns().text(Concern::Members),
+        "warnings": warnings,
+        "unreachable": concerns.text(Concern::Members),
         "roles": {
             "automatic": roles.automatic,
             "voters": roles.targets.voters,

@@ -15,12 +15,14 @@ use serde_json::Value as Json;
 use quire_base::limits;
 use quire_client::{Client, Options, Schedule};
 
+use super::accounts::Accounts;
 use super::warn;
 use crate::api::Api;
 use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
-use crate::process::say;
+use crate::data::sets::some_of;
+use crate::process::{note, say};
 
 /// Format 2 has `recipients`. A file without any has format 1, which earlier releases read.
 const FORMAT: u32 = 2;
@@ -130,6 +132,17 @@ pub(super) async fn import(
     apply(api, saved, with_schedules).await
 }
 
+/// Returns the databases on which an import of `saved` would add a token or a role.
+async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Result<Vec<String>> {
+    let present: Accounts = api.get_as("/accounts").await?;
+    let saved = Accounts::deserialize(saved)?;
+    let granted = present.names_granted_by(&saved);
+    let mut names = client.databases().await?;
+    names.retain(|name| granted.contains(name.as_str()));
+    names.sort();
+    Ok(names)
+}
+
 async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
     let Saved { accounts, schedules, recipients: keys, .. } = saved;
     // Fails early for a caller that is no admin.
@@ -152,7 +165,16 @@ async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
             Err(error) => failures.push(format!("{what}: {error}")),
         }
     }
+    // The import is no worse for a note that cannot be made.
+    let reached = databases_reached_by(api, &client, &accounts).await.unwrap_or_default();
     put_accounts(api, accounts.clone()).await?;
+    if !reached.is_empty() {
+        note(format_args!(
+            "note: tokens and roles go by name, and now reach {}. If such a name was another \
+             customer's at the time of the export, revoke them",
+            some_of(&reached)
+        ));
+    }
     say(format_args!("imported users: {}", count_users(&accounts)));
     if was_open && accounts["access"] == "users" {
         say("access control is on, as in the saved cluster");

@@ -6,7 +6,6 @@
 //! behind.
 
 mod archived;
-mod users;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -21,6 +20,7 @@ use quire_backup::destination::find_same;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
+use crate::access::users::accounts::Accounts;
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
 use crate::backup::identity::Identity;
@@ -30,7 +30,6 @@ use crate::data::sets::some_of;
 use crate::process::{note, say, shell_word};
 pub(crate) use archived::Archived;
 use archived::{Archive, Rule};
-use users::Accounts;
 
 /// The last public keys of the archived cluster.
 pub(crate) enum Keys {
@@ -51,6 +50,8 @@ pub(crate) struct Request<'a> {
     pub write_to: Option<&'a [String]>,
     pub replaces: bool,
     pub with_users: bool,
+    /// The names whose archived tokens and roles may be another database's. `None` keeps them all.
+    pub names_in_doubt: Option<BTreeSet<String>>,
     pub with_keys: bool,
     pub is_dry_run: bool,
 }
@@ -358,6 +359,25 @@ impl<'a> Changes<'a> {
         Ok(())
     }
 
+    /// Returns the names whose archived tokens and roles must not come back. Among them are those
+    /// that the restore has left to a database of the running cluster.
+    async fn names_in_doubt(
+        &self,
+        present: &Accounts,
+        restored: &[(DatabaseName, DatabaseId)],
+    ) -> Result<BTreeSet<String>> {
+        let Some(mut names) = self.request.names_in_doubt.clone() else {
+            return Ok(BTreeSet::new());
+        };
+        let mut granted = present.names_granted_by(&self.archived.accounts);
+        for (name, _) in restored {
+            granted.remove(name.as_str());
+        }
+        let existing = self.client.databases().await?;
+        names.extend(existing.into_iter().filter(|name| granted.contains(name.as_str())));
+        Ok(names)
+    }
+
     async fn restore_users(
         &mut self,
         present: &Accounts,
@@ -365,7 +385,10 @@ impl<'a> Changes<'a> {
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<()> {
         let archived = self.archived;
-        let changes = present.changes(&archived.accounts);
+        let mut accounts = archived.accounts.clone();
+        let in_doubt = self.names_in_doubt(present, restored).await?;
+        let without_grants = Vec::from_iter(accounts.remove_grants(&in_doubt));
+        let changes = present.changes(&accounts);
         let restored = restored.iter().map(|(name, _)| name);
         let with_readers =
             restored.filter(|name| archived.readers.iter().any(|it| it == name.as_str()));
@@ -389,8 +412,8 @@ impl<'a> Changes<'a> {
             return Ok(());
         }
 
-        if !archived.without_grants.is_empty() {
-            let what = format!("the tokens and roles of {}", some_of(&archived.without_grants));
+        if !without_grants.is_empty() {
+            let what = format!("the tokens and roles of {}", some_of(&without_grants));
             let why = "they may have been those of another database with that name: make new ones, \
                        or restore with --keep-tokens";
             self.failures.push((what, why.to_owned()));
@@ -400,7 +423,7 @@ impl<'a> Changes<'a> {
             self.put(what, &format!("/db/{name}/replicas"), Json::Null).await;
         }
         if !self.request.is_dry_run {
-            saved::put_accounts(self.api, serde_json::to_value(&archived.accounts)?).await?;
+            saved::put_accounts(self.api, serde_json::to_value(&accounts)?).await?;
         }
         for change in changes {
             self.announce(change);

@@ -141,7 +141,7 @@ impl Restore<'_> {
         unless_interrupted(tokens::check(self.args, &self.client, saved)).await?;
         set::leave_out_existing(self.args, &self.client, &mut targets).await?;
         put_gate_last(&self.client, &mut targets).await;
-        let mut archived = match &system {
+        let archived = match &system {
             Some(choice) => self.read_settings(choice.line, choice.version).await,
             None => Err(anyhow!(why_no_settings(&plan))),
         };
@@ -149,12 +149,6 @@ impl Restore<'_> {
             Ok(archived) => self.check_write_to(archived).await?,
             Err(error) if is_interruption(error) => bail!("{error:#}"),
             Err(_) => {}
-        }
-        if let Ok(archived) = &mut archived
-            && !self.args.keep_tokens
-        {
-            let names = tokens::names_in_doubt(archived, &targets, scope.as_of == AsOf::Latest);
-            archived.leave_out_grants(&names);
         }
         note_unused(survey, &plan);
 
@@ -181,7 +175,12 @@ impl Restore<'_> {
         // An archive that is on already would write the restored databases without encryption.
         let mut settings = None;
         if let (Ok(archived), Some(choice), None) = (&archived, &system, &self.set) {
-            let request = self.settings_request(survey, choice, archived).await;
+            let mut request = self.settings_request(survey, choice, archived).await;
+            if !self.args.keep_tokens {
+                let is_latest = scope.as_of == AsOf::Latest;
+                request.names_in_doubt =
+                    Some(tokens::names_in_doubt(archived, &targets, is_latest));
+            }
             let begin = async {
                 self.check_settings_current(&live, choice)?;
                 Changes::begin(&self.api, &self.client, archived, request).await
@@ -575,6 +574,7 @@ impl Restore<'_> {
             write_to: (!args.no_archives).then_some(&args.write_to[..]),
             replaces: args.replace,
             with_users: args.with_users,
+            names_in_doubt: None,
             with_keys: args.with_keys,
             is_dry_run: args.dry_run,
         }

@@ -58,20 +58,36 @@ impl Saved<'_> {
     }
 }
 
-/// Looks at the databases that `--replace` would replace. For a set, it fails if one has tokens or
-/// roles, and is not the saved one. Otherwise it warns, because scripts of 0.15 expect success.
+/// The names with tokens or roles that a restore may give to another database.
+#[derive(Default)]
+struct Granted {
+    /// No database has them now.
+    free: Vec<String>,
+    /// Their databases are not the saved ones.
+    others: Vec<String>,
+}
+
+/// For a set, fails if `--replace` would replace a database that has tokens or roles, and is not the
+/// saved one. Any other restore warns, because scripts of 0.15 expect success.
 pub(super) async fn check<'a>(
     args: &RestoreArgs,
     client: &Client,
     targets: impl IntoIterator<Item = (&'a DatabaseName, Saved<'a>)>,
 ) -> Result<()> {
-    if !args.replace || args.keep_tokens {
+    if args.keep_tokens {
         return Ok(());
     }
-    let others = match find_others(args, client, targets).await {
-        Err(_) if !args.which.is_set() => return Ok(()),
+    let Granted { free, others } = match find_granted(args, client, targets).await {
+        Err(_) if !(args.which.is_set() && args.replace) => return Ok(()),
         found => found?,
     };
+    if !free.is_empty() {
+        note(format_args!(
+            "note: tokens or roles exist for {}, and will reach the restored rows. If those are \
+             another customer's, revoke them",
+            some_of(&free)
+        ));
+    }
     if others.is_empty() {
         return Ok(());
     }
@@ -86,11 +102,11 @@ pub(super) async fn check<'a>(
     Ok(())
 }
 
-async fn find_others<'a>(
+async fn find_granted<'a>(
     args: &RestoreArgs,
     client: &Client,
     targets: impl IntoIterator<Item = (&'a DatabaseName, Saved<'a>)>,
-) -> Result<Vec<String>> {
+) -> Result<Granted> {
     let mut granted = BTreeSet::new();
     for user in Users::deserialize(look_up(client, None, "/users").await?)?.users {
         granted.extend(user.roles.into_keys());
@@ -99,17 +115,20 @@ async fn find_others<'a>(
     // A leader of 0.15 does not tell. Then only the content shows the saved database.
     let own = Identity::read(&args.cluster.api()).await.unwrap_or_default();
 
-    let mut others = Vec::new();
+    let mut found = Granted::default();
     for (name, saved) in targets.into_iter().filter(|(name, _)| granted.contains(name.as_str())) {
         let present = match client.digest(name.as_str(), false).await {
-            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => continue,
+            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => {
+                found.free.push(name.to_string());
+                continue;
+            }
             digest => digest?,
         };
-        if !saved.is(args, &own, present.database, present.value()).await? {
-            others.push(name.to_string());
+        if args.replace && !saved.is(args, &own, present.database, present.value()).await? {
+            found.others.push(name.to_string());
         }
     }
-    Ok(others)
+    Ok(found)
 }
 
 /// Returns the names whose archived tokens and roles may be those of another database than the one

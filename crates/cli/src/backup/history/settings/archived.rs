@@ -10,7 +10,7 @@ use serde::Deserialize;
 use quire_backup::history::Line;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
-use super::users::Accounts;
+use crate::access::users::accounts::Accounts;
 use crate::access::users::saved::SavedSchedule;
 
 /// A cluster has only the tables that it has used.
@@ -72,9 +72,6 @@ pub(crate) struct Archived {
     exceptions: Vec<String>,
     pub(super) schedules: Vec<SavedSchedule>,
     pub(super) accounts: Accounts,
-    /// The databases whose tokens and roles were taken out of `accounts`.
-    #[serde(skip)]
-    pub(super) without_grants: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -109,11 +106,6 @@ impl Archived {
     /// settings. If the place has no facts all the same, they are lost.
     pub(crate) fn implies_facts(&self, system: &Line) -> bool {
         self.leaders.iter().any(|token| system.has_file_of(*token))
-    }
-
-    /// Removes the tokens and roles that are for one of these databases alone.
-    pub(crate) fn leave_out_grants(&mut self, names: &BTreeSet<String>) {
-        self.without_grants = self.accounts.remove_grants(names).into_iter().collect();
     }
 
     /// Returns the places of the archives and schedules.

@@ -1,4 +1,4 @@
-//! Compares the users of an archived cluster with those of the running one.
+//! Compares the users of an archive or an export with those of the running one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use serde::{Deserialize, Serialize};
 const FIRST_ADMIN: &str = "admin";
 
 /// The body of `GET /accounts` and of `PUT /accounts`.
-#[derive(Serialize, Deserialize)]
-pub(super) struct Accounts {
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Accounts {
     access: String,
     users: Vec<Account>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Account {
     name: String,
     password_hash: Option<String>,
@@ -23,7 +23,7 @@ struct Account {
     tokens: Vec<Token>,
 }
 
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Token {
     id: String,
     hash: String,
@@ -43,7 +43,7 @@ impl Account {
 impl Accounts {
     /// True when an operator has made a user or a token here. Users may then also have been
     /// removed on purpose. `archived` tells a restored admin from the automatic one.
-    pub(super) fn has_own_users(&self, archived: &Accounts) -> bool {
+    pub(crate) fn has_own_users(&self, archived: &Accounts) -> bool {
         let is_restored = |token| archived.users.iter().any(|user| user.tokens.contains(token));
         match &self.users[..] {
             [] => false,
@@ -57,8 +57,23 @@ impl Accounts {
         }
     }
 
+    /// Returns the names of the databases on which an import of `saved` would add a token or a role.
+    pub(crate) fn names_granted_by<'a>(&self, saved: &'a Accounts) -> BTreeSet<&'a str> {
+        let ids: BTreeSet<&String> =
+            self.users.iter().flat_map(|it| &it.tokens).map(|it| &it.id).collect();
+        let mut names = BTreeSet::new();
+        for user in &saved.users {
+            let present = self.users.iter().find(|it| it.name == user.name);
+            let is_new = |name: &&String| present.is_none_or(|it| !it.roles.contains_key(*name));
+            let tokens = user.tokens.iter().filter(|token| !ids.contains(&token.id));
+            let granted = tokens.filter_map(|token| token.database.as_ref());
+            names.extend(granted.chain(user.roles.keys().filter(is_new)).map(String::as_str));
+        }
+        names
+    }
+
     /// Removes the tokens and roles for the databases `names`. Returns the names that had some.
-    pub(super) fn remove_grants(&mut self, names: &BTreeSet<String>) -> BTreeSet<String> {
+    pub(crate) fn remove_grants(&mut self, names: &BTreeSet<String>) -> BTreeSet<String> {
         let is_named =
             |token: &mut Token| token.database.as_ref().is_some_and(|it| names.contains(it));
         let mut found = BTreeSet::new();
@@ -69,19 +84,19 @@ impl Accounts {
         found
     }
 
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.access == "open"
     }
 
     /// Returns the users that `archived` lacks. An earlier restore may have brought back one that
     /// was removed since.
-    pub(super) fn unknown_to(&self, archived: &Accounts) -> Vec<&str> {
+    pub(crate) fn unknown_to(&self, archived: &Accounts) -> Vec<&str> {
         let is_unknown = |name: &&str| archived.users.iter().all(|user| user.name != *name);
         self.users.iter().map(|user| user.name.as_str()).filter(is_unknown).collect()
     }
 
     /// Names each change that an import of `archived` would make.
-    pub(super) fn changes(&self, archived: &Accounts) -> Vec<String> {
+    pub(crate) fn changes(&self, archived: &Accounts) -> Vec<String> {
         let mut changes = Vec::new();
         for user in &archived.users {
             let name = &user.name;
@@ -99,7 +114,10 @@ impl Accounts {
                 }
             }
 
-            let is_new = |token: &&Token| present.is_none_or(|it| !it.tokens.contains(token));
+            // A token that exists keeps its database.
+            let ids =
+                BTreeSet::from_iter(present.iter().flat_map(|it| &it.tokens).map(|it| &it.id));
+            let is_new = |token: &&Token| !ids.contains(&token.id);
             for token in user.tokens.iter().filter(is_new) {
                 changes.push(format!("the token {} of {name}", token.id));
             }
