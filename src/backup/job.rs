@@ -4,6 +4,7 @@
 //! *Invariant*: a member makes one backup at a time. A job ends when the leader stops waiting for
 //! it. A job never runs on the consensus thread.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::history::facts::is_imported;
 use crate::member::{Member, archives};
 use crate::raft::messages::PeerRefusal;
-use quire_base::{DatabaseName, DatabaseSet, Freshness, limits};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet, Freshness, limits};
 use quire_store::pages::Snapshot;
 
 use quire_backup::encryption::Recipients;
@@ -27,6 +28,9 @@ use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
 
 /// Failed databases that the error of a run names. The log has all.
 const NAMED_MAX: usize = 10;
+
+/// Listings of a set in one run. A service may create tenants without end.
+const LISTINGS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -138,20 +142,25 @@ struct Run {
 impl Run {
     /// Backs up `database`, or each one of the set, and removes their old backups.
     async fn back_up_each(&self, member: &Member, database: &str) -> Result<()> {
-        let names: Vec<DatabaseName> = match &self.set {
-            Some(set) => {
-                let all = member.catalog().all().into_iter().map(|it| it.name());
-                let is_own = |name: &str| !self.except.iter().any(|other| other == name);
-                all.filter(|it| set.contains(it.as_str()) && is_own(it.as_str())).collect()
-            }
+        let mut names = match &self.set {
+            Some(_) => Vec::new(),
             None => vec![DatabaseName::new(database)?],
-        };
+        }
+        .into_iter();
+        let mut listed = BTreeSet::new();
+        let mut listings = 0;
 
         let mut made = 0;
         let mut failed = Vec::new();
         let mut first_error = None;
         let mut first_retention_error = None;
-        for name in names {
+        loop {
+            // A database may be renamed while the others are copied, so the set is listed again.
+            if names.as_slice().is_empty() && listings < LISTINGS_MAX {
+                listings += 1;
+                names = self.list_new(member, &mut listed).into_iter();
+            }
+            let Some(name) = names.next() else { break };
             // A database may be dropped while the others are copied.
             if self.set.is_some() && member.catalog().by_name(&name).is_none() {
                 continue;
@@ -190,6 +199,26 @@ impl Run {
             None if self.set.is_some() => bail!("no backup was made: no database has content"),
             None => bail!("no backup was made: the database {database} is empty"),
         }
+    }
+
+    /// Returns the databases of the set that are not `listed` under their present names, and adds
+    /// them there.
+    fn list_new(
+        &self,
+        member: &Member,
+        listed: &mut BTreeSet<(DatabaseId, DatabaseName)>,
+    ) -> Vec<DatabaseName> {
+        let Some(set) = &self.set else { return Vec::new() };
+        let mut names = Vec::new();
+        for store in member.catalog().all() {
+            let name = store.name();
+            let is_own =
+                set.contains(name.as_str()) && !self.except.iter().any(|it| it == name.as_str());
+            if is_own && listed.insert((store.id(), name.clone())) {
+                names.push(name);
+            }
+        }
+        names
     }
 
     /// Makes a backup, unless an earlier one can stand for it. Returns the header of that backup,

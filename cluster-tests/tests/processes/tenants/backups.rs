@@ -302,3 +302,58 @@ async fn a_swap_of_names_during_a_backup_is_no_success() -> Result<()> {
     ensure!(code == Some(1) && said.contains("has passed to another database"), "{said}");
     Ok(())
 }
+
+/// Past bug: the tokens were checked only at the start, so a new customer lost its rows to an old one's.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_replaces_no_tenant_that_is_new_since_its_start() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("backups");
+    on_each(&client, &names(200), CREATE).await?;
+    run(&cluster, &["backup", "t_*", place])?;
+
+    let restore = ["restore", "t_*", place, "--replace"];
+    let (code, said) = after_first_line(&cluster, &restore, async |_| {
+        client.drop_database("t_0199").await?;
+        on_each(&cluster.client()?, &["t_0199"], "CREATE TABLE t AS SELECT 7 AS n").await
+    })
+    .await?;
+    ensure!(
+        code == Some(1) && said.contains("t_0199: it was dropped, created or renamed"),
+        "{said}"
+    );
+    assert_eq!(values(&cluster, ["t_0199"]).await?, [7]);
+    Ok(())
+}
+
+/// Past bugs: a run passed without a tenant that was renamed meanwhile. And nothing said that a rename
+/// takes a database out of the schedule of a set.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schedule_of_a_set_loses_no_renamed_database_silently() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let client = cluster.client()?;
+    let place = &cluster.scratch("backups");
+    on_each(&client, &names(200), CREATE).await?;
+    on_each(&client, &["t_last", "own"], CREATE).await?;
+    let add = |which| {
+        run(&cluster, &["backup", "schedule", "add", which, place, "--every=1h", "--keep=2"])
+    };
+    add("t_*")?;
+
+    let has_backup = |name| files(place, name).is_ok_and(|it| !it.is_empty());
+    wait_for("the first backup", async || {
+        Ok((!file_names(Path::new(place))?.is_empty()).then_some(()))
+    })
+    .await?;
+    client.rename_database("t_last", "t_renamed").await?;
+    wait_for("the run", async || Ok((client.schedules().await?[0].succeeded_ms > 0).then_some(())))
+        .await?;
+    ensure!(has_backup("t_last") || has_backup("t_renamed"));
+
+    add("own")?;
+    warned(&cluster.quire(&["database", "rename", "own", "t_own"])?, "t_* leaves t_own out")?;
+    warned(
+        &cluster.quire(&["database", "rename", "t_renamed", "left"])?,
+        "makes no backups of left",
+    )
+}

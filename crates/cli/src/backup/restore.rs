@@ -38,6 +38,7 @@ use crate::events::erasures::{Erasures, RepeatArgs};
 use crate::process::{CommandError, note, remember_interruption, say, unless_interrupted};
 use choice::{Asked, Candidates, Chosen};
 use live::Origin;
+use set::Holders;
 use tokens::Saved;
 
 #[derive(Clone, Debug, Args)]
@@ -200,6 +201,7 @@ async fn restore_chosen(
     is_one: bool,
 ) -> Result<()> {
     let Chosen { mut files, mut failures, .. } = chosen;
+    let holders = unless_interrupted(Holders::read(args)).await?;
     let saved =
         files.iter().map(|(name, file)| (args.into.as_ref().unwrap_or(name), Saved::Backup(file)));
     unless_interrupted(tokens::check(args, client, saved)).await?;
@@ -208,7 +210,7 @@ async fn restore_chosen(
     let mut restored = Vec::new();
     let mut unrepeated = Vec::new();
     for (name, file) in &files {
-        let erasures = match restore(args, client, name, file).await {
+        let erasures = match restore(args, client, &holders, name, file).await {
             Ok(erasures) => erasures,
             Err(error) if is_one => return Err(error),
             Err(error) => {
@@ -365,6 +367,7 @@ async fn check_backup_origin(args: &RestoreArgs, file: &Place, header: &Header) 
 async fn restore(
     args: &RestoreArgs,
     client: &Client,
+    holders: &Holders,
     name: &DatabaseName,
     file: &Place,
 ) -> Result<Option<Erasures>> {
@@ -392,9 +395,10 @@ async fn restore(
         return preview(args, client, name, &source).await.map(|()| None);
     }
 
-    let erasures =
-        import(args, client, name, (page_size, pages, digest), async || reader.next().await)
-            .await?;
+    let erasures = import(args, client, holders, name, (page_size, pages, digest), async || {
+        reader.next().await
+    })
+    .await?;
     note_other_name();
     say(format_args!("{name}: restored version {version} of {taken}, digest {digest:032x}"));
     Ok(Some(erasures))
@@ -403,14 +407,23 @@ async fn restore(
 async fn import(
     args: &RestoreArgs,
     client: &Client,
+    holders: &Holders,
     name: &DatabaseName,
     (page_size, pages, digest): (u32, u32, u128),
-    next: impl AsyncFnMut() -> Result<Option<Bytes>>,
+    mut next: impl AsyncFnMut() -> Result<Option<Bytes>>,
 ) -> Result<Erasures> {
     let (replace, check) = (args.replace, !args.no_check);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
     // Also where nothing is replaced, the restored state may precede an erasure.
     let erasures = Erasures::save(&args.cluster, name.as_str(), &args.repeat, true).await?;
+    // The check comes after the last page, just before the database is replaced.
+    let next = async || {
+        let pages = next().await?;
+        if pages.is_none() {
+            holders.check(client, name).await?;
+        }
+        Ok(pages)
+    };
     upload(client, target, Some(digest), next).await.map_err(|error| erasures.abandon(error))?;
     Ok(erasures)
 }

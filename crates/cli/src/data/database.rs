@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 use crate::output::table::{Mode, Output};
 use quire_base::{DatabaseSet, InvalidDatabaseSet};
 use quire_client::wire::code;
-use quire_client::{Client, DriverError, Options, Value};
+use quire_client::{Client, DriverError, Options, Schedule, ScheduleStatus, Value};
 
 use super::copy;
 use super::sets::{self, SetRoles};
@@ -126,6 +126,7 @@ pub async fn execute(
                     "its backup schedule is for {to} now: a new database {name} needs its own"
                 ));
             }
+            notes.extend(schedules_after_rename(client, name, to).await);
             (client.rename_database(name, to).await, format!("{name}: renamed to {to}"))
         }
         DatabaseCommand::Drop { name } => {
@@ -232,6 +233,29 @@ async fn has_schedule(client: &Client, name: &str) -> Result<bool> {
         Err(DriverError::Sqlite { .. }) => Ok(false),
         Err(error) => Err(error.into()),
     }
+}
+
+/// The schedule of a set stays with its prefix, and leaves out a database that has its own schedule
+/// at that destination. Returns a warning for each such schedule that will not back the database up.
+async fn schedules_after_rename(client: &Client, old: &str, new: &str) -> Vec<String> {
+    let all = client.schedules().await.unwrap_or_default();
+    let mut warnings = Vec::new();
+    for Schedule { database, destination, .. } in all.iter().map(|it| &it.schedule) {
+        let Ok(Some(set)) = DatabaseSet::parse(&database.to_string_lossy()) else { continue };
+        let is_own_there = |it: &ScheduleStatus| {
+            it.schedule.database.as_str() == Some(old) && it.schedule.destination == *destination
+        };
+        if set.contains(old) && !set.contains(new) {
+            warnings
+                .push(format!("the schedule of {set} to {destination} makes no backups of {new}"));
+        } else if set.contains(new) && all.iter().any(is_own_there) {
+            warnings.push(format!(
+                "the schedule of {set} leaves {new} out, whose own schedule decides how many backups \
+                 stay in {destination}: see `quire backup schedule remove`"
+            ));
+        }
+    }
+    warnings
 }
 
 /// Gets `path` of the HTTP API from the member `at`, or else from the leader.

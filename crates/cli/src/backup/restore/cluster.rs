@@ -20,6 +20,7 @@ use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::Client;
 
 use super::live::{Live, Origin};
+use super::set::Holders;
 use super::tokens::{self, Saved};
 use super::{
     Failures, Original, RestoreArgs, check_free, is_interruption, is_still_there, later, past,
@@ -60,6 +61,7 @@ struct Restore<'a> {
     set: Option<DatabaseSet>,
     /// With `--only-missing`: the databases that exist.
     existing: BTreeSet<String>,
+    holders: Holders,
     api: Api,
     client: Client,
     /// The place, also as the operator wrote it.
@@ -86,6 +88,7 @@ pub(super) async fn restore(
         args,
         set,
         existing: BTreeSet::new(),
+        holders: unless_interrupted(Holders::read(args)).await?,
         api: args.cluster.api(),
         client: args.cluster.client()?,
         place: Place::parse(place).await?,
@@ -415,7 +418,7 @@ impl Restore<'_> {
                 .await;
         }
 
-        let erasures = past::import(self.args, &self.client, name, &rebuilt).await?;
+        let erasures = past::import(self.args, &self.client, &self.holders, name, &rebuilt).await?;
         match erasures.repeat().await {
             Ok(()) => Ok(()),
             Err(error) => failures.note(format!("the erasures of {name}"), error),

@@ -15,6 +15,7 @@ use quire_client::side_files::check_none_beside;
 use quire_disk::directory_of;
 
 use super::live::{Live, Origin};
+use super::set::Holders;
 use super::tokens::{self, Saved};
 use super::{RestoreArgs, check_free, check_origin, later, plain, preview};
 use crate::backup::history::past::{Request, describe};
@@ -91,7 +92,7 @@ pub(super) async fn restore_one(
         }
         None => {
             let client = args.cluster.client()?;
-            import(args, &client, target, &rebuilt).await?.repeat().await?;
+            import(args, &client, &Holders::default(), target, &rebuilt).await?.repeat().await?;
             SetRoles::read(&client).await.note_gains(&[target.as_str()], None);
             Ok(())
         }
@@ -148,6 +149,7 @@ fn save(rebuilt: Rebuilt, path: &Path) -> Result<()> {
 pub(super) async fn import(
     args: &RestoreArgs,
     client: &Client,
+    holders: &Holders,
     name: &DatabaseName,
     rebuilt: &Rebuilt,
 ) -> Result<Erasures> {
@@ -156,9 +158,15 @@ pub(super) async fn import(
         let mut pages = Vec::with_capacity(PIECE_BYTES as usize);
         Ok(((&file).take(PIECE_BYTES).read_to_end(&mut pages)? > 0).then(|| pages.into()))
     };
-    let erasures =
-        super::import(args, client, name, (rebuilt.page_size, rebuilt.pages, rebuilt.digest), next)
-            .await?;
+    let erasures = super::import(
+        args,
+        client,
+        holders,
+        name,
+        (rebuilt.page_size, rebuilt.pages, rebuilt.digest),
+        next,
+    )
+    .await?;
     say(format_args!("{name}: restored {}", describe(rebuilt)));
     Ok(erasures)
 }

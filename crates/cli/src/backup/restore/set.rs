@@ -1,15 +1,16 @@
 //! `quire restore 't_*'`: like `--all` for the databases of a set, but without users and settings.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use super::RestoreArgs;
 use super::choice::Chosen;
-use crate::data::sets::some_of;
+use crate::data::sets::{self, some_of};
 use crate::process::{CommandError, note};
-use quire_base::{DatabaseName, DatabaseSet};
-use quire_client::Client;
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
+use quire_client::wire::code;
+use quire_client::{Client, DriverError};
 
 /// Returns the set that the command names, if any. Fails for flags that do not fit.
 pub(super) fn of(args: &RestoreArgs) -> Result<Option<DatabaseSet>, CommandError> {
@@ -26,8 +27,44 @@ pub(super) fn of(args: &RestoreArgs) -> Result<Option<DatabaseSet>, CommandError
     if args.into.is_some() || args.file.is_some() || args.repeat.erasures.is_some() {
         return usage("--into, --file and --erasures are for one database, and not for a set");
     }
+    if args.which.one().is_some_and(|(_, place)| place.is_none()) {
+        return usage(
+            "a set needs the place of its backups or its archive: see `quire archive status`",
+        );
+    }
     let (text, _) = args.which.split()?;
     DatabaseSet::parse(text.unwrap_or_default()).or_else(|error| usage(&error.to_string()))
+}
+
+/// The ids of a set's databases at the start of its restore, by name. The restore can take long, and
+/// its checks hold only for these databases.
+#[derive(Default)]
+pub(super) struct Holders(Option<BTreeMap<String, DatabaseId>>);
+
+impl Holders {
+    /// Reads none unless the command has a set. A leader of 0.15 tells none.
+    pub(super) async fn read(args: &RestoreArgs) -> Result<Holders> {
+        let Some(set) = of(args).ok().flatten() else { return Ok(Holders(None)) };
+        let listed = sets::list(&args.cluster.api(), &set).await?;
+        Ok(Holders(listed.map(|all| all.into_iter().map(|it| (it.name, it.id)).collect())))
+    }
+
+    /// Fails if `name` has passed to another database since the start, or to none.
+    pub(super) async fn check(&self, client: &Client, name: &DatabaseName) -> Result<()> {
+        let Some(ids) = &self.0 else { return Ok(()) };
+        let present = match client.digest(name.as_str(), false).await {
+            Ok(digest) => Some(digest.database),
+            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => None,
+            // A database may be too damaged to tell its digest, and needs its restore all the more.
+            Err(DriverError::Sqlite { .. }) => return Ok(()),
+            Err(error) => return Err(error.into()),
+        };
+        ensure!(
+            present == ids.get(name.as_str()).copied(),
+            "it was dropped, created or renamed during the restore, and may be another customer's now"
+        );
+        Ok(())
+    }
 }
 
 /// With `--only-missing`, removes the databases that exist from `targets`.
