@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::commands::{refused, refused_at_last, run, warned};
+use cluster_tests::commands::{refused, refused_at_last, refused_to_begin, run, warned};
 use cluster_tests::{Cluster, copy_dir, file_names};
 use serde_json::Value;
 
@@ -71,7 +71,9 @@ async fn a_command_on_a_set_changes_nothing_outside_of_it() -> Result<()> {
     refused_at_last(&other, "has no archive of u_*")?;
 
     warned(&cluster.quire(&["archive", "on", "--all", &all])?, "no --except names them: t_test")?;
-    warned(&cluster.quire(&["archive", "off", "t_*"])?, "a later database of t_* gets no archive")?;
+    let off = cluster.quire(&["archive", "off", "t_*"])?;
+    warned(&off, "also ends the archives of t_eu_*")?;
+    warned(&off, "a later database of t_* gets no archive")?;
     on_each(&client, &["t_c", "t_eu_c", "later"], CREATE).await?;
     assert_eq!(archives(&cluster).await?, ["later all 30", "left tenants 30", "shop all 30"]);
     Ok(())
@@ -159,6 +161,8 @@ async fn a_copy_of_the_template_does_not_hide_a_dropped_tenant() -> Result<()> {
 
     let of_backup = cluster.quire(&["restore", "t_a", backups, "--replace"])?;
     refused_at_last(&of_backup, "may have been dropped by mistake")?;
+    run(&cluster, &["restore", "t_*", backups, "--only-missing"])?;
+    refused_to_begin(&cluster.quire(&["restore", "t_*", "--as-of=latest"])?, &["needs the place"])?;
     for which in ["t_a", "t_*"] {
         let output = cluster.quire(&["restore", which, place, "--as-of=latest", "--replace"])?;
         ensure!(

@@ -189,7 +189,7 @@ async fn restore_several(args: &RestoreArgs, set: &DatabaseSet, source: &str) ->
     let client = args.cluster.client()?;
     let mut chosen = unless_interrupted(choose_all(args, &client, set, source)).await?;
     unless_interrupted(set::add_unsaved(args, &client, &mut chosen)).await?;
-    set::leave_out_existing(args, &client, &mut chosen.files).await?;
+    set::leave_out_existing(args, &client, &mut chosen).await?;
     restore_chosen(args, &client, chosen, false).await
 }
 

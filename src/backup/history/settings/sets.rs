@@ -206,7 +206,7 @@ fn warn_of_other_destinations(
 }
 
 /// Ends the archives and the rules of `set`. The files stay. Under a wider rule, the set becomes an
-/// exception. Returns a warning if the files may lack the last commits.
+/// exception. Returns a warning about narrower rules, and if the files may lack the last commits.
 pub(crate) async fn turn_off(
     member: &Arc<Member>,
     set: &DatabaseSet,
@@ -231,6 +231,10 @@ pub(crate) async fn turn_off(
     } else {
         edits.push(Edit::RemoveRule { pattern: pattern.clone() });
     }
+    let others = inner.0.iter().filter(|(it, target)| **it != pattern && target.is_some());
+    let others: Vec<&str> = others.map(|(it, _)| it.as_str()).collect();
+    let also = some_of(&others).filter(|_| !set.is_all());
+    let also = also.map(|sets| format!("that also ends the archives of {sets}"));
     let narrower = inner.0.into_keys().filter(|it| *it != pattern);
     edits.extend(narrower.map(|pattern| Edit::RemoveRule { pattern }));
     edits.extend(ended.iter().map(Edit::turn_off));
@@ -244,5 +248,7 @@ pub(crate) async fn turn_off(
     drop(settings);
 
     let lack = flushed.err().map(|why| format!("an archive may lack the last commits: {why}"));
-    Ok(finish_ending(member, &ended, lack).await)
+    let warnings: Vec<String> =
+        also.into_iter().chain(finish_ending(member, &ended, lack).await).collect();
+    Ok((!warnings.is_empty()).then(|| warnings.join("; ")))
 }

@@ -142,7 +142,6 @@ impl Restore<'_> {
         check_free(self.args, &self.client, targets.iter().map(|(name, _)| name)).await?;
         let saved = targets.iter().map(|(name, it)| (name, Saved::Archive(it.line, it.version)));
         unless_interrupted(tokens::check(self.args, &self.client, saved)).await?;
-        set::leave_out_existing(self.args, &self.client, &mut targets).await?;
         put_gate_last(&self.client, &mut targets).await;
         let archived = match &system {
             Some(choice) => self.read_settings(choice.line, choice.version).await,

@@ -27,12 +27,9 @@ pub(super) fn of(args: &RestoreArgs) -> Result<Option<DatabaseSet>, CommandError
     if args.into.is_some() || args.file.is_some() || args.repeat.erasures.is_some() {
         return usage("--into, --file and --erasures are for one database, and not for a set");
     }
-    if args.which.one().is_some_and(|(_, place)| place.is_none()) {
-        return usage(
-            "a set needs the place of its backups or its archive: see `quire archive status`",
-        );
-    }
-    let (text, _) = args.which.split()?;
+    let Ok((text, _)) = args.which.split() else {
+        return usage("a set needs the place of its backups or its archive after it");
+    };
     DatabaseSet::parse(text.unwrap_or_default()).or_else(|error| usage(&error.to_string()))
 }
 
@@ -67,15 +64,16 @@ impl Holders {
     }
 }
 
-/// With `--only-missing`, removes the databases that exist from `targets`.
-pub(super) async fn leave_out_existing<T>(
+/// With `--only-missing`, forgets the databases that exist, whatever their backups are like.
+pub(super) async fn leave_out_existing(
     args: &RestoreArgs,
     client: &Client,
-    targets: &mut Vec<(DatabaseName, T)>,
+    chosen: &mut Chosen,
 ) -> Result<()> {
     if args.only_missing {
         let existing: BTreeSet<String> = client.databases().await?.into_iter().collect();
-        targets.retain(|(name, _)| !existing.contains(name.as_str()));
+        chosen.files.retain(|(name, _)| !existing.contains(name.as_str()));
+        chosen.failures.0.retain(|(name, _)| !existing.contains(name));
     }
     Ok(())
 }
