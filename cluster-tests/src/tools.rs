@@ -29,6 +29,11 @@ pub fn python() -> Result<PathBuf> {
     installed("QUIRE_TEST_PYTHON", "python/bin/python")
 }
 
+/// Returns Python with the packages of `clients/python/applications/requirements.txt`.
+pub fn python_applications() -> Result<PathBuf> {
+    installed("QUIRE_TEST_APPLICATIONS", "applications/bin/python")
+}
+
 /// Returns the directory of Django's source distribution.
 pub fn django() -> Result<PathBuf> {
     let tests = installed("QUIRE_TEST_DJANGO", "django/tests/runtests.py")?;

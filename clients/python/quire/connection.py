@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from sqlite3 import NotSupportedError, ProgrammingError
 from typing import TypeVar
 
-from . import retry, sql, wire
+from . import batches, functions, retry, sql, wire
 from .credentials import Credentials, Path, parse_url
 from .link import Cluster
 from .parts import in_parts
@@ -56,6 +56,7 @@ class Connection:
     - `token_file` or `token`: the user's token.
 
     The URL may name the four files too, as in `?ca_file=ca.pem`. A keyword takes precedence.
+    It may also name members, as in `quire://a:9001/shop?host=b:9002&host=c:9003`.
     """
 
     def __init__(
@@ -96,8 +97,11 @@ class Connection:
         files = options | {key: path for key, path in files.items() if path is not None}
         credentials = Credentials(**files, token=token, ssl_context=ssl_context)
         cluster = Cluster(given, failover_timeout, create, credentials, read)
-        self._session: Session | None = Session(cluster, database, settings)
+        self._session: Session | None = self._open_session(cluster, database, settings)
         _connections.add(self)
+
+    def _open_session(self, cluster: Cluster, database: str, settings: list[str]) -> Session:
+        return Session(cluster, database, settings)
 
     @property
     def in_transaction(self) -> bool:
@@ -231,10 +235,19 @@ class Connection:
             finally:
                 self.rollback()
 
+    def create_function(self, *arguments, **keywords) -> None:
+        """Accepts a function that the node has, with a warning. SQL calls the node's own."""
+        functions.create_function(self, *arguments, **keywords)
+
+    def create_aggregate(self, *arguments, **keywords) -> None:
+        functions.create_aggregate(self, *arguments, **keywords)
+
+    def create_window_function(self, *arguments, **keywords) -> None:
+        functions.create_window_function(self, *arguments, **keywords)
+
     def _refuse_callback(self, *arguments, **keywords):
         raise NotSupportedError("SQL runs on the node, so it cannot call Python functions")
 
-    create_function = create_aggregate = create_window_function = _refuse_callback
     create_collation = set_authorizer = set_progress_handler = _refuse_callback
 
     def _get_session(self) -> Session:
@@ -254,7 +267,11 @@ class Connection:
         self, statement: Statement, values: list, may_begin: bool = True
     ) -> tuple[wire.Answer, LastRowid]:
         request = wire.encode_statement(statement.text, values, statement.has_rows)
+        return self._send(statement, request, may_begin)
 
+    def _send(
+        self, statement: Statement, request: bytes, may_begin: bool = True
+    ) -> tuple[wire.Answer, LastRowid]:
         def run(session: Session) -> tuple[wire.Answer, LastRowid]:
             has_begun = self._begin_implicitly(session, statement.is_dml and may_begin)
             try:
@@ -302,9 +319,7 @@ class Cursor:
     def lastrowid(self) -> int | None:
         if self._last_rowid is None:
             return None
-        with self.connection._lock:
-            self._last_rowid.was_read = True
-            return self._last_rowid.value
+        return self._last_rowid.read()
 
     def execute(self, text: str, parameters=(), /) -> "Cursor":
         statement = self._start(text)
@@ -321,11 +336,8 @@ class Cursor:
         statement = self._start(text)
         if statement.kind is not Kind.WRITE:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        changes = 0
         with self.connection._lock, in_parts(self.connection._get_session()):
-            for row in parameters:
-                answer, _ = self.connection._run(statement, sql.bind(statement, row))
-                changes += answer.changes or 0
+            changes = batches.execute_many(self.connection, statement, parameters)
         if statement.is_dml:
             self.rowcount = changes
         return self

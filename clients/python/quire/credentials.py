@@ -31,22 +31,28 @@ def parse_url(url: str) -> tuple[list[str], str, dict[str, str]]:
     location, _, query = url.removeprefix("quire://").partition("?")
     addresses, _, database = location.rpartition("/")
     is_name = database and "\0" not in database
-    if not url.startswith("quire://") or not addresses or not is_name:
+    hosts, options = _parse_query(query)
+    members = ",".join(filter(None, [addresses, *hosts]))
+    if not url.startswith("quire://") or "/" not in location or not members or not is_name:
         raise ProgrammingError(f"{url!r} is not valid: write quire://host:port,host:port/name")
-    return [address.strip() for address in addresses.split(",")], database, _parse_query(query)
+    return [address.strip() for address in members.split(",")], database, options
 
 
-def _parse_query(query: str) -> dict[str, str]:
-    """Returns the options after the `?` of a URL."""
+def _parse_query(query: str) -> tuple[list[str], dict[str, str]]:
+    """Returns each `host` after the `?` of a URL, and the other options."""
+    hosts = []
     options = {}
     for option in filter(None, query.split("&")):
         key, _, value = option.partition("=")
-        if key not in FILE_OPTIONS or not value:
+        if key not in ("host", *FILE_OPTIONS) or not value:
             raise ProgrammingError(
-                f"{option!r} is not valid in a URL: use a keyword, or {', '.join(FILE_OPTIONS)}"
+                f"{option!r} is not valid in a URL: use a keyword, or {', '.join(FILE_OPTIONS)}, host"
             )
-        options[key] = urllib.parse.unquote(value)
-    return options
+        if key == "host":
+            hosts.append(urllib.parse.unquote(value))
+        else:
+            options[key] = urllib.parse.unquote(value)
+    return hosts, options
 
 
 class Credentials:

@@ -1,14 +1,16 @@
-"""SQLAlchemy dialect `sqlite+quire://a,b,c/shop`.
+"""SQLAlchemy dialect `sqlite+quire://a,b,c/shop`, for `create_engine` and `create_async_engine`.
 
 Invariant: the dialect's name stays "sqlite". Alembic and others choose their SQL by this name.
 """
 
 from sqlalchemy import exc, pool, util
 from sqlalchemy.dialects import registry
+from sqlalchemy.dialects.sqlite.base import SQLiteExecutionContext
 from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 
 import quire
 
+from .async_connection import AwaitingConnection
 from .credentials import FILE_OPTIONS, refuse_token
 from .link import DEFAULT_PORT, parse_address
 
@@ -37,22 +39,28 @@ class QuireDialect(SQLiteDialect_pysqlite):
     def get_pool_class(cls, url):
         return pool.QueuePool
 
+    @classmethod
+    def get_async_dialect_cls(cls, url):
+        return AsyncQuireDialect
+
     def create_connect_args(self, url):
         try:
             refuse_token(url.render_as_string(hide_password=False))
         except quire.ProgrammingError as error:
             raise exc.ArgumentError(str(error)) from None
-        if not url.host or not url.database or url.username or url.password:
+        if not (url.host or "host" in url.query) or not url.database or url.username or url.password:
             raise exc.ArgumentError(
                 f"{url} is not valid: write sqlite+quire://a,b,c/name, "
-                "or sqlite+quire://[a:9001,b:9002]/name"
+                "or sqlite+quire://a:9001/name?host=b:9002"
             )
         options = {}
-        for key, value in url.query.items():
+        for key, value in url.difference_update_query(["host"]).query.items():
             if key not in _URL_OPTIONS:
-                raise exc.ArgumentError(f"{key} is not an option: use {', '.join(_URL_OPTIONS)}")
+                raise exc.ArgumentError(f"{key} is not an option: use {', '.join(_URL_OPTIONS)}, host")
             options[key] = _URL_OPTIONS[key](value)
-        addresses = [_add_port(host, url.port or DEFAULT_PORT) for host in url.host.split(",")]
+        hosts = url.host.split(",") if url.host else []
+        addresses = [_add_port(host, url.port or DEFAULT_PORT) for host in hosts]
+        addresses += url.normalized_query.get("host", ())
         return [f"quire://{','.join(addresses)}/{url.database}"], options
 
     def on_connect(self):
@@ -85,6 +93,30 @@ class QuireDialect(SQLiteDialect_pysqlite):
         """Marks failures of the cluster. Programs retry on `connection_invalidated`."""
         lost = quire.NoLeader, quire.TransactionRolledBack, quire.OutcomeUnknown, quire.SessionLost
         return isinstance(error, lost) or super().is_disconnect(error, connection, cursor)
+
+
+class _AsyncExecutionContext(SQLiteExecutionContext):
+    def create_server_side_cursor(self):
+        """`stream()` demands such a cursor. Ours still reads the whole result at once."""
+        return self.create_default_cursor()
+
+
+class AsyncQuireDialect(QuireDialect):
+    is_async = True
+    has_terminate = True
+    supports_statement_cache = True
+    supports_server_side_cursors = True
+    execution_ctx_cls = _AsyncExecutionContext
+
+    @classmethod
+    def get_pool_class(cls, url):
+        return pool.AsyncAdaptedQueuePool
+
+    def connect(self, *arguments, **keywords):
+        return AwaitingConnection(*arguments, **keywords)
+
+    def do_terminate(self, dbapi_connection):
+        dbapi_connection.terminate()
 
 
 def _add_port(address: str, port: int) -> str:

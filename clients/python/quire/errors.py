@@ -42,6 +42,10 @@ class SessionLost(sqlite3.OperationalError):
     sqlite_errorname = "SQLITE_ABORT"
 
 
+class CallbackIgnored(RuntimeWarning):
+    """SQL will call the node's function of this name, and not the one from `create_function`."""
+
+
 class Refused(sqlite3.DatabaseError):
     """The node has refused a request of `quire.events`. Nothing was changed."""
 
@@ -71,6 +75,11 @@ class Rewound(Refused):
     def head(self) -> int:
         """Number of the log's last event."""
         return int(self._problem["head"])
+
+    @property
+    def resume_after(self) -> str | None:
+        """Position from which the reader skips no event, or `None` if the node has no proof."""
+        return self._problem.get("resume_after")
 
 
 class ConditionFailed(Refused):

@@ -47,6 +47,10 @@ class TlsFailed(LinkLost):
     """The client and the nodes do not agree on TLS. Another link would fail in the same way."""
 
 
+class Cancelled(Exception):
+    """Another thread has given the connection up. The call ends as after an interrupt."""
+
+
 def parse_address(address: str, default_port: int = DEFAULT_PORT) -> str | tuple[str, int]:
     """Returns the path of a Unix socket, or host and port."""
     if address.startswith(("/", "@")):
@@ -229,6 +233,8 @@ class Link:
         """Runs a socket operation, and waits for it as long as this node may answer."""
         confirmed_at, is_suspect = time.monotonic(), False
         while True:
+            if self._cluster is not None:
+                self._cluster.check_cancelled()
             try:
                 # After a timeout, TLS demands that `send` gets the same bytes again.
                 result = operation(argument)
@@ -269,10 +275,16 @@ class Cluster:
         self.failover_timeout = failover_timeout
         self.create = create
         self.read = read
+        # Any thread may set this. A call that waits for the node notices it after the next silence.
+        self.is_cancelled = False
         self._credentials = credentials or Credentials()
         self._given = addresses
         # The last leader is first. Addresses that failed are last.
         self._order = list(addresses)
+
+    def check_cancelled(self) -> None:
+        if self.is_cancelled:
+            raise Cancelled("the connection was closed during this call")
 
     def set_members(self, members: list[str]) -> None:
         known = self._given + members

@@ -17,7 +17,7 @@ import pathlib
 import sys
 import types
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from dataclasses import dataclass
 
 _IMMUTABLE = (
@@ -119,4 +119,4 @@ def _names(code: types.CodeType) -> Iterator[str]:
 
 def _is_changed_by_use(kind: type, orm: Orm) -> bool:
     """Most global objects are loggers and settings, so only the known traps count among them."""
-    return orm.is_model(kind) or issubclass(kind, Iterator) or hasattr(kind, "read")
+    return orm.is_model(kind) or issubclass(kind, Iterator | AsyncIterator) or hasattr(kind, "read")

@@ -3,12 +3,13 @@
 Invariant: a transaction runs again only if nothing of its last run is kept, or can still be kept.
 """
 
+import contextvars
 import inspect
 import random
 import sqlite3
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -70,12 +71,19 @@ class _Current(threading.local):
 
 
 _current = _Current()
+# The innermost run of a coroutine. The tasks that the coroutine starts see it too.
+_current_async: contextvars.ContextVar[Run | None] = contextvars.ContextVar("quire_run", default=None)
+
+
+def _get_current() -> Run | None:
+    return _current.run or _current_async.get()
 
 
 def note_error(error: BaseException) -> None:
     """Lets the current run know of a conflict, which the application may catch."""
-    if _current.run is not None and is_conflict(error):
-        _current.run.conflict = error
+    run = _get_current()
+    if run is not None and is_conflict(error):
+        run.conflict = error
 
 
 def _check_outer(outer: Run | None, is_decorated: bool) -> None:
@@ -86,7 +94,7 @@ def _check_outer(outer: Run | None, is_decorated: bool) -> None:
     if is_decorated or outer.is_decorated:
         raise RuntimeError(
             "a transaction cannot begin within a repeated one of another database or source, "
-            "because it would commit at each run: call it after the outer one has committed"
+            "or of another task, because it would commit at each run: call it after the outer one has committed"
         )
 
 
@@ -98,30 +106,69 @@ def repeat(
     `transaction` must roll back before it raises an error. If its function is not repeatable, it
     takes the slot at once, and only a BEGIN that has failed is tried again.
     """
-    runs = 0
-    pause = _PAUSE_SECONDS_MIN
+    _check_outer(_get_current(), is_decorated)
     outer = _current.run
-    _check_outer(outer, is_decorated)
+    series = _Series(is_decorated, is_repeatable)
     while True:
-        takes_slot = runs >= _CONCURRENT_RUNS_MAX or not is_repeatable
-        run = _current.run = Run(takes_slot, is_decorated)
-        runs += 1
+        run = _current.run = series.begin_run()
         try:
             return transaction(run)
         except Exception as error:
-            if run.has_stored:
-                error.add_note("The function has committed a part of its work: do not repeat it.")
-                raise
-            if runs == RUNS_MAX or not run.may_repeat_after(error):
-                raise
-            if run.has_called and not is_repeatable:
-                error.add_note("The function was not repeated, because it can change its arguments.")
+            if not series.goes_on_after(run, error):
                 raise
         finally:
             _current.run = outer
+        time.sleep(series.choose_pause())
 
-        time.sleep(_JITTER.uniform(pause / 2, pause))
-        pause = min(pause * 2, _PAUSE_SECONDS_MAX)
+
+async def repeat_async(transaction: Callable[[Run], Awaitable[T]], *, is_repeatable: bool) -> T:
+    """Like `repeat`, for the coroutine of a decorator. A cancelled run is never repeated."""
+    # Programs without an event loop should not pay for this import.
+    import asyncio
+
+    _check_outer(_get_current(), is_decorated=True)
+    series = _Series(is_decorated=True, is_repeatable=is_repeatable)
+    while True:
+        run = series.begin_run()
+        outer = _current_async.set(run)
+        try:
+            return await transaction(run)
+        except Exception as error:
+            if not series.goes_on_after(run, error):
+                raise
+        finally:
+            _current_async.reset(outer)
+        await asyncio.sleep(series.choose_pause())
+
+
+@dataclass
+class _Series:
+    """The runs of one transaction."""
+
+    is_decorated: bool
+    is_repeatable: bool
+    runs: int = 0
+
+    def begin_run(self) -> Run:
+        takes_slot = self.runs >= _CONCURRENT_RUNS_MAX or not self.is_repeatable
+        self.runs += 1
+        return Run(takes_slot, self.is_decorated)
+
+    def goes_on_after(self, run: Run, error: Exception) -> bool:
+        """Returns true if another run follows. Otherwise it may add the reason to the error."""
+        if run.has_stored:
+            error.add_note("The function has committed a part of its work: do not repeat it.")
+            return False
+        if self.runs == RUNS_MAX or not run.may_repeat_after(error):
+            return False
+        if run.has_called and not self.is_repeatable:
+            error.add_note("The function was not repeated, because it can change its arguments.")
+            return False
+        return True
+
+    def choose_pause(self) -> float:
+        seconds = min(_PAUSE_SECONDS_MIN * 2 ** (self.runs - 1), _PAUSE_SECONDS_MAX)
+        return _JITTER.uniform(seconds / 2, seconds)
 
 
 def is_conflict(error: BaseException) -> bool:

@@ -81,6 +81,10 @@ class Session:
     def in_transaction(self) -> bool:
         return self._transaction is not None
 
+    @property
+    def has_temporary(self) -> bool:
+        return self._has_temporary
+
     def close(self) -> None:
         """Closes the link. The node then rolls the open transaction back."""
         if self._link is not None:
@@ -153,6 +157,11 @@ class Session:
         else:
             return self._run_in_transaction(transaction, statement, request)
         return answer, LastRowid(self._rowid)
+
+    def query(self, text: str, *values: object) -> list[list]:
+        """Runs a query that the client itself needs. It begins no transaction."""
+        request = wire.encode_statement(text, list(values), has_rows=True)
+        return self.run(sql.parse(text), request)[0].rows
 
     @contextlib.contextmanager
     def _counting_store(self) -> Iterator[None]:
@@ -272,6 +281,7 @@ class Session:
         """Repeats an attempt. Raises `NoLeader` at `failover_timeout` after the first failure."""
         timeout, deadline, pause = self._cluster.failover_timeout, None, _PAUSE_SECONDS_MIN
         while True:
+            self._cluster.check_cancelled()
             try:
                 return attempt()
             except LinkLost as lost:
@@ -294,11 +304,16 @@ class Session:
     ) -> wire.Answer:
         """Sends a statement once, and follows the counters of the node's session."""
         answer = link.call(request, id_frame, statement.has_rows and statement.changes_rows)
+        last_changes = answer.changes
+        if statement.is_batch:
+            # The program sees only the sum, so a replay may give the rows other rowids.
+            rowid, last_changes = answer.rows[-1]
+            answer = wire.Answer(rowid=rowid, changes=sum(changes for _, changes in answer.rows))
         # An insert may leave the rowid unchanged, and a new link begins with the rowid 0.
         if statement.inserts and answer.changes and answer.rowid != link.rowid:
             self._rowid = link.rowid = answer.rowid
         if statement.changes_rows:
-            self._changes = link.changes = answer.changes
+            self._changes = link.changes = last_changes
         self._has_temporary |= statement.creates_temporary
         return answer
 
@@ -530,10 +545,9 @@ class Session:
             except sqlite3.Error as error:
                 outcome = _describe_error(error)
             rowid = step.last_rowid or LastRowid(self._rowid)
-            if outcome != step.outcome or (rowid.was_read and rowid.value != self._rowid):
+            if outcome != step.outcome or not rowid.replace(self._rowid):
                 text = step.statement.text[:60]
                 raise SessionLost(f"{lost}, and the replay of {text!r} gave another result")
-            rowid.value = self._rowid
 
 
 def _leaves_open_in_sqlite(error: sqlite3.Error) -> bool:

@@ -72,6 +72,8 @@ class Statement:
     creates_temporary: bool
     reads_rowid: bool
     reads_changes: bool
+    # Set if the request runs the statement for several rows of parameters.
+    is_batch: bool = False
 
 
 def split(script: str) -> Iterator[str]:

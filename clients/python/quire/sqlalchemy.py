@@ -5,15 +5,19 @@ Invariant: only the outermost transaction is repeated. A savepoint cannot get a 
 
 import functools
 import inspect
+import sys
 import threading
 from collections.abc import Callable
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
 from sqlalchemy import Connection, Engine, ExceptionContext, Table, event, exc
 from sqlalchemy.orm import Session, sessionmaker
 
 from . import repeatable, retry
 from .connection import Connection as DriverConnection
+
+if TYPE_CHECKING:
+    from .async_retrying import AsyncSource
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -35,7 +39,7 @@ _ORM = repeatable.Orm(
 )
 
 
-def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Callable[P, T]]:
+def retrying(source: "_Source | AsyncSource") -> Callable[[Callable[Concatenate[Any, P], T]], Callable[P, T]]:
     """Runs the function in `source.begin()`, and again after a conflict or a lost transaction.
 
     The function gets a new session of the `sessionmaker`, or a connection of the engine, as its
@@ -45,7 +49,16 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
 
     If an argument can change, such as a mapped object, a list or a file, the function runs only
     once. Other writers then wait from its start, so it meets no conflict.
+
+    With an `AsyncEngine` or an `async_sessionmaker`, it decorates an `async def` in the same way.
     """
+    # SQLAlchemy's asyncio needs the package greenlet, which other programs may lack.
+    if "sqlalchemy.ext.asyncio" in sys.modules:
+        from . import async_retrying
+
+        if isinstance(source, async_retrying.SOURCES):
+            return functools.partial(async_retrying.decorate, source)
+
     if not isinstance(source, (Engine, sessionmaker)):
         raise TypeError(
             "retrying needs a new transaction for each run: write @retrying(engine), or "
@@ -79,13 +92,7 @@ def retrying(source: _Source) -> Callable[[Callable[Concatenate[Any, P], T]], Ca
 def _run_once(source: _Source, work: Callable[[Session | Connection], T], run: retry.Run) -> T:
     handle = _open_handle(source)
     with handle, handle.begin():
-        connection = handle if isinstance(handle, Connection) else handle.connection()
-        driver = _begin(connection, run)
-        run.is_committed = driver._watch_commit()
-
-        if not event.contains(connection.engine, "handle_error", _note_error):
-            event.listen(connection.engine, "handle_error", _note_error)
-
+        driver = _start_run(handle, run)
         _open.by_source[source] = handle
         try:
             with driver._noting_stores(run):
@@ -93,10 +100,25 @@ def _run_once(source: _Source, work: Callable[[Session | Connection], T], run: r
         finally:
             del _open.by_source[source]
 
-        # The function has caught the conflict of a flush. The block would end without an error.
-        if run.conflict is not None and isinstance(handle, Session) and not handle.is_active:
-            raise run.conflict
+        _raise_caught_conflict(handle, run)
         return result
+
+
+def _start_run(handle: Session | Connection, run: retry.Run) -> DriverConnection:
+    """Begins the transaction, and lets `run` know of its commit and its conflicts."""
+    connection = handle if isinstance(handle, Connection) else handle.connection()
+    driver = _begin(connection, run)
+    run.is_committed = driver._watch_commit()
+
+    if not event.contains(connection.engine, "handle_error", _note_error):
+        event.listen(connection.engine, "handle_error", _note_error)
+    return driver
+
+
+def _raise_caught_conflict(handle: Session | Connection, run: retry.Run) -> None:
+    """If the function has caught the conflict of a flush, the block would end without an error."""
+    if run.conflict is not None and isinstance(handle, Session) and not handle.is_active:
+        raise run.conflict
 
 
 def _note_error(context: ExceptionContext) -> None:
@@ -107,14 +129,18 @@ def _open_handle(source: _Source) -> Session | Connection:
     if isinstance(source, Engine):
         return source.connect()
 
+    _check_bind(source.kw, Engine)
+    session: Session = source()
+    return session
+
+
+def _check_bind(options: dict[str, Any], engine_type: type) -> None:
     # A connection can have an outer transaction. Of several engines, one can commit alone.
-    if not isinstance(source.kw.get("bind"), Engine) or source.kw.get("binds"):
+    if not isinstance(options.get("bind"), engine_type) or options.get("binds"):
         raise exc.InvalidRequestError(
             "retrying needs a transaction of its own: bind the sessionmaker to one engine, and not "
             "to a connection"
         )
-    session: Session = source()
-    return session
 
 
 def _begin(connection: Connection, run: retry.Run) -> DriverConnection:

@@ -50,6 +50,20 @@ class LastRowid:
     value: int
     was_read: bool = False
 
+    def read(self) -> int:
+        self.was_read = True
+        return self.value
+
+    def replace(self, value: int) -> bool:
+        """Returns false, and keeps the old value, if the application may have read another one."""
+        # An event loop reads without a lock. In this order, no reader of the old value is missed.
+        old = self.value
+        self.value = value
+        if self.was_read and old != value:
+            self.value = old
+            return False
+        return True
+
 
 @dataclass(slots=True)
 class Step:

@@ -6,6 +6,7 @@ Invariant: this module does no I/O.
 import hashlib
 import sqlite3
 import struct
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -16,13 +17,15 @@ HEADER = struct.Struct("<IBBH")
 FRAME_BYTES_MAX = 64 << 20
 # Version 3 has request ids, and texts that contain a NUL.
 VERSION = 3
+# Version 4 has batches. An older node refuses them, and then gets single rows.
+_VERSION_WANTED = 4
 
 # Types of answers.
 FAILURE, NODE, NODES, RESULT, ROWS, EMPTY, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3, 6, 7, 8, 128, 133
 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
-_READ_LEVEL, _OUTCOME, _AUTH = 129, 135, 146
+_READ_LEVEL, _OUTCOME, _BATCH, _AUTH = 129, 135, 139, 146
 
 READ_LEVELS = "linearizable", "lease"
 
@@ -34,7 +37,10 @@ _INTEGER, _FLOAT, _TEXT, _BLOB, _NULL = 1, 2, 3, 4, 5
 _UNIX_TIME, _TIME_TEXT, _BOOLEAN, _TEXT_WITH_NUL = 9, 10, 11, 12
 
 _U64, _I64, _F64 = struct.Struct("<Q"), struct.Struct("<q"), struct.Struct("<d")
+# A row of two integers, after the word with their type codes.
+_INTEGER_PAIR = struct.Struct("<8xqq")
 _ZERO = bytes(WORD)
+_ANY_ROW_COUNT = b"\xff" * WORD
 _MORE_ROWS, _LAST_ROWS = b"\xee" * WORD, b"\xff" * WORD
 
 
@@ -88,13 +94,44 @@ def _encode_value(parameter: object, position: int) -> tuple[int, bytes]:
     return _BLOB, _encode_blob(value)
 
 
+def encode_parameters(values: Sequence[Any]) -> bytes:
+    if not values:
+        return b""
+    head = bytearray(len(values).to_bytes(4, "little"))
+    parts = []
+    for value in values:
+        # `executemany` spends most of its time here, so the usual types take no further call.
+        kind = type(value)
+        if kind is int and -(1 << 63) <= value < 1 << 63:
+            code, part = _INTEGER, _I64.pack(value)
+        elif kind is str and "\0" not in value:
+            text = value.encode()
+            code, part = _TEXT, text + _ZERO[len(text) % WORD :]
+        elif kind is float:
+            code, part = _FLOAT, _F64.pack(value)
+        else:
+            code, part = _encode_value(value, len(parts) + 1)
+        head.append(code)
+        parts.append(part)
+    return b"".join([head, _ZERO[: -len(head) % WORD], *parts])
+
+
 def encode_statement(sql: str, values: list, has_rows: bool) -> bytes:
     """Returns a QuerySQL request if the statement has rows, and otherwise an ExecSQL request."""
-    body = _ZERO + _encode_text(sql.encode())
-    if values:
-        codes, parts = zip(*(_encode_value(value, n) for n, value in enumerate(values, 1)))
-        body += _pad(struct.pack("<I", len(codes)) + bytes(codes)) + b"".join(parts)
+    return encode_bound(sql, encode_parameters(values), has_rows)
+
+
+def encode_bound(sql: str, parameters: bytes, has_rows: bool) -> bytes:
+    """Like `encode_statement`, with the result of `encode_parameters`."""
+    body = _ZERO + _encode_text(sql.encode()) + parameters
     return _encode_frame(_QUERY_SQL if has_rows else _EXEC_SQL, body, schema=1)
+
+
+def encode_batch(sql: str, rows: list[bytes]) -> bytes:
+    """Returns a Batch request that runs the statement for each result of `encode_parameters`."""
+    head = _encode_text(sql.encode()) + _ANY_ROW_COUNT
+    statements = b"".join([head + _U64.pack(len(row)) + row for row in rows])
+    return _encode_frame(_BATCH, _ZERO + _U64.pack(len(rows)) + statements)
 
 
 def encode_open(database: str) -> bytes:
@@ -119,7 +156,7 @@ def encode_read_level(level: str) -> bytes:
 
 def encode_hello(create: bool) -> bytes:
     flags = 0 if create else _HELLO_NO_CREATE
-    return _encode_frame(_HELLO, _U64.pack(VERSION) + _U64.pack(flags))
+    return _encode_frame(_HELLO, _U64.pack(_VERSION_WANTED) + _U64.pack(flags))
 
 
 HANDSHAKE = _U64.pack(1)
@@ -210,9 +247,19 @@ class RowsDecoder:
             raise Malformed("the rows have no end")
         self._hash.update(reader.body[reader.offset : end])
         self.answer.digest = self._hash.digest()
+        if count == 2 and self._add_integer_pairs(reader.body[reader.offset : end]):
+            return marker == _MORE_ROWS
         while reader.offset < end:
             codes = reader.read_bytes((count + 1) // 2)
             self.answer.rows.append(
                 [reader.read_value(codes[n // 2] >> n % 2 * 4 & 0xF) for n in range(count)]
             )
         return marker == _MORE_ROWS
+
+    def _add_integer_pairs(self, rows: bytearray) -> bool:
+        """Decodes the answer to a batch at once. Returns false if a value is not an integer."""
+        size = _INTEGER_PAIR.size
+        if len(rows) % size or set(rows[::size]) != {_INTEGER << 4 | _INTEGER}:
+            return False
+        self.answer.rows += map(list, _INTEGER_PAIR.iter_unpack(rows))
+        return True

@@ -67,6 +67,7 @@ def publish_entry_points():
         lines += [f"[{group}]", *(f"{name} = {target}" for name, target in entries.items())]
     (info / "entry_points.txt").write_text("\n".join(lines))
     sys.path.append(str(info.parent))
+    return info.parent
 
 
 def find_free_addresses(count):

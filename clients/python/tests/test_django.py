@@ -4,8 +4,10 @@ import os
 import subprocess
 import sys
 import unittest
+from unittest import mock
 
 from . import support
+from .test_credentials import start_secure_nodes
 
 MODELS = """
 from django.db import models
@@ -77,3 +79,21 @@ class Django(unittest.TestCase):
 
         self.assertIn("Ran 2 tests", self.manage("test", "--parallel=2"))
         self.assertNotIn("test_django", nodes.manage("database", "list"))
+
+    def test_dbshell_gets_the_token_but_not_on_its_command_line(self):
+        nodes, files = start_secure_nodes()
+        token = (files / "token").read_text().strip()
+        self.project = support.make_directory()
+        spy = self.project / "quire"
+        spy.write_text(f'#!/bin/sh\necho "$@"\nenv | grep qt_\nexec "{os.environ["QUIRE_BIN"]}" "$@"\n')
+        spy.chmod(0o755)
+        self.enterContext(mock.patch.dict(os.environ, PATH=f"{self.project}:{os.environ['PATH']}"))
+
+        tls = {"ca_file": str(files / "ca.pem")}
+        for access in [{"PASSWORD": token, "OPTIONS": tls}, {"OPTIONS": tls | {"token": token}}]:
+            database = {"ENGINE": "quire.django", "HOST": ",".join(nodes.addresses), "NAME": "shell"} | access
+            (self.project / "secure.py").write_text(f"DATABASES = {{'default': {database}}}")
+            words = ["dbshell", "--settings=secure", "--", "--create", "SELECT upper('tea')"]
+            output = self.manage(*words, program=("-B", "-m", "django"))
+            self.assertIn("TEA", output)
+            self.assertNotIn(token, output)

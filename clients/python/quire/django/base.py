@@ -1,7 +1,6 @@
 """The connection and its cursor. Django imports `DatabaseWrapper` from this module."""
 
 import contextlib
-import os
 import sqlite3
 import urllib.parse
 from collections.abc import Iterable, Iterator, Mapping
@@ -9,13 +8,12 @@ from typing import Any, ClassVar
 
 from django.core.exceptions import ImproperlyConfigured  # type: ignore[import-untyped]
 from django.db import DatabaseError  # type: ignore[import-untyped]
-from django.db.backends.base.client import BaseDatabaseClient  # type: ignore[import-untyped]
 from django.db.backends.sqlite3 import base, features, introspection  # type: ignore[import-untyped]
 from django.utils.asyncio import async_unsafe  # type: ignore[import-untyped]
 
 from ..connection import Connection, Cursor
-from ..credentials import FILE_OPTIONS
 from ..errors import TransactionRolledBack
+from .client import DatabaseClient
 from .creation import DatabaseCreation
 from .settings import addresses_of
 
@@ -56,20 +54,6 @@ class DatabaseIntrospection(introspection.DatabaseIntrospection):  # type: ignor
     def get_table_list(self, cursor: Any) -> list[Any]:
         tables = super().get_table_list(cursor)
         return [table for table in tables if not table.name.startswith("_quire_")]
-
-
-class DatabaseClient(BaseDatabaseClient):  # type: ignore[misc]
-    executable_name = "quire"
-
-    @classmethod
-    def settings_to_cmd_args_env(
-        cls, settings_dict: dict[str, Any], parameters: list[str]
-    ) -> tuple[list[str], None]:
-        command = [cls.executable_name, "sql", "--server", ",".join(addresses_of(settings_dict))]
-        for name in FILE_OPTIONS:
-            if path := settings_dict["OPTIONS"].get(name):
-                command += [f"--{name.replace('_', '-')}", os.fspath(path)]
-        return [*command, settings_dict["NAME"], *parameters], None
 
 
 class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]

@@ -1,0 +1,55 @@
+"""`create_function` and its kin. SQL runs on the node, so only the node's functions can be used.
+
+Invariant: no callback is dropped in silence. Each call ends in a warning or in an error.
+"""
+
+import warnings
+from sqlite3 import NotSupportedError
+from typing import TYPE_CHECKING
+
+from .errors import CallbackIgnored
+
+if TYPE_CHECKING:
+    from .connection import Connection
+
+# Every SQLite has these. Programs replace them to get other answers, for letters beyond ASCII.
+_REPLACED_FOR_UNICODE = ("like", "lower", "upper")
+# The values of `type` in `pragma_function_list` that can serve for each kind.
+_TYPES = {"function": "s", "aggregate": "aw", "window function": "w"}
+# A negative number stands for any number of arguments.
+_FIND = """
+    SELECT 1 FROM pragma_function_list
+    WHERE name = ?1 COLLATE NOCASE AND (narg = ?2 OR narg < 0 OR ?2 = -1) AND instr(?3, type)"""
+
+
+def create_function(
+    connection: "Connection", name: str, narg: int, func: object, *, deterministic: bool = False
+) -> None:
+    _accept(connection, "function", name, narg, func)
+
+
+def create_aggregate(connection: "Connection", name: str, n_arg: int, aggregate_class: object) -> None:
+    _accept(connection, "aggregate", name, n_arg, aggregate_class)
+
+
+def create_window_function(
+    connection: "Connection", name: str, num_params: int, aggregate_class: object, /
+) -> None:
+    _accept(connection, "window function", name, num_params, aggregate_class)
+
+
+def _accept(connection: "Connection", kind: str, name: str, count: int, callback: object) -> None:
+    if not isinstance(name, str) or not isinstance(count, int):
+        raise TypeError("give the function's name as str, and its number of arguments as int")
+    if callback is None:
+        raise NotSupportedError(f"SQL runs on the node, so {name}() cannot be removed")
+
+    reason = "SQL runs on the node, so it cannot call Python functions"
+    if name.lower() in _REPLACED_FOR_UNICODE:
+        raise NotSupportedError(f"{reason}, and the node's {name}() knows the case of ASCII letters only")
+    if not connection._use(lambda session: session.query(_FIND, name, count, _TYPES[kind])):
+        raise NotSupportedError(f"{reason}, and the node has no {kind} {name}() of {count} arguments")
+
+    # The warning names the line of the program, so Python shows it once, and not for each connection.
+    message = f"SQL will call the node's own {name}(), and not this callback: check that both agree"
+    warnings.warn(message, CallbackIgnored, stacklevel=4)
