@@ -11,6 +11,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 
 use crate::node::security::SECRET_FILE;
+use crate::tls::browser::{BrowserAuthority, Hosts};
 use crate::tls::{Secret, marks};
 
 use quire_cli::access::users::user_name;
@@ -25,7 +26,17 @@ pub(crate) enum CertCommand {
         file: PathBuf,
     },
     /// Print the CA certificates that clients must trust
-    Ca(SecretArgs),
+    Ca {
+        #[command(flatten)]
+        secret: SecretArgs,
+        /// Print the CA that a browser must import
+        #[arg(long)]
+        browser: bool,
+        /// Hosts, domains, IP addresses or networks for which the browser trusts that CA, besides
+        /// loopback
+        #[arg(long, value_name = "HOST,...", value_delimiter = ',', requires = "browser")]
+        host: Vec<Hosts>,
+    },
     /// Write NAME.pem and NAME.key: a client certificate with which a program is a user
     Issue {
         #[command(flatten)]
@@ -72,7 +83,10 @@ impl SecretArgs {
 pub(crate) fn run(command: &CertCommand) -> Result<()> {
     match command {
         CertCommand::Secret { file } => write_new(file, &Secret::draw()),
-        CertCommand::Ca(secret) => secret.read().map(|it| say(it.authorities_pem().trim_end())),
+        CertCommand::Ca { secret, browser: true, host } => print_for_browser(&secret.read()?, host),
+        CertCommand::Ca { secret, .. } => {
+            secret.read().map(|it| say(it.authorities_pem().trim_end()))
+        }
         CertCommand::Issue { secret, user, valid_for, out } => {
             let issued = secret.read()?.issue_user(user, *valid_for).map_err(|why| anyhow!(why))?;
             let [certificate, key] =
@@ -85,6 +99,26 @@ pub(crate) fn run(command: &CertCommand) -> Result<()> {
             Ok(())
         }
     }
+}
+
+/// Prints one certificate, because an import takes only the first of a file.
+fn print_for_browser(secret: &Secret, hosts: &[Hosts]) -> Result<()> {
+    let root = BrowserAuthority::of(secret).and_then(|authority| authority.root_pem(hosts));
+    say(root.map_err(|why| anyhow!(why))?.trim_end());
+
+    if hosts.is_empty() {
+        note("note: this CA is valid only for loopback: name the members with --host db1,db2,db3");
+    } else {
+        let hosts: Vec<String> = hosts.iter().map(Hosts::to_string).collect();
+        note(format_args!("note: this CA is valid for {}, and loopback", hosts.join(", ")));
+    }
+    if secret.only_line().is_none() {
+        note(
+            "warning: this is the CA of the secret's first line: for another line, pass a file \
+              that has only that line",
+        );
+    }
+    Ok(())
 }
 
 fn write_new(path: &Path, text: &str) -> Result<()> {

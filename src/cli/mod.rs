@@ -19,8 +19,10 @@ mod serve;
 mod subjects;
 
 use std::io::Write as _;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::Context as _;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 
@@ -67,6 +69,11 @@ enum Action {
         /// The shell
         shell: Shell,
     },
+    /// Write a manual page for each command
+    ManPages {
+        /// Directory for the pages, such as /usr/local/share/man/man1
+        dir: PathBuf,
+    },
 }
 
 impl From<NodeError> for CommandError {
@@ -98,12 +105,18 @@ fn print_completions(shell: Shell) {
     let _ = escape::stdout().write_all(&script);
 }
 
+fn write_man_pages(dir: &Path) -> anyhow::Result<()> {
+    std::fs::create_dir_all(dir)
+        .and_then(|()| clap_mangen::generate_to(command(), dir))
+        .with_context(|| format!("cannot write manual pages to {}", dir.display()))
+}
+
 fn run(cli: Cli) -> Result<ExitCode, CommandError> {
     let log = &cli.log;
     match cli.command {
         // A node's environment may name credentials for the commands that run next to it later.
         Action::Serve(_) | Action::Cert(_) | Action::Client(Command::Config(_)) => {}
-        Action::Completions { .. } => {}
+        Action::Completions { .. } | Action::ManPages { .. } => {}
         Action::Client(Command::Up(_)) => logging::start_client(log)?,
         _ => {
             cli.credentials.load()?;
@@ -123,6 +136,7 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::ExportDqlite(args) => dqlite::export(&args)?,
         Action::CompareDqlite(args) => dqlite::compare(&args)?,
         Action::Completions { shell } => print_completions(shell),
+        Action::ManPages { dir } => write_man_pages(&dir)?,
     }
     Ok(ExitCode::SUCCESS)
 }

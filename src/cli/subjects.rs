@@ -2,7 +2,7 @@
 
 /// Each subject, with its commands.
 pub(super) const SUBJECTS: [(&str, &[&str]); 8] = [
-    ("Run nodes", &["serve", "up", "config", "bench", "completions"]),
+    ("Run nodes", &["serve", "up", "config", "bench", "completions", "man-pages"]),
     ("SQL", &["sql"]),
     (
         "Databases",

@@ -146,7 +146,9 @@ pub(super) fn load(config: &Config) -> Result<Option<Arc<Tls>>, NodeError> {
         peer_trusted_ca: config.peer_trusted_ca_file.clone(),
     };
     let tls = Tls::load(files, names(config), config.peer_tls == PeerTls::Demand);
-    Ok(Some(Arc::new(tls.map_err(NodeError::Configuration)?)))
+    let mut tls = tls.map_err(NodeError::Configuration)?;
+    tls.is_cert_only_for_browsers = config.cert_only_for_browsers;
+    Ok(Some(Arc::new(tls)))
 }
 
 /// Reads the files of TLS again, and logs the result. Blocks.

@@ -1,5 +1,7 @@
 //! Makes the configurations of rustls from a node's files: one for each kind of visitor.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -8,16 +10,17 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{ClientHello, NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme};
 
+use super::browser::{BrowserAuthority, normal_name};
 use super::names;
 use super::secret::Secret;
 
 pub(super) const ALPN_PEER: &[u8] = b"quire-peer/1";
 pub(super) const ALPN_JOIN: &[u8] = b"quire-join/1";
-pub(super) const HTTP_ALPNS: [&[u8]; 2] = [b"h2", b"http/1.1"];
+const HTTP_ALPNS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 const ALPN_BINARY: &[u8] = b"quire/1";
 
 /// Paths of a node's files. Each field is the setting of its name with `_file`.
@@ -89,14 +92,26 @@ pub(super) struct Configs {
     pub contents: Contents,
     pub made: SystemTime,
     pub secret: Option<Secret>,
-    /// Asks for no certificate, because a browser would show a dialogue.
-    pub http: Arc<ServerConfig>,
-    /// Asks for a certificate, but does not demand one.
-    pub binary: Arc<ServerConfig>,
+    /// Shows `cert_file`, if the node has one.
+    clients: ClientConfigs,
+    /// Shows what the node would show without its `cert_file`, if it has both.
+    without_cert_file: Option<ClientConfigs>,
+    /// Empty if the node has a `cert_file`, or no secret.
+    browsers: BrowserConfigs,
     pub joiners: Option<Arc<ServerConfig>>,
     pub peers: Option<PeerConfigs>,
     pub expiries: Vec<(&'static str, i64)>,
 }
+
+struct ClientConfigs {
+    /// Asks for no certificate, because a browser would show a dialogue.
+    http: Arc<ServerConfig>,
+    /// Asks for a certificate, but does not demand one.
+    binary: Arc<ServerConfig>,
+}
+
+/// A configuration for each host name that a browser may send. For an IP address, it sends none.
+type BrowserConfigs = BTreeMap<Option<String>, Arc<ServerConfig>>;
 
 pub(super) struct PeerConfigs {
     pub server: Arc<ServerConfig>,
@@ -149,15 +164,53 @@ impl Configs {
             Some((name, names::expiry(own?.cert.first()?)?))
         };
         let uses = [("clients", Some(for_clients)), ("peers", for_peers)];
+        let replaced = issued.as_ref().or(for_peers).filter(|_| given.is_some());
+        let browsers = match (&secret, &given) {
+            (Some(secret), None) => for_browsers(secret, hosts)?,
+            _ => BrowserConfigs::new(),
+        };
         Ok(Configs {
-            http: server(for_clients, none(), &HTTP_ALPNS)?,
-            binary: server(for_clients, asks, &[ALPN_BINARY])?,
+            clients: ClientConfigs::new(for_clients, &asks)?,
+            without_cert_file: replaced.map(|own| ClientConfigs::new(own, &asks)).transpose()?,
+            browsers,
             joiners: issued.as_ref().map(|own| server(own, none(), &[ALPN_JOIN])).transpose()?,
             expiries: uses.into_iter().filter_map(end).collect(),
             made: SystemTime::now(),
             contents,
             secret,
             peers,
+        })
+    }
+
+    /// Chooses the configuration for a visitor that is not a node.
+    pub(super) fn for_client(
+        &self,
+        hello: &ClientHello<'_>,
+        is_cert_only_for_browsers: bool,
+    ) -> &Arc<ServerConfig> {
+        let is_http = hello.alpn().into_iter().flatten().any(|name| HTTP_ALPNS.contains(&name));
+        let is_browser = is_http && !hello.signature_schemes().contains(&SignatureScheme::ED25519);
+        if is_browser {
+            let host = hello.server_name().map(normal_name);
+            return self.browsers.get(&host).unwrap_or(&self.clients.http);
+        }
+
+        let configs = match &self.without_cert_file {
+            Some(configs) if is_cert_only_for_browsers => configs,
+            _ => &self.clients,
+        };
+        if is_http { &configs.http } else { &configs.binary }
+    }
+}
+
+impl ClientConfigs {
+    fn new(
+        own: &Arc<CertifiedKey>,
+        asks: &Arc<dyn ClientCertVerifier>,
+    ) -> Result<ClientConfigs, String> {
+        Ok(ClientConfigs {
+            http: http_server(own)?,
+            binary: server(own, asks.clone(), &[ALPN_BINARY])?,
         })
     }
 }
@@ -196,6 +249,27 @@ fn issue(secret: &Secret, hosts: &[String]) -> Result<Arc<CertifiedKey>, String>
     CertifiedKey::from_der(chain, key, &provider()).map(Arc::new).map_err(failed)
 }
 
+/// Issues a certificate for each DNS name, and one for all IP addresses. A browser refuses a
+/// certificate if any of its names is outside the limits of the imported CA.
+fn for_browsers(secret: &Secret, hosts: &[String]) -> Result<BrowserConfigs, String> {
+    let mut groups: BTreeMap<Option<String>, Vec<String>> = BTreeMap::new();
+    for host in hosts.iter().map(|host| normal_name(host)) {
+        let sent = host.parse::<IpAddr>().is_err().then(|| host.clone());
+        groups.entry(sent).or_default().push(host);
+    }
+
+    let authority = BrowserAuthority::of(secret)?;
+    let mut configs = BrowserConfigs::new();
+    for (sent, names) in groups {
+        let issued = authority.issue(&names)?;
+        let chain = CertificateDer::pem_slice_iter(issued.certificate.as_bytes()).flatten();
+        let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).map_err(failed)?;
+        let own = CertifiedKey::from_der(chain.collect(), key, &provider()).map_err(failed)?;
+        configs.insert(sent, http_server(&Arc::new(own))?);
+    }
+    Ok(configs)
+}
+
 fn certified(
     certificate: &Option<Content>,
     key: &Option<Content>,
@@ -207,6 +281,10 @@ fn certified(
         Ok(certified) => Ok(Some(Arc::new(certified))),
         Err(error) => Err(key.wrong(format!("it does not fit {} ({error})", certificate.name))),
     }
+}
+
+fn http_server(own: &Arc<CertifiedKey>) -> Result<Arc<ServerConfig>, String> {
+    server(own, WebPkiClientVerifier::no_client_auth(), &HTTP_ALPNS)
 }
 
 fn server(

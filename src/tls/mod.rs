@@ -7,6 +7,7 @@
 //! | file | content |
 //! |---|---|
 //! | `secret` | the cluster's CA, derived from one secret, and the certificates that it issues |
+//! | `browser` | a second CA from that secret, which browsers can check |
 //! | `marks` | the choice of the CA for a secret with invisible characters |
 //! | `configs` | the configurations of rustls, made from the files |
 //! | `flaws` | reasons why the other side would refuse a certificate of the files |
@@ -17,6 +18,7 @@
 //!
 //! *Invariant*: wrong files never replace working ones. A user's certificate is never a peer's.
 
+pub(crate) mod browser;
 mod configs;
 mod flaws;
 pub(crate) mod join;
@@ -39,7 +41,7 @@ use quire_base::address;
 use quire_client::{Dial, Stream};
 
 pub use configs::Files;
-use configs::{ALPN_JOIN, ALPN_PEER, Configs, Contents, HTTP_ALPNS};
+use configs::{ALPN_JOIN, ALPN_PEER, Configs, Contents};
 pub use secret::{Issued, Secret, random_text};
 
 /// Age at which a node issues a new certificate to itself.
@@ -53,6 +55,8 @@ pub struct Tls {
     names: Vec<String>,
     /// False while peers may also use plain text, during a rolling change to TLS.
     demands_peers: bool,
+    /// The setting `cert_only_for_browsers`.
+    pub(crate) is_cert_only_for_browsers: bool,
     configs: RwLock<Arc<Configs>>,
     /// Locked while `configs` is replaced, and while the file of the marks is written.
     marks: Arc<Mutex<marks::Marks>>,
@@ -82,6 +86,7 @@ impl Tls {
             files,
             names,
             demands_peers,
+            is_cert_only_for_browsers: false,
             configs,
             marks: Arc::default(),
             last_error,
@@ -168,8 +173,7 @@ impl Tls {
         let config = match (&configs.peers, &configs.joiners) {
             (Some(peers), _) if offers(ALPN_PEER) => &peers.server,
             (_, Some(joiners)) if offers(ALPN_JOIN) => joiners,
-            _ if HTTP_ALPNS.into_iter().any(offers) => &configs.http,
-            _ => &configs.binary,
+            _ => configs.for_client(&hello, self.is_cert_only_for_browsers),
         };
         let stream = start.into_stream(config.clone()).await?;
         let connection = stream.get_ref().1;

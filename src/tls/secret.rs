@@ -28,7 +28,7 @@ const LINE_BYTES_MIN: usize = 32;
 
 const DRAWN_BYTES: usize = 32;
 
-const MEMBER_VALID_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
+pub(super) const MEMBER_VALID_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// A certificate is valid from this long before it was issued, because clocks differ.
 const BACKDATED: Duration = Duration::from_secs(3600);
@@ -109,6 +109,16 @@ impl Secret {
         self.lines.iter().map(|line| &line.authority).chain(next).map(Authority::pem).collect()
     }
 
+    /// Returns the CA that signs.
+    pub(super) fn signer(&self) -> &Authority {
+        &self.lines[0].authority
+    }
+
+    /// Derives the seed of another key from the line that signs.
+    pub(super) fn seed(&self, purpose: &str) -> Result<[u8; 32], rcgen::Error> {
+        derive_seed(&self.lines[0].text, purpose)
+    }
+
     pub(super) fn authorities(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
         self.lines.iter().map(|line| line.authority.der())
     }
@@ -159,14 +169,8 @@ impl Secret {
         name: &str,
         valid_for: Duration,
     ) -> Result<Issued, String> {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = date_time_ymd(1970, 1, 1) + since_1970;
-        (params.not_before, params.not_after) = (now - BACKDATED, now + valid_for);
-        params.distinguished_name = named(name);
-        params.key_usages.push(KeyUsagePurpose::DigitalSignature);
+        complete_leaf(&mut params, name, valid_for);
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
-        params.use_authority_key_identifier_extension = true;
-        params.is_ca = IsCa::ExplicitNoCa;
         let issued = KeyPair::generate().and_then(|key| {
             let SecretLine { authority, twin, .. } = &self.lines[0];
             let mut certificate = params.signed_by(&key, authority)?.pem();
@@ -245,17 +249,34 @@ fn named(name: &str) -> DistinguishedName {
     named
 }
 
-fn derive(line: &str) -> Result<Authority, rcgen::Error> {
+/// Sets what all certificates have in common that are not those of a CA.
+pub(super) fn complete_leaf(params: &mut CertificateParams, name: &str, valid_for: Duration) {
+    let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = date_time_ymd(1970, 1, 1) + since_1970;
+    (params.not_before, params.not_after) = (now - BACKDATED, now + valid_for);
+    params.distinguished_name = named(name);
+    params.key_usages.push(KeyUsagePurpose::DigitalSignature);
+    params.use_authority_key_identifier_extension = true;
+    params.is_ca = IsCa::ExplicitNoCa;
+}
+
+fn derive_seed(line: &str, purpose: &str) -> Result<[u8; 32], rcgen::Error> {
     let mut seed = [0; 32];
+    let info = [purpose.as_bytes()];
     let extracted = hkdf::Salt::new(hkdf::HKDF_SHA256, b"quire").extract(line.as_bytes());
-    let expanded = extracted.expand(&[b"cluster ca 1"], hkdf::HKDF_SHA256);
+    let expanded = extracted.expand(&info, hkdf::HKDF_SHA256);
     expanded.and_then(|it| it.fill(&mut seed)).map_err(|_| rcgen::Error::RingUnspecified)?;
+    Ok(seed)
+}
+
+fn derive(line: &str) -> Result<Authority, rcgen::Error> {
+    let seed = derive_seed(line, "cluster ca 1")?;
     let key = [PKCS8_HEAD, &seed].concat().into();
     let key = KeyPair::from_pkcs8_der_and_sign_algo(&key, &rcgen::PKCS_ED25519)?;
     CertifiedIssuer::self_signed(authority_params(&key), key)
 }
 
-fn authority_params(key: &KeyPair) -> CertificateParams {
+pub(super) fn authority_params(key: &KeyPair) -> CertificateParams {
     let mut params = CertificateParams::default();
     // Two CAs with one name would confuse clients during a change of the secret.
     params.distinguished_name = named(&format!("quire {}", fingerprint(key.public_key_raw())));

@@ -82,6 +82,8 @@ pub struct Config {
     /// Key of `cert_file`.
     #[serde(with = "text::path")]
     pub key_file: Option<PathBuf>,
+    /// If true, only browsers see `cert_file`. Other clients see what they would see without it.
+    pub cert_only_for_browsers: bool,
     /// CAs of the certificates that clients may show.
     #[serde(with = "text::path")]
     pub trusted_ca_file: Option<PathBuf>,
@@ -381,6 +383,7 @@ impl Default for Config {
             invite_file: None,
             cert_file: None,
             key_file: None,
+            cert_only_for_browsers: false,
             trusted_ca_file: None,
             peer_cert_file: None,
             peer_key_file: None,
@@ -593,6 +596,9 @@ impl Config {
         }
         if self.cert_file.is_some() != self.key_file.is_some() {
             return wrong("cert_file, key_file: set both, or none");
+        }
+        if self.cert_only_for_browsers && self.cert_file.is_none() {
+            return wrong("cert_only_for_browsers: set cert_file and key_file too");
         }
         if self.invite_file.is_some() && self.join.is_empty() {
             return wrong("invite_file: name a member to ask with --join ADDRESS");
