@@ -2,6 +2,7 @@
 
 pub mod documented;
 pub mod harness;
+pub mod packages;
 pub mod planted;
 pub mod relay;
 pub mod releases;

@@ -192,7 +192,7 @@ async fn two_of_three_go_on_without_one_that_does_not_start() -> Result<()> {
 }
 
 /// Each row of each table of the user in a database file, as text.
-fn rows_of(path: &Path) -> Result<Vec<String>> {
+pub fn rows_of(path: &Path) -> Result<Vec<String>> {
     let file = rusqlite::Connection::open(path)?;
     let tables = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '_quire_*'";
     let mut rows = Vec::new();
@@ -210,19 +210,24 @@ fn rows_of(path: &Path) -> Result<Vec<String>> {
     Ok(rows)
 }
 
+/// Copies the Chinook database that `QUIRE_TEST_CHINOOK` names, or else generates a shop like it.
+pub fn write_chinook(file: &Path) -> Result<()> {
+    match std::env::var_os("QUIRE_TEST_CHINOOK") {
+        Some(path) => std::fs::write(file, std::fs::read(path)?)?,
+        None => rusqlite::Connection::open(file)?.execute_batch(&script()?)?,
+    }
+    Ok(())
+}
+
 /// A program from `cargo install` had another SQLite than one from a checkout, and recorded no
-/// changes. `.ci/installs` runs this test on each installed program. `QUIRE_TEST_CHINOOK` can name
-/// the file of the Chinook database, which then replaces the generated shop.
+/// changes. `.ci/installs` runs this test on each installed program.
 #[tokio::test]
 #[cfg_attr(lacks = "curl", ignore = "needs curl")]
 async fn an_installed_program_imports_records_backs_up_and_restores() -> Result<()> {
     let temp = tempfile::tempdir()?;
     let dir = temp.path();
     let original = dir.join("music.db");
-    match std::env::var_os("QUIRE_TEST_CHINOOK") {
-        Some(path) => std::fs::write(&original, std::fs::read(path)?)?,
-        None => rusqlite::Connection::open(&original)?.execute_batch(&script()?)?,
-    }
+    write_chinook(&original)?;
     let ports = free_ports(3)?;
     let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let mut up = Up::start(dir, &["--port", &ports[0].to_string()])?;
