@@ -126,6 +126,20 @@ groups:
         annotations:
           summary: "No scheduled backup of {{ $labels.database }} has succeeded for 26 hours."
 
+      - alert: QuireConsumerBehind
+        expr: max by (job, database, checkpoint) (quire_events_checkpoint_lag) > 10000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer in {{ $labels.database }} is {{ $value }} events behind. Run `quire events checkpoints`."
+
+      - alert: QuireConsumerLost
+        expr: max by (job, database) (quire_events_checkpoints_without_lag{reason=~"lost|dropped"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer in {{ $labels.database }} has lost its position. Run `quire events checkpoints`."
+
       # A certificate from the secret is renewed when it has 20 days left.
       - alert: QuireCertificateExpires
         expr: quire_tls_certificate_expiry_seconds - time() < 14 * 86400

@@ -113,6 +113,9 @@ metrics! {
     forwarded: Counter = Counter::default, "HTTP requests that went to another member";
     changes_consumers: Gauge = Gauge::default, "Open streams of changes";
     changes_forgotten: Counter = Counter::default, "Consumers of changes that came too late";
+    events_checkpoint_lag: Series<Gauge> = gauges, "Events of a log after a checkpoint";
+    events_checkpoints_without_lag: Series<Gauge> = gauges, "Checkpoints whose lag is not known";
+    events_unmeasured_databases: Gauge = Gauge::default, "Databases whose lags are out of date";
     backup_last_success_timestamp_seconds: Series<Gauge> = gauges, "Last scheduled backup";
     import_bytes: Counter = Counter::default, "Imported bytes";
 }

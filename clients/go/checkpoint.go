@@ -48,6 +48,43 @@ func (c *Checkpoint) newCall(method string) httpCall {
 	return httpCall{method: method, route: "checkpoints", name: &c.name, options: options}
 }
 
+// CheckpointInfo says how far a checkpoint is behind its log.
+type CheckpointInfo struct {
+	Name string `json:"name"`
+	Part string `json:"part"`
+	// Kind and Log are empty if the log is unknown.
+	Kind     string   `json:"kind"`
+	Log      string   `json:"log"`
+	Position Position `json:"position"`
+	Head     *uint64  `json:"head"` // May be nil.
+	// Lag is the number of events after Position. It is nil unless Status is "ok".
+	Lag *uint64 `json:"lag"`
+	// Status is "ok", "unknown_log", "lost" or "dropped".
+	Status string `json:"status"`
+}
+
+// Checkpoints lists all checkpoints. Those of Events.Checkpoint have no log, and so no lag.
+func (e *Events) Checkpoints(ctx context.Context) ([]CheckpointInfo, error) {
+	var all []CheckpointInfo
+	c := httpCall{method: http.MethodGet, route: "checkpoints", options: url.Values{}}
+	for {
+		var page struct {
+			Checkpoints []CheckpointInfo  `json:"checkpoints"`
+			Next        map[string]string `json:"next"`
+		}
+		if err := e.call(ctx, c, &page); err != nil {
+			return nil, err
+		}
+		all = append(all, page.Checkpoints...)
+		if page.Next == nil {
+			return all, nil
+		}
+		for option, value := range page.Next {
+			c.options.Set(option, value)
+		}
+	}
+}
+
 // Saved is the content of a checkpoint.
 type Saved struct {
 	// Position is Start if the checkpoint is missing.

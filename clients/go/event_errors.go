@@ -14,7 +14,7 @@ var (
 	ErrConditionFailed = errors.New("quire: a condition has failed")
 	// ErrDuplicateEvent means that the log has another event with this id.
 	ErrDuplicateEvent = errors.New("quire: the event's id is taken")
-	// ErrRewound means that a restore has lost the event at the position. See EventError.Head.
+	// ErrRewound means that a restore or a drop has lost the position. See EventError.ResumeAfter.
 	ErrRewound = errors.New("quire: the log has lost this position")
 	// ErrNotFound means that the database, its tables for events, or the log is missing.
 	ErrNotFound = errors.New("quire: the database or the log is missing")
@@ -53,6 +53,9 @@ type EventError struct {
 	Version uint64 `json:"version"`
 	// Head is the number of the log's last event, with ErrRewound.
 	Head uint64 `json:"head"`
+	// ResumeAfter is the position from which the reader skips no event, with ErrRewound. It is
+	// empty if the node has no proof: see Message.
+	ResumeAfter Position `json:"resume_after"`
 }
 
 func (e *EventError) Error() string {

@@ -150,6 +150,11 @@ func (e *Events) CreateLog(ctx context.Context, name string) (*Log, error) {
 	return e.Log(name), nil
 }
 
+// DropLog removes a log with all its events. It needs the role admin.
+func (e *Events) DropLog(ctx context.Context, name string) error {
+	return e.call(ctx, httpCall{method: http.MethodDelete, route: "logs", name: &name}, nil)
+}
+
 // AppendOptions has the source and the conditions of an append. Each field is optional.
 type AppendOptions struct {
 	// Source gives each event this source, with the next version.

@@ -223,3 +223,44 @@ func TestAppendAndFollowOutlastAFrozenAndAKilledLeader(t *testing.T) {
 	check(t, appendAt(4))
 	expectNext(6)
 }
+
+func TestALogIsReadBackward(t *testing.T) {
+	ctx, orders, _ := newLog(t)
+	_, err := orders.Append(ctx, NewEvent{Type: "A"}, NewEvent{Type: "B"}, NewEvent{Type: "C"})
+	check(t, err)
+	got := ""
+	for before := Now; before != ""; {
+		page, err := orders.ReadBackward(ctx, before, 1, Filter{Types: []string{"A", "C"}})
+		check(t, err)
+		got += page.Events[0].Type
+		before = page.Next
+	}
+	expectEqual(t, got, "CA")
+}
+
+func TestAConsumerHasALagAndNoticesTheDropOfItsLog(t *testing.T) {
+	ctx, orders, dsn := newLog(t)
+	events := openEvents(t, dsn)
+	same := []NewEvent{{Type: "A", ID: "a"}, {Type: "B", ID: "b"}, {Type: "C", ID: "c"}}
+	last, err := orders.Append(ctx, same...)
+	check(t, err)
+	check(t, orders.Checkpoint("mailer").Move(ctx, Move{To: "1"}))
+	listed, err := events.Checkpoints(ctx)
+	check(t, err)
+	expectEqual(t, *listed[0].Lag, 2)
+
+	check(t, events.DropLog(ctx, orders.name))
+	_, err = events.CreateLog(ctx, orders.name)
+	check(t, err)
+	_, err = orders.Append(ctx, same...)
+	check(t, err)
+	for _, old := range []Position{"1", last.Position} {
+		err = orders.Follow(ctx, Selection{After: old}, func(Event) error { return nil })
+		expectError(t, err, ErrRewound)
+		expectEqual(t, asRefusal(t, err).ResumeAfter, Start)
+	}
+	listed, err = events.Checkpoints(ctx)
+	check(t, err)
+	expectEqual(t, listed[0].Status, "dropped")
+	expectTypes(ctx, t, orders, "ABC")
+}

@@ -56,6 +56,34 @@ func (f *Feed) Read(ctx context.Context, selection Selection, limit int) (Page, 
 	return page, err
 }
 
+// BackwardPage is the result of ReadBackward.
+type BackwardPage struct {
+	// Events has the newest event first.
+	Events []Event `json:"events"`
+	// Next is the position for the next ReadBackward. It is empty if no older event matches.
+	Next Position `json:"next"`
+	// Head is the number of the log's last event.
+	Head uint64 `json:"head"`
+}
+
+// ReadBackward returns up to limit events before a position that match any filter, newest first.
+// Pass Now to begin with the last event. The limit is as in Read.
+func (f *Feed) ReadBackward(
+	ctx context.Context, before Position, limit int, query ...Filter,
+) (BackwardPage, error) {
+	c := f.newRead(Selection{Query: query})
+	c.options.Del("after")
+	// A node of 0.15 would ignore order, but it refuses before.
+	c.options.Set("order", "desc")
+	c.options.Set("before", string(before.orStart()))
+	if limit != 0 {
+		c.options.Set("limit", strconv.Itoa(limit))
+	}
+	var page BackwardPage
+	err := f.events.call(ctx, c, &page)
+	return page, err
+}
+
 // Follow calls handle for each selected event, once and in order, and waits for new events.
 // It returns when the context ends, when handle fails, or at a refusal such as ErrRewound.
 //

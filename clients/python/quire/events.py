@@ -47,6 +47,7 @@ __all__ = [
     "START",
     "Appended",
     "Checkpoint",
+    "CheckpointInfo",
     "CheckpointMoved",
     "ConditionFailed",
     "Database",
@@ -134,6 +135,21 @@ class Page:
         return _number(self.next) >= self.head
 
 
+@dataclasses.dataclass(frozen=True)
+class CheckpointInfo:
+    """A checkpoint, and the number of events after it. `lag` is `None` unless `status` is `ok`."""
+
+    name: str
+    part: str
+    kind: str | None
+    log: str | None
+    position: str
+    head: int | None
+    lag: int | None
+    # `ok`, `unknown_log`, `lost` or `dropped`.
+    status: str
+
+
 class Appended(NamedTuple):
     """Position of the last appended event, and the new version of its source."""
 
@@ -215,6 +231,23 @@ class Database:
         listed = self._members.call("GET", f"{self._path}/logs")["logs"]
         return [self.log(log["name"], log["kind"]) for log in listed]
 
+    def drop_log(self, name: str) -> int:
+        """Removes a log, and returns how many events it had. Needs the role `admin`."""
+        answer = self._members.call("DELETE", self.log(name)._path, has_key=True)
+        return int(answer["dropped_events"])
+
+    def checkpoints(self) -> list[CheckpointInfo]:
+        """Lists all checkpoints. One has a lag only if it was committed with its `log`."""
+        names = [field.name for field in dataclasses.fields(CheckpointInfo)]
+        found: list[CheckpointInfo] = []
+        options: dict[str, str] | None = {}
+        while options is not None:
+            page = self._members.call("GET", f"{self._path}/checkpoints{_encode_options(options)}")
+            for fields in page["checkpoints"]:
+                found.append(CheckpointInfo(**{name: fields[name] for name in names}))
+            options = page["next"]
+        return found
+
     def checkpoint(self, name: str, log: "Log | None" = None, part: str = "") -> "Checkpoint":
         """Loads a checkpoint. Pass its `log` if that is in this database, to check each commit."""
         options = {"part": part} | ({"log": log.name, "kind": log.kind} if log else {})
@@ -273,7 +306,7 @@ class Log:
 
     def read(self, after: str = START, query: Sequence[Filter] = (), limit: int = 100) -> Page:
         """Reads one page. A page that is not the last may have fewer events than `limit`."""
-        page = self._members.call("GET", self._locate(after, query, limit))
+        page = self._members.call("GET", self._locate(query, after=after, limit=limit))
         return Page([_decode_event(event) for event in page["events"]], page["next"], page["head"])
 
     def read_all(self, after: str = START, query: Sequence[Filter] = ()) -> Iterator[Event]:
@@ -285,13 +318,28 @@ class Log:
             page = self.read(page.next, query, _PAGE_EVENTS_MAX)
             yield from page.events
 
+    def read_backward(
+        self, before: str = NOW, query: Sequence[Filter] = (), limit: int | None = None
+    ) -> Iterator[Event]:
+        """Reads the events before a position, newest first: all of them, or `limit`."""
+        left = math.inf if limit is None else limit
+        position: str | None = before
+        while position is not None and left > 0:
+            size = min(left, _PAGE_EVENTS_MAX)
+            # A node of 0.15 would ignore `order`, but it refuses `before`.
+            path = self._locate(query, order="desc", before=position, limit=size)
+            page = self._members.call("GET", path)
+            yield from map(_decode_event, page["events"])
+            left -= len(page["events"])
+            position = page["next"]
+
     def follow(self, after: str = START, query: Sequence[Filter] = ()) -> "Subscription":
         """Returns the stored events, and then each new one: in order, and each once."""
         return Subscription(self, after, query)
 
-    def _locate(self, after: str, query: Sequence[Filter], limit: int | None = None) -> str:
+    def _locate(self, query: Sequence[Filter], **more: object) -> str:
         filters = json.dumps(_encode_query(query), separators=(",", ":")) if query else None
-        options = _given(kind=self.kind, after=after, limit=limit, query=filters)
+        options = _given(kind=self.kind, **more, query=filters)
         return self._path + _encode_options(options)
 
 
@@ -362,7 +410,7 @@ class Subscription:
         members = self._log._members
         try:
             if self._channel is None:
-                path = self._log._locate(self.position, self._query)
+                path = self._log._locate(self._query, after=self.position)
                 self._channel = members.open_stream(path, self._retries)
             channel = self._channel
             try:
@@ -424,6 +472,14 @@ class Checkpoint:
         body = _given(to=to, state=state, fence=fence, sql=statements or None)
         self._members.call("PUT", self._path, {"from": self.position} | body, has_key=True)
         self.position, self.state = to, state
+
+    def seek(self, to: str, *, state: Any = None, fence: str | None = None) -> None:
+        """Like `commit` without effects, but also leaves a position that the log has lost."""
+        state = self.state if state is None else state
+        body = {"from": _number(self.position)} | _given(to=to, state=state, fence=fence)
+        self._members.call("PUT", self._path, body, has_key=True)
+        self.position = to
+        self.state = state
 
     def delete(self) -> None:
         self._members.call("DELETE", self._path)

@@ -71,6 +71,36 @@ class OnANode(NodeTest):
         with self.assertRaises(events.Rewound) as raised:
             self.log.read(lost)
         self.assertEqual(raised.exception.head, 1)
+        self.assertEqual(raised.exception.resume_after, self.log.read().next)
+
+    def test_a_log_is_read_backward(self):
+        self.log.append([NewEvent(kind) for kind in "ABABA"])
+        newest_first = list(self.log.read_all())[::-1]
+        with mock.patch("quire.events._PAGE_EVENTS_MAX", 2):
+            self.assertEqual(list(self.log.read_backward()), newest_first)
+            self.assertEqual(list(self.log.read_backward(limit=3)), newest_first[:3])
+        older = self.log.read_backward(newest_first[0].position, [Filter(types=["A"])])
+        self.assertEqual([event.number for event in older], [3, 1])
+
+    def test_a_consumer_has_a_lag_and_notices_the_drop_of_its_log(self):
+        def lags():
+            return [(it.name, it.lag, it.status) for it in self.shop.checkpoints()]
+
+        same = [NewEvent("Placed", id=name) for name in "abc"]
+        last = self.log.append(same).position
+        done = self.shop.checkpoint("mailer", self.log)
+        done.commit(self.log.read(limit=1).next)
+        self.assertEqual(lags(), [("mailer", 2, "ok")])
+
+        with self.log.follow(last) as follower:
+            self.assertEqual(self.shop.drop_log(self.log.name), 3)
+            new = self.shop.create_log(self.log.name).append(same).position
+            self.assertRaises(events.Rewound, follower.poll, WAIT_SECONDS_MAX)
+        self.assertEqual(lags(), [("mailer", None, "dropped")])
+        with self.assertRaises(events.Rewound) as raised:
+            done.commit(new)
+        done.seek(raised.exception.resume_after)
+        self.assertEqual(lags(), [("mailer", 3, "ok")])
 
     def test_effects_are_committed_with_their_checkpoint_or_not_at_all(self):
         self.connect().execute("CREATE TABLE t(v)")

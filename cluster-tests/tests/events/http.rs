@@ -1,8 +1,11 @@
 //! Logs, checkpoints and leases over HTTP. This file has a small client that repeats no request.
 
 mod consumers;
+mod drops;
+mod lags;
 mod logs;
 mod operating;
+mod resuming;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
@@ -48,6 +51,14 @@ async fn a_program_uses_events_over_http() -> Result<()> {
         consumers::marks,
         consumers::leases,
         operating::restore,
+        logs::backward,
+        lags::listed,
+        lags::measured,
+        drops::old_positions,
+        drops::refused_drops,
+        resuming::after_restores,
+        resuming::after_other_replacements,
+        resuming::after_a_long_loss,
         // This case turns access control on.
         operating::roles,
     );
@@ -210,6 +221,20 @@ impl Stream {
             ensure!(name != "message", "expected {wanted}, got {data}");
         }
     }
+}
+
+/// Runs a command, and returns all that it has printed. `DB` stands for the database.
+fn quire(cluster: &Cluster, api: &Api, command: &str, code: i32) -> Result<String> {
+    let words = command.split(' ').map(|word| if word == "DB" { &api.database } else { word });
+    let output = cluster.quire(&words.collect::<Vec<_>>())?;
+    let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(output.status.code() == Some(code), "{command}: {said}");
+    Ok(said)
+}
+
+fn has(text: &str, words: &str) -> Result<()> {
+    ensure!(text.contains(words), "expected {words:?} in {text}");
+    Ok(())
 }
 
 /// Like `assert_eq`, but the later cases still run.

@@ -2,6 +2,7 @@
 
 mod backup;
 mod conductors;
+mod drops;
 mod feeds;
 mod poison;
 mod restores;
@@ -17,6 +18,7 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     readers_get_each_event_once_and_in_order,
     competing_readers_commit_each_effect_once,
     feeds_give_pages_of_matching_events,
+    feeds_are_read_backward,
     a_feed_creates_nothing_and_needs_no_lock,
     an_own_feed_can_be_consumed,
     a_restore_makes_no_reader_skip_an_event,

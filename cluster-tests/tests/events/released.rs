@@ -3,6 +3,8 @@
 use anyhow::Result;
 use quire_events::db::{self, PoolOptions};
 use quire_events::feed::{Feed as _, Kind, SqlFeed};
+use quire_events::http::lags::{self, Cursor, Status};
+use quire_events::log::{Log, NewEvent};
 use quire_events::poison::State;
 use quire_events::projections::admin;
 
@@ -37,5 +39,21 @@ async fn tables_of_version_2_open() -> Result<()> {
     let feed = SqlFeed::open(db, Kind::Log, "orders").await?;
     let page = feed.read("3-c06e9ad62843d1f0".parse()?, &[], 10).await?;
     assert_eq!((page.events.len(), page.next), (1, "4-132d65e62844ef18".parse()?));
+    Ok(())
+}
+
+/// The same tables, after the drop of a log with five events and a checkpoint.
+#[tokio::test]
+async fn a_stored_drop_still_holds() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let file = dir.path().join("shop.db");
+    let sample =
+        [include_str!("../../data/events-2.sql"), include_str!("../../data/events-drop-1.sql")];
+    rusqlite::Connection::open(&file)?.execute_batch(&sample.concat())?;
+    let db = db::sqlite(file, PoolOptions::default());
+    let trial = Log::open(db.clone(), "trial").await?;
+    assert_eq!(trial.append(vec![NewEvent::new("Placed", "{}")]).await?, 6);
+    let audit = lags::list(db, Cursor::default(), 1).await?.checkpoints.remove(0);
+    assert_eq!((audit.log.as_deref(), audit.status), (Some("trial"), Status::Dropped));
     Ok(())
 }

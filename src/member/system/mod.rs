@@ -3,6 +3,7 @@
 pub(crate) mod archives;
 pub(crate) mod builds;
 pub(crate) mod copies;
+pub(crate) mod events;
 pub(crate) mod keys_off;
 pub(crate) mod lease_reads;
 pub(crate) mod losses;

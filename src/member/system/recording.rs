@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use super::events::restores;
 use crate::member::databases::database::Database;
 use crate::member::databases::import::Recording;
 use crate::member::{Failure, ImportTarget, Member, Session};
@@ -13,7 +14,7 @@ use quire_base::{DatabaseId, Permission};
 
 impl Member {
     /// Like [`Member::finish_import`]. If the replaced database records its changes, so does the
-    /// new one.
+    /// new one. Also notes where the readers of its event logs continue.
     pub(crate) async fn finish_import_recorded(
         self: &Arc<Member>,
         id: DatabaseId,
@@ -33,6 +34,12 @@ impl Member {
                     self.continue_recording(&replaced, &import, account, cancel).await?;
                     self.databases.take_import(id, cancel).await?.1
                 }
+            };
+            let logs = restores::note_import(self, &import).await;
+            let _replaced_slot = if target.replace {
+                restores::note_departure(self, &target.name, &logs).await
+            } else {
+                None
             };
             self.databases.name_import(id, target).await
         };

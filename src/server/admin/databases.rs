@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::access::Need;
 use crate::backup::history::requests::wait_for_backup;
 use crate::backup::schedule;
+use crate::member::events::restores::note_departure;
 use crate::member::{Failure, archives, replicas};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
@@ -67,7 +68,9 @@ pub(crate) async fn rename(
     check_not_gated(context, &old)?;
     // A new database inherits its archive by the old name.
     archives::follow_catalog(member).await?;
+    let slot = note_departure(member, &old, &[]).await;
     member.rename_database(&old, &new).await?;
+    std::mem::drop(slot);
     // "Not leader" would make the client repeat the renaming.
     let roles = access.move_grants(old.as_str(), Some(new.as_str())).await;
     let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
@@ -109,6 +112,7 @@ pub(crate) async fn drop(
         let (roles, tokens) = (roles.join(" "), tokens.join(" "));
         tracing::warn!(database = %name, roles, tokens, "a drop removes roles and tokens");
     }
+    let _slot = note_departure(member, name, &[]).await;
     member.drop_database(name).await?;
     Ok((roles, tokens))
 }

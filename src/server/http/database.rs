@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use quire_events::async_trait;
 use quire_events::db::{
-    self, Access, Batch, Begun, Database, DbError, Dialect, Done, Row, Signals, Statement, Tx,
-    Watch, WriteId,
+    Access, Batch, Begun, Database, DbError, Dialect, Done, Row, Signals, Statement, Tx, Watch,
+    WriteId,
 };
 use quire_events::http::Refusal;
 use rusqlite::ffi;
 
 use crate::member::Failure;
+use crate::member::events::values;
 use crate::member::session::Answer;
 use crate::server::client::{ClientError, Once, SessionOptions};
-use crate::sqlite::{BatchStatement, Value};
+use crate::sqlite::BatchStatement;
 use quire_base::{DatabaseName, ReadLevel};
 use quire_client::wire::code;
 
@@ -91,17 +92,6 @@ impl State {
         self.failed = Some((error.clone(), problem));
         error
     }
-}
-
-fn values(params: Vec<db::Value>) -> Vec<Value> {
-    let convert = |value: db::Value| match value {
-        db::Value::Null => Value::Null,
-        db::Value::Integer(number) => Value::Integer(number),
-        db::Value::Real(number) => Value::Float(number),
-        db::Value::Text(text) => Value::Text(text.into()),
-        db::Value::Blob(blob) => Value::Blob(blob),
-    };
-    params.into_iter().map(convert).collect()
 }
 
 fn no_transaction() -> DbError {

@@ -100,6 +100,7 @@ impl Http {
             stopping,
             forwarder: Default::default(),
             generations: Default::default(),
+            event_lags: Default::default(),
         });
         Arc::new(Http { services, router, router_for_pages, sql_durations, other_durations })
     }

@@ -43,9 +43,37 @@ const TOKEN: Rule = (
 const KEY: Rule = (&["idempotencykey"], "send the header Idempotency-Key to /db/NAME/query");
 const EVENT_KEY: Rule = (KEY.0, "send the header Idempotency-Key");
 const FILTER: Rule = (
-    &["kind", "limit", "query", "filter", "type", "tag", "tags", "source", "before", "backward"],
-    "the options are kind, after, limit, query, type, tag, source_type and source_id",
+    &["kind", "limit", "query", "filter", "type", "tag", "tags", "source", "before"],
+    "the options are kind, after, before, order, limit, query, type, tag, source_type and source_id",
 );
+const ORDER: Rule = (
+    &[
+        "order",
+        "sort",
+        "dir",
+        "direction",
+        "asc",
+        "ascending",
+        "desc",
+        "rev",
+        "reverse",
+        "invert",
+        "backward",
+        "forward",
+        "newest",
+        "latest",
+        "recent",
+        "last",
+        "tail",
+    ],
+    "only a page of an event log has an order: ?order=asc or ?order=desc",
+);
+const CHECKPOINT_LIST: Rule = (
+    &["name", "part", "log", "logs", "kind", "after", "limit"],
+    "the options are after, after_part and limit",
+);
+/// The empty word stands for any option.
+const WHOLE_LOG: Rule = (&[""], "it would drop the log with all its events");
 const APPEND: Rule = (
     &["expected", "version", "source", "nonesince", "after", "fence", "id", "tag", "tags"],
     "send events, source, none_since and fence as JSON in the body",
@@ -85,12 +113,14 @@ pub(super) const OF_COPY: Options = Options { known: &[], rules: &[TRIAL, PART, 
 pub(super) const OF_CHANGE_RECORDING: Options =
     Options { known: &[], rules: &[TRIAL, SWITCH, KEPT] };
 pub(super) const OF_CHANGE_STREAM: Options =
-    Options { known: &["after", "lastEventId"], rules: &[POSITION] };
+    Options { known: &["after", "lastEventId"], rules: &[POSITION, ORDER] };
 
 pub(super) const OF_LOG_READ: Options = Options {
     known: &[
         "kind",
         "after",
+        "before",
+        "order",
         "lastEventId",
         "limit",
         "query",
@@ -99,8 +129,12 @@ pub(super) const OF_LOG_READ: Options = Options {
         "source_type",
         "source_id",
     ],
-    rules: &[POSITION, FILTER],
+    rules: &[POSITION, FILTER, ORDER],
 };
+pub(super) const OF_LOG_DROP: Options =
+    Options { known: &["kind"], rules: &[TRIAL, EVENT_KEY, WHOLE_LOG] };
+pub(super) const OF_CHECKPOINT_LIST: Options =
+    Options { known: &["after", "after_part", "limit"], rules: &[CHECKPOINT_LIST, ORDER, PAST] };
 pub(super) const OF_LOG_WRITE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, APPEND] };
 pub(super) const OF_CHECKPOINT_READ: Options =
     Options { known: &["part", "log", "kind"], rules: &[CHECKPOINT] };
@@ -170,7 +204,7 @@ impl Options {
 /// True if `name` begins with `word`, or differs from it by one typing error.
 fn resembles(name: &str, word: &str) -> bool {
     if word.len() < TYPO_LETTERS_MIN {
-        return name == word;
+        return name == word || word.is_empty();
     }
     // The comparison of lengths spares a long name the search.
     let has_typo = || name.len().abs_diff(word.len()) <= 1 && strsim::osa_distance(name, word) <= 1;

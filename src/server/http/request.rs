@@ -30,6 +30,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::access::{Access, Caller, Need};
+use crate::member::events::lags::Lags;
 use crate::member::{Failure, Member};
 use crate::metrics::series;
 use crate::server::client::records::SessionRecord;
@@ -84,6 +85,7 @@ pub(crate) struct Services {
     pub stopping: watch::Receiver<bool>,
     pub forwarder: Forwarder,
     pub generations: Generations,
+    pub event_lags: tokio::sync::Mutex<Lags>,
 }
 
 /// A random number that tells the connections of all members apart.
@@ -369,6 +371,10 @@ impl RequestParts {
 
     pub(crate) fn member(&self) -> &Arc<Member> {
         &self.context().member
+    }
+
+    pub(super) fn event_lags(&self) -> &tokio::sync::Mutex<Lags> {
+        &self.connection.services.event_lags
     }
 
     pub(super) fn generations(&self) -> &Generations {

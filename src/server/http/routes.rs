@@ -11,6 +11,7 @@ mod archives;
 mod changes;
 mod concurrent;
 mod console;
+mod event_metrics;
 mod events;
 mod files;
 mod lease_reads;
@@ -171,7 +172,13 @@ fn of_events() -> Rows {
                 get(events::read_log).runs_sql().options(&OF_LOG_READ),
                 put(events::create_log).runs_sql().options(&OF_LOG_WRITE),
                 post(events::append).runs_sql().takes_key().options(&OF_LOG_WRITE),
+                delete(events::drop_log).runs_sql().takes_key().options(&options::OF_LOG_DROP),
             ],
+        ),
+        ("/restored-logs", vec![get(events::list_restored_logs)]),
+        (
+            "/checkpoints",
+            vec![get(events::list_checkpoints).runs_sql().options(&options::OF_CHECKPOINT_LIST)],
         ),
         (
             "/checkpoints/{id}",

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use quire_events::db::{Row, Value};
 use rusqlite::ffi;
 
+use crate::member::events::owned;
 use crate::server::client::memory::{charge_result, check_full};
 use crate::sqlite::{Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::memory::{Account, Held};
@@ -35,16 +36,6 @@ fn bytes_of(value: &ValueRef<'_>) -> usize {
     match value.stored() {
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => bytes.len(),
         _ => size_of::<i64>(),
-    }
-}
-
-fn owned(value: &ValueRef<'_>) -> Value {
-    match value.stored() {
-        ValueRef::Integer(number) => Value::Integer(number),
-        ValueRef::Float(number) => Value::Real(number),
-        ValueRef::Text(text) => str::from_utf8(text).map_or_else(|_| text.into(), Value::from),
-        ValueRef::Blob(blob) => Value::from(blob),
-        _ => Value::Null,
     }
 }
 

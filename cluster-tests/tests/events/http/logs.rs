@@ -14,7 +14,7 @@ use quire_events::projections::{EventStore as _, Message, Registry, SqlEventStor
 use quire_events::schema::create_schema;
 use serde_json::{Value, json};
 
-use super::{Api, encode, number, one, same, text};
+use super::{Api, encode, number, one, quire, same, text};
 
 const APPEND: &str = "POST logs/orders";
 
@@ -281,4 +281,43 @@ pub(super) async fn other_writers(cluster: &Cluster, api: &Api) -> Result<()> {
         same((number(&event["position"])?, &event["data"]), (2, &json!(7)))?;
     }
     Ok(store.close().await?)
+}
+
+/// A user asked for the newest event with `order=desc`, and got the oldest.
+pub(super) async fn backward(cluster: &Cluster, api: &Api) -> Result<()> {
+    const READ: &str = "GET logs/orders?order=desc";
+    api.ok("PUT logs/orders", "").await?;
+    same(api.ok(READ, "").await?, json!({ "events": [], "next": null, "head": 0 }))?;
+    // Five of these fill a page.
+    let data = "x".repeat(900_000);
+    for kind in ["A", "B", "C", "A", "B", "C"] {
+        let event = json!({ "type": kind, "tags": [kind], "data": data });
+        api.ok(APPEND, json!({ "events": [event] })).await?;
+    }
+
+    same(api.numbers("order=desc&limit=1").await?, [6])?;
+    same(api.numbers("order=asc&limit=1").await?, [1])?;
+    let query = encode(r#"[{"types":["A"]},{"tags":["B"]}]"#);
+    same(api.numbers(&format!("order=desc&before=5&query={query}")).await?, [4, 2, 1])?;
+    let next = text(&api.ok(READ, "").await?["next"])?;
+    let last = api.ok(&format!("{READ}&before={next}&limit=1"), "").await?;
+    same((number(&last["events"][0]["position"])?, &last["next"]), (1, &Value::Null))?;
+
+    let refused = "order=newest order= Order=desc sort=desc _sort_desc=seq dir=b direction=back \
+                   reverse desc=1 backwards=true order_by=time last=1 before=2 order=desc&after=1";
+    for options in refused.split(' ') {
+        api.fails(&format!("GET logs/orders?{options}"), "", "400 BAD_REQUEST").await?;
+    }
+    api.fails("GET changes?order=desc", "", "400 BAD_REQUEST").await?;
+    api.with("accept", "text/event-stream").fails(READ, "", "400").await?;
+    api.fails(&format!("{READ}&before=7"), "", "410 REWOUND").await?;
+
+    for (flags, wanted) in
+        [("--limit 9", vec![6, 5, 4, 3, 2, 1]), ("--before 4 --limit 1", vec![3])]
+    {
+        let said = quire(cluster, api, &format!("events read DB orders --backward {flags}"), 0)?;
+        let of_line = |line| number(&serde_json::from_str::<Value>(line)?["position"]);
+        same(said.lines().map(of_line).collect::<Result<Vec<_>>>()?, wanted)?;
+    }
+    quire(cluster, api, "events read DB orders --backward --after 1", 2).map(drop)
 }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use cluster_tests::Cluster;
 use serde_json::json;
 
-use super::{Api, one, same, text};
+use super::{Api, has, one, same, text};
 
 /// An operator restores a backup, and the log grows beyond its old end. A reader that has seen a
 /// lost event must learn that. A reader that has not must go on.
@@ -101,5 +101,11 @@ pub(super) async fn roles(cluster: &Cluster, api: &Api) -> Result<()> {
     for user in [&writer, &owner] {
         user.with("idempotency-key", "same").append("Paid").await?;
     }
+    owner.fails("DELETE logs/orders", "", "403 FORBIDDEN").await?;
+
+    // The name of a checkpoint is only for those who may read its database.
+    let metrics = reader.send("GET /metrics?leader", "").await?.text;
+    has(&metrics, r#"quire_events_checkpoint_lag{database="listed",checkpoint=""}"#)?;
+    ensure!(!metrics.contains("mailer"), "{metrics}");
     same(reader.numbers("").await?, [1, 2, 3])
 }

@@ -157,3 +157,22 @@ pub async fn an_own_feed_can_be_consumed(test: TestDb) -> Result<()> {
     assert_eq!(logic.seen(&*test.db, 1).await, [1, 2, 3, 4, 5]);
     Ok(())
 }
+
+/// A page shows the newest events of any store. They are those of a forward read.
+pub async fn feeds_are_read_backward(test: TestDb) -> Result<()> {
+    let world = World::open(&test, STORES, &[]).await?;
+    world.add(&[1, 2]).await?;
+    world.append(Item::Frozen(3)).await?;
+    world.add(&[4]).await?;
+    for (_, feed) in &world.feeds {
+        for any_of in [vec![], vec![Filter::types(["Added"]), Filter::default().tag("none")]] {
+            let mut wanted = feed.read(Position::START, &any_of, 10).await?.events;
+            wanted.reverse();
+            let first = feed.read_backward(None, &any_of, 2).await?;
+            let second = feed.read_backward(first.next, &any_of, 2).await?;
+            assert_eq!((first.head, second.next), (4, None));
+            assert_eq!([first.events, second.events].concat(), wanted);
+        }
+    }
+    Ok(())
+}

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use quire_client::{Client, DriverError, Import, ImportTarget};
 
 use super::database::{explain, warn_of_failing_archive};
+use crate::events::restored;
 use crate::process::{note, progress_bar, unless_interrupted};
 
 /// Imports the pages that `next` returns, and shows the progress. Returns the number of bytes.
@@ -40,6 +41,9 @@ pub async fn upload(
             });
             if replaces {
                 warn_of_failing_archive(client, &name.to_string()).await;
+            }
+            if replaces || digest.is_some() {
+                restored::note_positions(client, &name.to_string()).await;
             }
             return Ok(bytes);
         }

@@ -1,4 +1,5 @@
-//! `quire events`: lists, appends to, reads and follows the event logs of a database.
+//! `quire events`: lists, appends to, reads, follows and drops the event logs of a database, and
+//! lists their checkpoints.
 //!
 //! *Invariant*: an event is one line of JSON, in the form that the HTTP API has.
 
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
+use hyper::Method;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use tokio::io::Interest;
@@ -19,10 +21,12 @@ use crate::output::table::{Mode, Output};
 use quire_client::{Options, Value};
 use quire_events::db::{Cluster, Database, Fate, WriteId};
 use quire_events::feed::{self, Feed as _, Kind, Position, SqlFeed};
+use quire_events::http::lags;
 use quire_events::limits::{PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX};
 use quire_events::log::{Error, Event, Filter, Log};
 use quire_events::{http, schema};
 
+use crate::api::Api;
 use crate::data::database::ClusterArgs;
 use crate::process::{CommandError, note, say};
 
@@ -59,9 +63,30 @@ enum EventsCommand {
         /// Print at most this many events [default: all]
         #[arg(long, value_name = "N")]
         limit: Option<usize>,
+        /// Print the newest event first
+        #[arg(long, conflicts_with = "after")]
+        backward: bool,
+        /// With --backward: begin before this position
+        #[arg(long, value_name = "POSITION", requires = "backward", conflicts_with = "after")]
+        before: Option<Position>,
     },
     /// Print events like read, and then each new event
     Follow(Selection),
+    /// List the checkpoints of consumers, and how many events each is behind
+    Checkpoints {
+        /// Name of the database
+        database: String,
+        /// Output format of the list
+        #[arg(long, value_enum, default_value_t)]
+        mode: Mode,
+    },
+    /// Remove a log with all its events; its readers then get an error
+    Drop {
+        /// Name of the database
+        database: String,
+        /// Name of the log
+        log: String,
+    },
 }
 
 #[derive(Clone, Debug, Args)]
@@ -139,12 +164,22 @@ pub(crate) async fn run(args: &EventsArgs) -> Result<(), CommandError> {
             let body = event.body().map_err(|error| CommandError::Usage(format!("{error:#}")))?;
             append(open(&event.database, true)?, &event.log, body.as_bytes()).await
         }
-        EventsCommand::Read { selection, limit } => {
-            read(open(&selection.database, false)?, selection, limit.unwrap_or(usize::MAX)).await
+        EventsCommand::Read { selection, limit, backward, before } => {
+            let db = open(&selection.database, false)?;
+            let limit = limit.unwrap_or(usize::MAX);
+            if *backward {
+                read_backward(db, selection, *before, limit).await
+            } else {
+                read(db, &args.cluster.api(), selection, limit).await
+            }
         }
         EventsCommand::Follow(selection) => {
-            follow(open(&selection.database, false)?, selection).await
+            follow(open(&selection.database, false)?, &args.cluster.api(), selection).await
         }
+        EventsCommand::Checkpoints { database, mode } => {
+            list_checkpoints(open(database, false)?, *mode).await
+        }
+        EventsCommand::Drop { database, log } => drop_log(&args.cluster.api(), database, log).await,
     };
     Ok(done?)
 }
@@ -155,6 +190,53 @@ async fn list(db: &dyn Database, mode: Mode) -> Result<()> {
         rows.push(vec![log.kind.to_string().into(), log.name.into(), log.head.into()]);
     }
     Output::stdout(mode).table(&["kind", "name", "head"], &rows)
+}
+
+/// Returns the checkpoints whose names begin with `prefix`.
+pub(super) async fn all_checkpoints(
+    db: Arc<dyn Database>,
+    prefix: &str,
+) -> Result<Vec<lags::Listed>> {
+    let mut all = Vec::new();
+    let mut next = Some(lags::Cursor::after(prefix));
+    while let Some(from) = next {
+        let page = lags::list(db.clone(), from, lags::PAGE_MAX).await?;
+        for checkpoint in page.checkpoints {
+            if !checkpoint.name.starts_with(prefix) {
+                return Ok(all);
+            }
+            all.push(checkpoint);
+        }
+        next = page.next;
+    }
+    Ok(all)
+}
+
+async fn list_checkpoints(db: Arc<dyn Database>, mode: Mode) -> Result<()> {
+    let mut rows: Vec<Vec<Value>> = Vec::new();
+    for checkpoint in all_checkpoints(db, "").await? {
+        let status: &str = checkpoint.status.into();
+        rows.push(vec![
+            checkpoint.name.into(),
+            checkpoint.part.into(),
+            checkpoint.log.into(),
+            checkpoint.position.into(),
+            checkpoint.head.into(),
+            checkpoint.lag.into(),
+            status.into(),
+        ]);
+    }
+    Output::stdout(mode).table(&["name", "part", "log", "position", "head", "lag", "status"], &rows)
+}
+
+/// Uses the node's route, which checks the role and writes the audit line.
+async fn drop_log(api: &Api, database: &str, log: &str) -> Result<()> {
+    // The node skips an empty part of a path, so the request would reach another route.
+    ensure!(!database.is_empty() && !log.is_empty(), "a name must not be empty");
+    let answer = api.call(Method::DELETE, &http::log_path(database, log), Json::Null).await?;
+    let count = &answer["dropped_events"];
+    say(format_args!("{log}: dropped, with {count} event{}", if count == 1 { "" } else { "s" }));
+    Ok(())
 }
 
 impl AppendArgs {
@@ -217,14 +299,35 @@ impl Selection {
         let (types, tags, source) = (self.types.clone(), self.tag.clone(), self.source.clone());
         Ok((feed, after, vec![Filter { types, tags, source }]))
     }
+
+    /// Returns the error of a read after a position. Only the node knows where to resume.
+    async fn explain(&self, api: &Api, after: Position, error: Error) -> anyhow::Error {
+        if !matches!(error, Error::BeyondHead { .. }) {
+            return error.into();
+        }
+        let path = http::log_path(&self.database, &self.log);
+        let answer = api.get(&format!("{path}?kind={}&after={after}&limit=1", self.kind)).await;
+        match answer.map_err(|refusal| refusal.to_string()) {
+            Err(why) if why.contains("position") => anyhow!("{why} (with --after)"),
+            _ => anyhow!("{error} Choose where to continue with --after"),
+        }
+    }
 }
 
 /// Prints the events that the log has now. So the command ends also while others append.
-async fn read(db: Arc<dyn Database>, selection: &Selection, mut left: usize) -> Result<()> {
+async fn read(
+    db: Arc<dyn Database>,
+    api: &Api,
+    selection: &Selection,
+    mut left: usize,
+) -> Result<()> {
     let (feed, mut after, any_of) = selection.open(db).await?;
     let mut end = u64::MAX;
     while left > 0 && after.number() < end {
-        let page = feed.read(after, &any_of, left.min(PAGE_EVENTS_MAX)).await.map_err(explain)?;
+        let page = match feed.read(after, &any_of, left.min(PAGE_EVENTS_MAX)).await {
+            Ok(page) => page,
+            Err(error) => return Err(selection.explain(api, after, error).await),
+        };
         if !print(&page.events)? {
             break;
         }
@@ -234,7 +337,25 @@ async fn read(db: Arc<dyn Database>, selection: &Selection, mut left: usize) -> 
     Ok(())
 }
 
-async fn follow(db: Arc<dyn Database>, selection: &Selection) -> Result<()> {
+async fn read_backward(
+    db: Arc<dyn Database>,
+    selection: &Selection,
+    mut before: Option<Position>,
+    mut left: usize,
+) -> Result<()> {
+    let (feed, _, any_of) = selection.open(db).await?;
+    while left > 0 {
+        let page = feed.read_backward(before, &any_of, left).await?;
+        if !print(&page.events)? || page.next.is_none() {
+            break;
+        }
+        before = page.next;
+        left -= page.events.len();
+    }
+    Ok(())
+}
+
+async fn follow(db: Arc<dyn Database>, api: &Api, selection: &Selection) -> Result<()> {
     let (feed, after, any_of) = selection.open(db).await?;
     let mut events = feed::follow(feed, after, any_of);
     let mut closed = std::pin::pin!(output_closed());
@@ -249,8 +370,9 @@ async fn follow(db: Arc<dyn Database>, selection: &Selection) -> Result<()> {
                 note(format_args!("warning: {error}; trying again"));
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
-            next => {
-                if !print(&[next.map_err(explain)?])? {
+            Err(error) => return Err(selection.explain(api, events.position(), error).await),
+            Ok(event) => {
+                if !print(&[event])? {
                     return Ok(());
                 }
             }
@@ -283,12 +405,5 @@ fn print(events: &[Event]) -> Result<bool> {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
         Err(error) => Err(anyhow!("cannot write the events: {error}")),
-    }
-}
-
-fn explain(error: Error) -> anyhow::Error {
-    match error {
-        Error::BeyondHead { .. } => anyhow!("{error} Choose where to continue with --after"),
-        error => error.into(),
     }
 }

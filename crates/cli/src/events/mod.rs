@@ -4,3 +4,4 @@ pub mod erasures;
 pub(crate) mod leases;
 pub(crate) mod logs;
 pub(crate) mod projections;
+pub(crate) mod restored;

@@ -4,6 +4,7 @@
 //! *Invariant*: the command runs no handler. It records a request, and the application's projectors
 //! do the work. So ending the command does not end a rebuild.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail, ensure};
@@ -13,12 +14,17 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::output::table::{Mode, Output};
 use quire_client::{Options, Value};
 use quire_events::db::{Cluster, Database};
+use quire_events::http::lags::Listed;
 use quire_events::poison::{Poison, State};
 use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Status};
 
+use super::logs::all_checkpoints;
 use crate::data::database::ClusterArgs;
 use crate::process::say;
+
+/// Beginning of the name of a consumer's checkpoint.
+const CONSUMER: &str = "reactor:";
 
 /// Pause between two looks at a rebuild.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -100,10 +106,14 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     match &args.command {
         ProjectionsCommand::List { database } => {
             let db = open(database);
-            list(&mut output, &[admin::list(&db).await?, admin::list_reactors(&db).await?].concat())
+            let all = [admin::list(&db).await?, admin::list_reactors(&db).await?].concat();
+            list(&mut output, &all, &all_checkpoints(Arc::new(db), CONSUMER).await?)
         }
         ProjectionsCommand::Status(Target { database, name }) => {
-            status(&mut output, &open(database), name).await
+            let db = Arc::new(open(database));
+            let status = admin::status(&*db, name).await?;
+            list(&mut output, &[status], &all_checkpoints(db.clone(), CONSUMER).await?)?;
+            list_failures(&mut output, &*db, name).await
         }
         ProjectionsCommand::Retry { target, event: Some(event), .. } => {
             admin::retry_event(&open(&target.database), &target.name, *event).await?;
@@ -146,14 +156,21 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     }
 }
 
-fn list(output: &mut Output<'_>, all: &[Status]) -> Result<()> {
+fn list(output: &mut Output<'_>, all: &[Status], checkpoints: &[Listed]) -> Result<()> {
     let mut rows = Vec::new();
     for Status { name, stream, aggregate_type, head, active, building } in all {
+        let as_consumer = format!("{CONSUMER}{name}");
+        let is_unmeasured = checkpoints.iter().any(|it| it.name == as_consumer && it.lag.is_none());
         for (copy, state) in [(Some(*active), "in use"), (*building, "building")] {
             let Some(Generation { number, position, lag, failed }) = copy else { continue };
             let names =
                 [name.as_str().into(), stream.as_str().into(), aggregate_type.clone().into()];
-            let numbers = [number, *head, position, lag, failed].map(Value::from);
+
+            // A status has a lag even if its log is elsewhere, or was dropped.
+            let has_lag = position == 0 || position <= *head && !is_unmeasured;
+            let head = has_lag.then_some(*head);
+            let lag = has_lag.then_some(lag);
+            let numbers = [Some(number), head, Some(position), lag, Some(failed)].map(Value::from);
             rows.push([&names[..], &numbers, &[state.into()]].concat());
         }
     }
@@ -161,8 +178,7 @@ fn list(output: &mut Output<'_>, all: &[Status]) -> Result<()> {
     output.table(&columns.split(' ').collect::<Vec<_>>(), &rows)
 }
 
-async fn status(output: &mut Output<'_>, db: &dyn Database, name: &str) -> Result<()> {
-    list(output, &[admin::status(db, name).await?])?;
+async fn list_failures(output: &mut Output<'_>, db: &dyn Database, name: &str) -> Result<()> {
     let row = |it: admin::Failure| {
         vec![it.generation.into(), it.aggregate_id.into(), it.position.into(), it.error.into()]
     };

@@ -61,7 +61,7 @@ impl From<DbError> for Error {
 pub(crate) struct Saved {
     /// See [`Feed::name`].
     pub(crate) feed: String,
-    position: String,
+    pub(crate) position: String,
 }
 
 impl Saved {

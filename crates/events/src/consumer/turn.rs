@@ -14,7 +14,7 @@ use crate::db::{DbError, Fate, Statement, Value, WriteId};
 use crate::feed::{PageSize, Position};
 use crate::lease::Lease;
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
-use crate::log::Event;
+use crate::log::{self, Event};
 use crate::poison::{self, Attempt, Poison, State};
 
 /// Reason why a turn ends early.
@@ -181,8 +181,13 @@ impl Turn<'_> {
         let Consumer { feed, poisons, .. } = self.consumer;
         // This read fails if a restore has given the event's number to another event.
         feed.read(self.at, &[], 1).await?;
-        let page = feed.read(Position::unmarked(poison.position.saturating_sub(1)), &[], 1).await?;
-        let handled = match page.events.first() {
+        let before = Position::unmarked(poison.position.saturating_sub(1));
+        let page = match feed.read(before, &[], 1).await {
+            // The first event of a log that was created again follows a dropped one.
+            Err(log::Error::BeyondHead { .. }) => feed.read(Position::START, &[], 1).await?,
+            page => page?,
+        };
+        let handled = match page.events.first().filter(|it| it.position == poison.position) {
             Some(event) => self.handle(event).await?,
             None => Err("the feed has no such event".into()),
         };

@@ -57,6 +57,18 @@ pub struct Page {
     pub head: u64,
 }
 
+/// Result of [`SqlFeed::read_backward`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BackwardPage {
+    /// The matching events, newest first.
+    pub events: Vec<Event>,
+    /// Position before which the next read continues. `None` if no older event matches.
+    pub next: Option<Position>,
+    /// Number of the store's last event.
+    pub head: u64,
+}
+
 #[async_trait]
 impl<T: Feed + ?Sized> Feed for Arc<T> {
     async fn read(&self, after: Position, any_of: &[Filter], limit: usize) -> Result<Page, Error> {

@@ -12,10 +12,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::{Feed, Page, Position};
+use super::{BackwardPage, Feed, Page, Position};
 use crate::db::{Database, DbError, ReadLevel, Row, Statement, Watch};
-use crate::limits::{self, FILTERS_MAX, NAME_BYTES_MAX, PAGE_EVENTS_MAX};
-use crate::log::{Error, Event, Filter, LogTable};
+use crate::limits::{self, FILTERS_MAX, NAME_BYTES_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX};
+use crate::log::{Error, Event, Filter, LogTable, dropped};
 use crate::persistence::Envelope;
 use crate::schema;
 
@@ -46,7 +46,7 @@ impl Kind {
         }
     }
 
-    fn from_stored(kind: &str) -> Option<Kind> {
+    pub(crate) fn from_stored(kind: &str) -> Option<Kind> {
         if kind == STREAM_TABLE { Some(Kind::Stream) } else { kind.parse().ok() }
     }
 }
@@ -153,8 +153,44 @@ impl SqlFeed {
         Ok(self.select(after, &[], 0, false).await?.1.next)
     }
 
+    /// Reads up to `limit` events that match any of the filters, newest first. Begins before a
+    /// position, or else with the last event. Fails like [`Feed::read`] if that position is lost.
+    pub async fn read_backward(
+        &self,
+        before: Option<Position>,
+        any_of: &[Filter],
+        limit: usize,
+    ) -> Result<BackwardPage, Error> {
+        check_filters(any_of)?;
+        let limit = limit.clamp(1, PAGE_EVENTS_MAX);
+        let head = self.head_after(before.unwrap_or_default()).await?;
+        let last = before.map_or(head.number(), |before| before.number().saturating_sub(1));
+
+        // One more row tells whether there is a next page.
+        let query = self.log().select_backward(last, any_of, limit + 1);
+        let rows = self.db.read(ReadLevel::Linearizable, query).await?;
+        let is_cut = rows.iter().map(Row::bytes).sum::<usize>() >= PAGE_BYTES_MAX;
+        let has_more = is_cut || rows.len() > limit;
+
+        // After a restore or a drop in between, the rows would be those of another log.
+        self.head_after(before.unwrap_or(head)).await?;
+
+        let events = rows.into_iter().take(limit).map(Event::from_row);
+        let mut events = events.collect::<Result<Vec<_>, _>>()?;
+        let next = events.last().filter(|_| has_more).map(Position::of);
+        self.unpack(&mut events);
+        Ok(BackwardPage { events, next, head: head.number() })
+    }
+
+    /// Opens the envelopes of a data store's events.
+    fn unpack(&self, events: &mut [Event]) {
+        if self.log.lock().kind == Kind::DataStore.as_str() {
+            events.iter_mut().for_each(|event| Envelope::unpack(&mut event.content));
+        }
+    }
+
     /// Reads a page of events without their payloads.
-    #[cfg(feature = "projections")]
+    #[cfg(any(feature = "http", feature = "projections"))]
     pub(crate) async fn outline(&self, after: Position) -> Result<Page, Error> {
         Ok(self.select(after, &[], PAGE_EVENTS_MAX, false).await?.1)
     }
@@ -168,7 +204,12 @@ impl SqlFeed {
     pub(crate) async fn find(&self) -> Result<LogTable, Error> {
         let old = self.log();
         let found = LogTable::find(&*self.db, old.kind, &old.name).await?;
-        let found = found.ok_or(Error::Gone(old.name))?.in_table(old.events);
+        let found = found.ok_or_else(|| Error::Gone(old.name.clone()))?;
+        // A reader at the start has no position that would show the loss of the dropped events.
+        if found.id() != old.id() && dropped::is_dropped(&*self.db, &old).await? {
+            return Err(Error::Gone(old.name));
+        }
+        let found = found.in_table(old.events);
         *self.log.lock() = found.clone();
         Ok(found)
     }
@@ -203,6 +244,12 @@ impl SqlFeed {
             return Err(Error::BeyondHead { position, head });
         }
     }
+}
+
+fn check_filters(any_of: &[Filter]) -> Result<(), Error> {
+    limits::check_count("filters", any_of.len(), FILTERS_MAX)
+        .and(any_of.iter().try_for_each(Filter::check))
+        .map_err(Error::Invalid)
 }
 
 /// Columns of [`LogTable::select_after`].
@@ -254,14 +301,10 @@ fn page(
 #[async_trait]
 impl Feed for SqlFeed {
     async fn read(&self, after: Position, any_of: &[Filter], limit: usize) -> Result<Page, Error> {
-        limits::check_count("filters", any_of.len(), FILTERS_MAX)
-            .and(any_of.iter().try_for_each(Filter::check))
-            .map_err(Error::Invalid)?;
+        check_filters(any_of)?;
         let (_, mut page) =
             self.select(after, any_of, limit.clamp(1, PAGE_EVENTS_MAX), true).await?;
-        if self.log.lock().kind == Kind::DataStore.as_str() {
-            page.events.iter_mut().for_each(|event| Envelope::unpack(&mut event.content));
-        }
+        self.unpack(&mut page.events);
         Ok(page)
     }
 

@@ -10,7 +10,7 @@ use super::logs;
 use super::refusal::{CONDITION_FAILED, NO_LOG, Refusal};
 use crate::clock::from_micros;
 use crate::db::{Batch, Database, Done, Statement, WriteId};
-use crate::feed::Position;
+use crate::feed::{Kind, Position};
 use crate::lease::Fence;
 use crate::limits::{self, APPEND_EVENTS_MAX, PAYLOAD_BYTES_MAX};
 use crate::log::{Event, Filter, LogTable, NewEvent, Source};
@@ -252,7 +252,8 @@ impl Append {
         Err(match reason {
             Reason::Rewound(after) => {
                 let head = db.read_one(log.select_head()).await?;
-                Refusal::rewound(after.number(), log.head_from_row(head)?)
+                let rewound = Refusal::rewound(after.number(), log.head_from_row(head)?);
+                rewound.at(Kind::Log, &self.log, after)
             }
             Reason::Gone => Refusal::no_log(&self.log),
             Reason::Fenced => Refusal::fenced(),

@@ -1,4 +1,5 @@
-//! `/db/DB/checkpoints/NAME`. The column `failed` holds the saved position with its mark.
+//! `/db/DB/checkpoints/NAME`. The column `failed` holds the saved position with its mark, and
+//! `scanned_to` the id of the log that the last save has named.
 //!
 //! *Invariant*: the client's SQL is committed only together with a move of the checkpoint to a
 //! higher position. So that SQL takes effect once.
@@ -15,7 +16,7 @@ use super::refusal::{CONDITION_FAILED, Refusal};
 use super::url::Options;
 use super::{json, logs};
 use crate::checkpoint::{Checkpoint, IS_NAMED, Progress};
-use crate::db::{Database, DbError, Statement, Value, WriteId};
+use crate::db::{Database, DbError, ReadLevel, Statement, Value, WriteId};
 use crate::feed::{Kind, Position, SqlFeed};
 use crate::lease::Fence;
 
@@ -100,6 +101,26 @@ impl Place {
         logs::open_feed(db.clone(), self.kind, log).await.map(Some)
     }
 
+    /// Returns the refusal for a failed check of `position`.
+    fn refuse(&self, error: impl Into<Refusal>, position: Position) -> Refusal {
+        error.into().at(self.kind, self.log.as_deref().unwrap_or_default(), position)
+    }
+
+    /// Notes the log of a saved checkpoint, for its lag. Writes only if the log has changed.
+    ///
+    /// This is no part of the save's batch, which must stay that of 0.15: during an upgrade, a
+    /// repeat with the same key can reach a leader of the other release.
+    async fn note_log(&self, db: &dyn Database, log_id: i64, at: Position) -> Result<(), DbError> {
+        let differs = format!("{IS_NAMED} AND scanned_to <> ?3 AND position = ?4");
+        let bind = |sql: String| self.checkpoint.bind(sql).bind(log_id).bind(at.number());
+        let look = bind(format!("SELECT 1 FROM ev_checkpoint WHERE {differs}"));
+        if !db.read(ReadLevel::Local, look).await?.is_empty() {
+            let update = bind(format!("UPDATE ev_checkpoint SET scanned_to = ?3 WHERE {differs}"));
+            db.write(&WriteId::random(), update.into()).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn load(self, db: Arc<dyn Database>) -> Result<String, Refusal> {
         let feed = self.open(&db).await?;
         let select = format!("SELECT position, state, failed FROM ev_checkpoint WHERE {IS_NAMED}");
@@ -110,7 +131,10 @@ impl Place {
         // Other programs may move the number alone.
         let position = match (saved.filter(|it| it.number() == position), feed) {
             (Some(saved), _) => saved,
-            (None, Some(feed)) => feed.position(position).await?,
+            (None, Some(feed)) => {
+                let marked = feed.position(position).await;
+                marked.map_err(|error| self.refuse(error, Position::unmarked(position)))?
+            }
             (None, None) => Position::unmarked(position),
         };
         let state = json::bytes_field("state", state.as_deref().unwrap_or(b"null"), true);
@@ -167,11 +191,12 @@ impl Save {
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
         let Save { place, from, to, state, fence, effects } = self;
         let feed = place.open(&db).await?;
-        let (mut statements, mut in_log) = (Vec::new(), Vec::<u64>::new());
+        let (mut statements, mut in_log) = (Vec::new(), Vec::<Position>::new());
         if let Some(feed) = &feed {
             for position in if_marked(from).into_iter().chain([to]) {
-                statements.push(feed.check(position).await?);
-                in_log.push(position.number());
+                let check = feed.check(position).await;
+                statements.push(check.map_err(|error| place.refuse(error, position))?);
+                in_log.push(position);
             }
         }
         statements.extend(fence.map(|fence| fence.check(db.dialect())));
@@ -182,13 +207,21 @@ impl Save {
         let own_statements = statements.len();
         statements.extend(effects);
         let failed = match db.write(id, statements.into()).await {
-            Ok(_) => return Ok(json::EMPTY.to_owned()),
+            Ok(_) => {
+                let log_id = feed.map_or(0, |feed| feed.log().id());
+                // The save is committed, so it must not fail. The next one notes the log again.
+                if let Err(error) = place.note_log(&*db, log_id, to).await {
+                    tracing::debug!(%error, "the log of a checkpoint was not noted");
+                }
+                return Ok(json::EMPTY.to_owned());
+            }
             Err(DbError::Unmet { statement }) => statement,
             Err(error) => return Err(Refusal { own_statements, ..Refusal::from(error) }),
         };
         Err(match feed {
             Some(feed) if failed < in_log.len() => {
-                Refusal::rewound(in_log[failed], feed.head().await?.number())
+                let lost = in_log[failed];
+                place.refuse(Refusal::rewound(lost.number(), feed.head().await?.number()), lost)
             }
             _ if failed < checks => Refusal::fenced(),
             _ if failed < own_statements => {

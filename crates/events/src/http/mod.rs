@@ -8,20 +8,29 @@
 //! | `logs` | finds, lists and creates logs |
 //! | `append`, `read` | appends; pages and followers |
 //! | `checkpoints`, `leases` | their routes |
+//! | `lags` | the list of checkpoints |
+//! | `drop` | drops a log |
+//! | `lost`, `trail` | where a reader continues after a restore |
 //!
 //! *Invariant*: a write with the caller's id is one batch, which contains no time and no random
 //! bytes. So a repeat is the same batch, and gets the same answer.
 
 mod append;
 mod checkpoints;
+mod drop;
 mod json;
+pub mod lags;
 mod leases;
 mod logs;
+mod lost;
 mod read;
 mod refusal;
+mod trail;
 mod url;
 
 use std::sync::Arc;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::db::{Database, WriteId};
 use crate::feed::Kind;
@@ -33,8 +42,10 @@ use read::Read;
 use url::Options;
 
 pub use json::event_json;
+pub use lost::{Lost, Resume};
 pub use read::Follower;
 pub use refusal::Refusal;
+pub use trail::Trail;
 
 /// A request that is parsed and checked.
 pub struct Call(Request);
@@ -42,8 +53,10 @@ pub struct Call(Request);
 enum Request {
     ListLogs,
     CreateLog(String),
+    DropLog(String),
     Append(Append),
     Read(Read),
+    ListCheckpoints(lags::Cursor, usize),
     LoadCheckpoint(Place),
     SaveCheckpoint(Save),
     RemoveCheckpoint(Place),
@@ -68,9 +81,20 @@ impl Call {
         Ok(Call(Request::CreateLog(writable_log(log, query)?)))
     }
 
+    /// `DELETE logs/NAME`.
+    pub fn drop_log(log: &str, query: &str) -> Result<Call, Refusal> {
+        Ok(Call(Request::DropLog(writable_log(log, query)?)))
+    }
+
     /// `POST logs/NAME`.
     pub fn append(log: &str, query: &str, body: &[u8]) -> Result<Call, Refusal> {
         Ok(Call(Request::Append(Append::parse(writable_log(log, query)?, body)?)))
+    }
+
+    /// `GET checkpoints`.
+    pub fn list_checkpoints(query: &str) -> Result<Call, Refusal> {
+        let (from, limit) = lags::parse(Options(query))?;
+        Ok(Call(Request::ListCheckpoints(from, limit)))
     }
 
     /// `GET checkpoints/NAME`.
@@ -122,8 +146,12 @@ impl Call {
                 let status = if is_new { 201 } else { 200 };
                 return Ok((status, serde_json::json!({ "created": is_new }).to_string()));
             }
+            Request::DropLog(log) => drop::run(&*db, &log, &id).await?,
             Request::Append(append) => append.run(&*db, &id).await?,
             Request::Read(read) => read.page(db).await?,
+            Request::ListCheckpoints(from, limit) => {
+                json::to_text(&lags::list(db, from, limit).await?)
+            }
             Request::LoadCheckpoint(place) => place.load(db).await?,
             Request::SaveCheckpoint(save) => save.run(db, &id).await?,
             Request::RemoveCheckpoint(place) => place.remove(&*db, &id).await?,
@@ -177,4 +205,10 @@ pub async fn follow(
     last_id: Option<&str>,
 ) -> Result<Follower, Refusal> {
     Read::parse(checked(log)?, Options(query), last_id)?.follow(db).await
+}
+
+/// Returns the path of a log's routes.
+pub fn log_path(database: &str, log: &str) -> String {
+    let [database, log] = [database, log].map(|name| utf8_percent_encode(name, NON_ALPHANUMERIC));
+    format!("/db/{database}/logs/{log}")
 }

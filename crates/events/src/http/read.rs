@@ -12,7 +12,7 @@ use super::url::Options;
 use crate::db::Database;
 use crate::feed::{Feed as _, Kind, Position, SqlFeed};
 use crate::limits::PAGE_EVENTS_MAX;
-use crate::log::Filter;
+use crate::log::{self, Event, Filter};
 
 /// Events of a page without the option `limit`.
 const LIMIT: usize = 100;
@@ -20,8 +20,9 @@ const LIMIT: usize = 100;
 pub(super) struct Read {
     kind: Kind,
     log: String,
-    /// `None` means the head.
-    after: Option<Position>,
+    /// The option `after` or `before`. `None` means the end of the log.
+    start: Option<Position>,
+    is_backward: bool,
     limit: usize,
     any_of: Vec<Filter>,
 }
@@ -36,46 +37,89 @@ impl Read {
         let (as_option, after) = (options.one("lastEventId")?, options.one("after")?);
         let last_id =
             [last_id, as_option.as_deref()].into_iter().flatten().find(|it| !it.is_empty());
-        let after = match last_id.or(after.as_deref()) {
-            None => Some(Position::START),
-            Some("now") => None,
-            Some(text) => Some(text.parse::<Position>()?),
+        let after = last_id.or(after.as_deref());
+        let before = options.one("before")?;
+
+        let is_backward = is_backward(options)?;
+        let start = match (is_backward, after, before.as_deref()) {
+            (false, after, None) => after.unwrap_or("0"),
+            (true, None, before) => before.unwrap_or("now"),
+            (false, ..) => return Err(Refusal::bad("the option before needs order=desc")),
+            (true, ..) => {
+                return Err(Refusal::bad("with order=desc, give before instead of after"));
+            }
         };
-        let limit = match options.one("limit")?.map(|limit| limit.parse::<usize>()) {
-            None => LIMIT,
-            Some(Ok(limit @ 1..)) => limit,
-            Some(_) => return Err(Refusal::bad("the option limit must be a number above 0")),
-        };
-        Ok(Read { kind: options.kind()?, log, after, limit, any_of: filters(options)? })
+        let start = if start == "now" { None } else { Some(start.parse::<Position>()?) };
+
+        let limit = options.limit()?.unwrap_or(LIMIT);
+        Ok(Read {
+            kind: options.kind()?,
+            log,
+            start,
+            is_backward,
+            limit,
+            any_of: filters(options)?,
+        })
     }
 
     /// Returns the feed, and the position after which to read.
     async fn open(&self, db: Arc<dyn Database>) -> Result<(SqlFeed, Position), Refusal> {
         let feed = logs::open_feed(db, self.kind, &self.log).await?;
-        let after = match self.after {
+        let after = match self.start {
             Some(after) => after,
             None => feed.head().await?,
         };
         Ok((feed, after))
     }
 
-    pub(super) async fn page(self, db: Arc<dyn Database>) -> Result<String, Refusal> {
-        let (feed, after) = self.open(db).await?;
-        let page = feed.read(after, &self.any_of, self.limit).await?;
-        let mut json = r#"{"events":["#.to_owned();
-        for (index, event) in page.events.into_iter().enumerate() {
-            json.extend((index > 0).then_some(','));
-            json += &event_json(&event);
+    /// Returns the refusal for a failed read from the reader's position.
+    fn refuse(&self, error: log::Error) -> Refusal {
+        match self.start {
+            Some(start) => Refusal::from(error).at(self.kind, &self.log, start),
+            None => error.into(),
         }
-        Ok(json + &format!(r#"],"next":"{}","head":{}}}"#, page.next, page.head))
+    }
+
+    pub(super) async fn page(self, db: Arc<dyn Database>) -> Result<String, Refusal> {
+        if self.is_backward {
+            let feed = logs::open_feed(db, self.kind, &self.log).await?;
+            let page = feed.read_backward(self.start, &self.any_of, self.limit).await;
+            let page = page.map_err(|error| self.refuse(error))?;
+            return Ok(page_json(page.events, page.next, page.head));
+        }
+        let (feed, after) = self.open(db).await?;
+        let page = feed.read(after, &self.any_of, self.limit).await;
+        let page = page.map_err(|error| self.refuse(error))?;
+        Ok(page_json(page.events, Some(page.next), page.head))
     }
 
     pub(super) async fn follow(self, db: Arc<dyn Database>) -> Result<Follower, Refusal> {
+        if self.is_backward {
+            return Err(Refusal::bad("an event stream has no order=desc: read pages instead"));
+        }
         let (feed, mut sent) = self.open(db).await?;
         if sent.number() > 0 && sent == Position::unmarked(sent.number()) {
-            sent = feed.position(sent.number()).await?;
+            sent = feed.position(sent.number()).await.map_err(|error| self.refuse(error))?;
         }
-        Ok(Follower { feed, any_of: self.any_of, sent, head: None, has_caught_up: false })
+        Ok(Follower { feed, request: self, sent, head: None, has_caught_up: false })
+    }
+}
+
+fn page_json(events: Vec<Event>, next: Option<Position>, head: u64) -> String {
+    let mut json = r#"{"events":["#.to_owned();
+    for (index, event) in events.into_iter().enumerate() {
+        json.extend((index > 0).then_some(','));
+        json += &event_json(&event);
+    }
+    let next = json::to_text(&next.map(|next| next.to_string()));
+    json + &format!(r#"],"next":{next},"head":{head}}}"#)
+}
+
+fn is_backward(options: Options<'_>) -> Result<bool, Refusal> {
+    match options.one("order")?.map(|order| order.to_ascii_lowercase()).as_deref() {
+        None | Some("asc") => Ok(false),
+        Some("desc") => Ok(true),
+        Some(_) => Err(Refusal::bad("the option order must be asc or desc")),
     }
 }
 
@@ -97,7 +141,7 @@ fn filters(options: Options<'_>) -> Result<Vec<Filter>, Refusal> {
 /// Writes the events of a log as server-sent events. The caller waits for commits.
 pub struct Follower {
     feed: SqlFeed,
-    any_of: Vec<Filter>,
+    request: Read,
     /// The last id that was written.
     sent: Position,
     /// The head at the last read.
@@ -108,7 +152,8 @@ pub struct Follower {
 impl Follower {
     /// Reads one page, and returns the text to send. The text is empty if nothing is new.
     pub async fn read(&mut self) -> Result<String, Refusal> {
-        let page = self.feed.read(self.sent, &self.any_of, PAGE_EVENTS_MAX).await?;
+        let page = self.feed.read(self.sent, &self.request.any_of, PAGE_EVENTS_MAX).await;
+        let page = page.map_err(|error| self.request.refuse(error))?;
         let mut text = String::new();
         if self.head.replace(page.head).is_none() {
             text += "retry: 500\n";

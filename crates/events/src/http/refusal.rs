@@ -1,9 +1,12 @@
 //! Errors, with their statuses and codes.
 
+use super::lost::{Lost, Resume};
 use crate::db::DbError;
+use crate::feed::{Kind, Position};
 use crate::log;
 
 pub(super) const NO_LOG: &str = "NO_LOG";
+const REWOUND: &str = "REWOUND";
 pub(super) const CONDITION_FAILED: &str = "CONDITION_FAILED";
 
 /// The reason why a request has failed. Except with status 504, the request has kept nothing.
@@ -18,6 +21,8 @@ pub struct Refusal {
     pub message: String,
     /// The database's error, if that error is the whole reason. The node knows more about it.
     pub cause: Option<DbError>,
+    /// The position that has caused status 410.
+    pub lost: Option<Box<Lost>>,
     /// One more field of the JSON.
     pub(super) detail: Option<(&'static str, u64)>,
     /// Statements of the failed batch before those of the client.
@@ -27,7 +32,7 @@ pub struct Refusal {
 impl Refusal {
     pub(super) fn new(status: u16, code: &'static str, message: impl Into<String>) -> Refusal {
         let message = message.into();
-        Refusal { status, code, message, cause: None, detail: None, own_statements: 0 }
+        Refusal { status, code, message, cause: None, lost: None, detail: None, own_statements: 0 }
     }
 
     pub(super) fn bad(message: impl Into<String>) -> Refusal {
@@ -45,7 +50,16 @@ impl Refusal {
 
     pub(super) fn rewound(position: u64, head: u64) -> Refusal {
         let why = crate::log::Error::BeyondHead { position, head }.to_string();
-        Refusal { detail: Some(("head", head)), ..Refusal::new(410, "REWOUND", why) }
+        Refusal { detail: Some(("head", head)), ..Refusal::new(410, REWOUND, why) }
+    }
+
+    /// Notes which position was checked, if the refusal says that it is lost.
+    pub(super) fn at(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
+        if self.code == REWOUND {
+            let log = log.to_owned();
+            self.lost = Some(Box::new(Lost { kind, log, position, resume: Resume::Unknown }));
+        }
+        self
     }
 
     /// Returns the body of the answer.
@@ -53,6 +67,11 @@ impl Refusal {
         let mut json = serde_json::json!({ "code": self.code, "message": self.message });
         if let Some((name, number)) = self.detail {
             json[name] = number.into();
+        }
+        if let Some(lost) = &self.lost {
+            json["message"] = format!("{} {}", self.message, lost.resume.advice()).into();
+            json["resume_after"] = lost.resume.proven().map(|it| it.to_string()).into();
+            json["restored_head"] = lost.resume.unproven().map(|it| it.to_string()).into();
         }
         json.to_string()
     }

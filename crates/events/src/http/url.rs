@@ -32,6 +32,14 @@ impl Options<'_> {
         Ok(all.pop())
     }
 
+    pub(super) fn limit(self) -> Result<Option<usize>, Refusal> {
+        match self.one("limit")?.map(|limit| limit.parse::<usize>()) {
+            None => Ok(None),
+            Some(Ok(limit @ 1..)) => Ok(Some(limit)),
+            Some(_) => Err(Refusal::bad("the option limit must be a number above 0")),
+        }
+    }
+
     pub(super) fn kind(self) -> Result<Kind, Refusal> {
         Ok(self.one("kind")?.map_or(Ok(Kind::Log), |kind| kind.parse::<Kind>())?)
     }

@@ -27,11 +27,12 @@ pub enum Error {
     #[error("the lease has another owner")]
     Fenced,
     /// The log's row is missing.
-    #[error("there is no log {0}, or it is gone by a restore of the database: open it again")]
+    #[error("there is no log {0}, or it is gone by a drop or a restore: open it again")]
     Gone(String),
     /// The log lacks the event at a reader's position, or has another event there now.
-    #[error("the log ends at {head}, {} position {position}: was the database restored?",
-        if head < position { "before" } else { "and has another event at" })]
+    #[error("the log ends at {head}, {} position {position}: was the database restored, \
+        or the log dropped?",
+        if head < position { "before" } else { "and no longer has the event at" })]
     BeyondHead {
         /// The reader's position.
         position: u64,

@@ -22,6 +22,8 @@ pub(crate) struct Pages {
     /// Most rows that are still to be read.
     left: usize,
     page: VecDeque<Row>,
+    /// True if the last read has returned no row.
+    pub(super) found_nothing: bool,
     /// The read of the next page. After a drop it runs to its end, and so keeps its connection.
     ahead: Option<JoinHandle<Result<Vec<Row>, DbError>>>,
 }
@@ -33,7 +35,15 @@ impl Pages {
         select: impl Fn(&Window) -> Statement + Send + Sync + 'static,
     ) -> Pages {
         let (select, window) = (Box::new(select), Window::new(0..=0, false));
-        Pages { db, select, window, left: 0, page: VecDeque::new(), ahead: None }
+        Pages {
+            db,
+            select,
+            window,
+            left: 0,
+            page: VecDeque::new(),
+            found_nothing: false,
+            ahead: None,
+        }
     }
 
     /// Forgets all rows, and goes on with up to `count` rows of this window.
@@ -50,6 +60,7 @@ impl Pages {
             // The page's size may have caused a timeout, so the next one is small.
             let rows = read.inspect_err(|_| self.window.limit(1))?;
             self.window.advance(&rows)?;
+            self.found_nothing = rows.is_empty();
             (self.left, self.page) = (self.left.saturating_sub(rows.len()), rows.into());
             self.read_ahead();
         }

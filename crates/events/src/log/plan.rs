@@ -5,7 +5,7 @@
 //! condition against the state from before its wait for the lock.
 
 use super::error::Error;
-use super::event::{Condition, NewEvent};
+use super::event::{Condition, Filter, NewEvent};
 use super::table::LogTable;
 use crate::db::{Batch, DbError, Done, Statement};
 use crate::feed::Position;
@@ -81,6 +81,8 @@ impl Plan {
         for (condition, rule) in only_if.iter().enumerate() {
             let conflict = Some(Error::Conflict { append: index, condition });
             let check = match rule {
+                // After a drop, the first append raises the head past the dropped numbers.
+                Condition::Head(0) => log.check_none(&Filter::default(), 0),
                 Condition::Head(head) => log.check_head(head.saturating_add(count)),
                 Condition::NoneSince { filter, after } => {
                     let reached = log.check_position(Position::unmarked(*after));

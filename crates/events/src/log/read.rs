@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
+use super::dropped;
 use super::error::Error;
 use super::event::{Event, Filter};
 use super::pages::Pages;
 use super::table::{LogTable, Window};
-use crate::db::{Database, DbError};
+use crate::db::{Database, DbError, Dialect};
 use crate::feed::Subscription;
 
 /// The matching events that a log had when the cursor was made.
@@ -34,7 +35,15 @@ impl Cursor {
     /// Reads the head, and selects the events up to it from `first` to `last`.
     pub(super) async fn select(&mut self, first: u64, last: u64, back: bool) -> Result<(), Error> {
         self.filter.check().map_err(Error::Invalid)?;
-        self.head = self.log.head_from_row(self.db.read_one(self.log.select_head()).await?)?;
+        let ends = self.db.read_one(self.log.select_ends()).await?;
+        let mut ends = ends.ok_or_else(|| Error::Gone(self.log.name.clone()))?;
+        self.head = ends.take(0)?;
+
+        let last_dropped: u64 = ends.take(1)?;
+        let position = if back { last } else { first - 1 };
+        if (1..=last_dropped).contains(&position) {
+            return Err(Error::BeyondHead { position, head: self.head });
+        }
         self.pages.begin(Window::new(first..=last.min(self.head), back), usize::MAX);
         Ok(())
     }
@@ -48,7 +57,18 @@ impl Cursor {
     /// Returns the next event, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Event>, Error> {
         self.damage.clone().map_or(Ok(()), Err)?;
-        let event = self.pages.next().await?.map(Event::from_row).transpose();
+        let row = self.pages.next().await?;
+
+        // A drop removes all events at once, so only an empty page can hide one. The logs of other
+        // dialects cannot be dropped.
+        if self.pages.found_nothing && self.db.dialect() == Dialect::Sqlite {
+            if dropped::is_dropped(&*self.db, &self.log).await? {
+                return Err(Error::Gone(self.log.name.clone()));
+            }
+            self.pages.found_nothing = false;
+        }
+
+        let event = row.map(Event::from_row).transpose();
         Ok(event.inspect_err(|error| self.damage = Some(error.clone()))?)
     }
 

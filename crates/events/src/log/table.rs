@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use super::dropped;
 use super::error::Error;
 use super::event::{Event, Filter, NewEvent, Source};
 use crate::clock::to_micros;
@@ -96,6 +97,13 @@ impl LogTable {
     /// Returns a query for the head.
     pub fn select_head(&self) -> Statement {
         self.of_row("SELECT head FROM ev_log WHERE id = ?1 AND name = ?2")
+    }
+
+    /// Returns a query for the head, and the last dropped number of the log's name.
+    pub(super) fn select_ends(&self) -> Statement {
+        let last_dropped = dropped::LAST_NUMBER;
+        let sql = format!("SELECT head, {last_dropped} FROM ev_log l WHERE id = ?1 AND name = ?2");
+        Statement::new(sql).bind(self.id).bind(&self.name)
     }
 
     /// Decodes the result of [`LogTable::select_head`].
@@ -234,6 +242,28 @@ impl LogTable {
         Statement { sql: sql.into(), bytes_max: PAGE_BYTES_MAX, ..query }
     }
 
+    /// Returns a query for the newest `limit` matching events up to the number `last`, newest
+    /// first. The columns are [`Event::COLUMNS`].
+    pub(crate) fn select_backward(&self, last: u64, any_of: &[Filter], limit: usize) -> Statement {
+        let mut query = self.of_range(1, last);
+        let newest = format!("ORDER BY seq DESC LIMIT {limit}");
+        let mut pages = Vec::new();
+        for (at, filter) in any_of.iter().enumerate() {
+            let numbers = self.numbers(&mut query, filter, true);
+            pages.push(format!("SELECT seq FROM ({numbers} {newest}) f{at}"));
+        }
+        let terms = if pages.is_empty() {
+            "seq BETWEEN ?2 AND ?3".to_owned()
+        } else {
+            self.is_among(&pages.join(" UNION "))
+        };
+
+        let columns = Event::COLUMNS;
+        let table = &self.events;
+        let sql = format!("SELECT {columns} FROM {table} WHERE log_id = ?1 AND {terms} {newest}");
+        Statement { sql: sql.into(), bytes_max: PAGE_BYTES_MAX, ..query }
+    }
+
     /// Returns a query for the position of the event with this id.
     pub fn select_position(&self, id: &str) -> Statement {
         let sql = "SELECT seq FROM ev_event WHERE log_id = ?1 AND event_id = ?2";
@@ -321,7 +351,7 @@ fn is_few_types(filter: &Filter) -> bool {
 
 /// Returns SQLite's condition for a page of the types `?4` and so on. SQLite merges the ranges of
 /// their index entries, which takes half the time of sorting them. The row ids of a log's events
-/// have the order of their numbers, because no event is ever deleted.
+/// have the order of their numbers, because only whole logs are deleted.
 fn merge_types(count: usize, window: &Window) -> String {
     let of_type = |number| {
         format!(

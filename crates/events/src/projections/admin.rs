@@ -7,6 +7,7 @@ use super::error::Error;
 use super::reactors::{self, Reactor};
 use super::registration::{self, Registration};
 use crate::db::{Batch, Database, DbError, ReadLevel, Row, Statement, WriteId};
+use crate::log::LogTable;
 use crate::poison::{self, IS_NOT_PASSED, Poison, Poisons, State};
 use crate::schema;
 
@@ -239,18 +240,31 @@ pub async fn retry(db: &dyn Database, name: &str, aggregate: Option<&str>) -> Re
 
 /// Replaces a projection by an empty generation at once, and ends any rebuild. Readers see partial
 /// results until it has caught up. Returns the new generation.
+///
+/// If its log was dropped, the projection moves to the new log of that name.
 pub async fn reset(db: &dyn Database, name: &str) -> Result<u64, Error> {
     let projection = load_rebuildable(db, name).await?;
     let new = projection.active.max(projection.building) + 1;
-    change(db, &projection, new, 0).await.map(|()| new)
+    let mut statements = vec![projection.set_generations(new, 0)];
+    if let Some(dropped) = projection.dropped_log()
+        && let Some(log) = LogTable::find(db, "log", dropped).await?
+    {
+        let update = Statement::new("UPDATE ev_projection SET log_id = ?2 WHERE name = ?1");
+        statements.push(update.bind(name).bind(log.id()));
+    } else {
+        projection.check_not_dropped()?;
+    }
+    change(db, &projection, statements).await.map(|()| new)
 }
 
 /// Has a new generation built while the old one stays in use. The projector swaps them when the new
 /// one has caught up. Returns the new generation, also if it was being built already.
 pub async fn rebuild(db: &dyn Database, name: &str) -> Result<u64, Error> {
     let projection = load_rebuildable(db, name).await?;
+    projection.check_not_dropped()?;
     let new = projection.active + 1;
-    change(db, &projection, projection.active, new).await.map(|()| new)
+    let begin = projection.set_generations(projection.active, new);
+    change(db, &projection, vec![begin]).await.map(|()| new)
 }
 
 async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
@@ -272,10 +286,9 @@ async fn load_rebuildable(db: &dyn Database, name: &str) -> Result<Registration,
 async fn change(
     db: &dyn Database,
     of: &Registration,
-    active: u64,
-    building: u64,
+    statements: Vec<Statement>,
 ) -> Result<(), Error> {
-    match of.request(db, of.set_generations(active, building)).await {
+    match of.request(db, statements).await {
         Err(DbError::Unmet { .. }) => {
             Err(Error::Invalid(format!("the projection {} has just changed: look again", of.name)))
         }

@@ -12,6 +12,7 @@ use super::error::Error;
 use super::message::ProjectionNotification;
 use crate::checkpoint::Checkpoint;
 use crate::db::{Batch, Database, DbError, Dialect, ReadLevel, Row, Statement, WriteId};
+use crate::log::dropped;
 use crate::poison::{Poisons, State};
 use crate::schema;
 
@@ -34,6 +35,10 @@ pub(super) struct Registration {
     pub(super) stream: String,
     /// Head of the stream when the row was read.
     pub(super) head: u64,
+    /// True if the stream was dropped.
+    pub(super) is_dropped: bool,
+    /// Last number of the dropped logs that had the stream's name, or 0.
+    pub(super) last_dropped: u64,
 }
 
 /// Returns the counter that operators raise to wake the listeners of a stream.
@@ -45,17 +50,23 @@ pub(super) fn unknown(name: &str) -> Error {
     Error::Invalid(format!("there is no projection {name}"))
 }
 
-const SELECT: &str = "SELECT p.name, log_id, events, aggregate_type, can_rebuild, generation, \
-                      building, oldest, l.name, head FROM ev_projection p JOIN ev_log l ON id = log_id";
+/// Returns a query for [`Registration::from_row`] that ends with `rest`.
+fn select(rest: &str) -> Statement {
+    Statement::new(format!(
+        "SELECT p.name, log_id, events, aggregate_type, can_rebuild, generation, building, oldest, \
+         l.name, head, kind, {} FROM ev_projection p JOIN ev_log l ON id = log_id {rest}",
+        dropped::LAST_NUMBER
+    ))
+}
 
 impl Registration {
     pub(super) async fn all(db: &dyn Database) -> Result<Vec<Registration>, Error> {
-        let query = Statement::new(format!("{SELECT} ORDER BY p.name"));
+        let query = select("ORDER BY p.name");
         db.read(ReadLevel::Linearizable, query).await?.into_iter().map(Self::from_row).collect()
     }
 
     pub(super) async fn find(db: &dyn Database, name: &str) -> Result<Option<Registration>, Error> {
-        let query = Statement::new(format!("{SELECT} WHERE p.name = ?1")).bind(name);
+        let query = select("WHERE p.name = ?1").bind(name);
         db.read_one(query).await?.map(Registration::from_row).transpose()
     }
 
@@ -75,7 +86,24 @@ impl Registration {
             oldest: row.take(7)?,
             stream: row.take(8)?,
             head: row.take(9)?,
+            is_dropped: row.take::<String>(10)? == dropped::KIND,
+            last_dropped: row.take(11)?,
         })
+    }
+
+    /// Returns the name that the stream had, if it was dropped.
+    pub(super) fn dropped_log(&self) -> Option<&str> {
+        self.stream.strip_prefix(&dropped::name_prefix(self.log_id)).filter(|_| self.is_dropped)
+    }
+
+    /// Fails if the stream was dropped. A new log of its name does not continue the state.
+    pub(super) fn check_not_dropped(&self) -> Result<(), Error> {
+        let Some(log) = self.dropped_log() else { return Ok(()) };
+        Err(Error::Invalid(format!(
+            "the log {log} of the projection {} was dropped: create the log again, and then run \
+             `quire projections reset` or give the projection another name",
+            self.name
+        )))
     }
 
     pub(super) fn checkpoint(&self, generation: u64, part: &str) -> Checkpoint {
@@ -154,6 +182,7 @@ impl Registration {
 
     /// Splits the numbers after `settled` into ranges for [`Registration::behind`].
     pub(super) fn ranges(&self, settled: u64) -> Vec<RangeInclusive<u64>> {
+        let settled = settled.max(self.last_dropped);
         let firsts = (settled.saturating_add(1)..=self.head).step_by(SCANNED_AT_ONCE as usize);
         firsts.map(|first| first..=self.head.min(first + SCANNED_AT_ONCE - 1)).collect()
     }
@@ -267,7 +296,7 @@ impl Registration {
     pub(super) async fn lag(&self, db: &dyn Database, generation: u64) -> Result<u64, DbError> {
         let (settled, mut lag) = (self.settled(db, generation).await?, 0);
         if self.aggregate_type.is_none() {
-            return Ok(self.head.saturating_sub(settled));
+            return Ok(self.head.saturating_sub(settled.max(self.last_dropped)));
         }
         for range in self.ranges(settled) {
             lag +=

@@ -16,7 +16,9 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::Need;
-use crate::member::Member;
+use crate::member::events::restores::Notes;
+use crate::member::{Failure, Member};
+use crate::server::admin::Operation;
 use crate::server::client::memory::charge_result;
 use crate::server::client::records::SessionRecord;
 use crate::server::client::{Replica, SessionOptions};
@@ -24,7 +26,7 @@ use crate::server::http::database::SessionDatabase;
 use crate::server::http::once::Key;
 use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
-use crate::server::http::problem::{Answer, EVENTS, JSON, Problem, typed};
+use crate::server::http::problem::{Answer, EVENTS, JSON, Problem, json, typed};
 use crate::server::http::request::{HttpRequest, QUICK_JSON_BYTES_MAX};
 use crate::server::http::router::Variables;
 use quire_base::memory::Held;
@@ -67,6 +69,53 @@ pub(super) async fn create_log(Variables(Id { id }): Variables<Id>, call: HttpRe
 pub(super) async fn append(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
     let parse = move |query: &str, body: &[u8]| Call::append(&id, query, body);
     serve(call, Permission::Write, parse).await
+}
+
+pub(super) async fn drop_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+    let name = call.database()?;
+    let what = format!("drop the event log {id:?} of");
+    let act = Operation::on_database(name.as_str(), Permission::Admin, &what);
+    call.client.require(act.need).await?;
+    call.take_permit()?;
+    if call.is_local() {
+        return Err(Problem::local_write());
+    }
+
+    let key = Key::of(&call)?;
+    check_no_body(call.read_body().await?)?;
+    call.at_leader(|| async {
+        let query = call.head.uri.query().unwrap_or_default();
+        let parsed = Call::drop_log(&id, query).map_err(|refusal| problem(&refusal))?;
+        call.client.audit(&act);
+        Box::pin(answer(&call, &name, key.as_ref(), parsed)).await
+    })
+    .await
+}
+
+/// Lists the logs that the database had when it was restored or imported.
+pub(super) async fn list_restored_logs(call: HttpRequest) -> Answer {
+    let name = call.admit().await?;
+    call.client.check_admitted()?;
+    call.catch_up().await?;
+    let notes = Notes::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
+    let unread = |error| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE", error);
+
+    let mut logs = Vec::new();
+    for log in notes.imported_logs().await.map_err(unread)? {
+        // The log may have been dropped since.
+        let shared = Box::pin(notes.shared_with_replaced(&log)).await.unwrap_or_default();
+        logs.push(serde_json::json!({
+            "kind": log.kind.to_string(),
+            "name": log.name,
+            "restored_head": log.head.to_string(),
+            "resume_after": shared.map(|position| position.to_string()),
+        }));
+    }
+    Ok(json(&serde_json::json!({ "logs": logs })))
+}
+
+pub(super) async fn list_checkpoints(call: HttpRequest) -> Answer {
+    serve(call, Permission::Read, |query: &str, _: &[u8]| Call::list_checkpoints(query)).await
 }
 
 pub(super) async fn load_checkpoint(
@@ -166,7 +215,7 @@ async fn answer(
     let db = SessionDatabase::open(call, name, call.session_options(), key).await?;
     let (status, mut json) = match parsed.answer(db.clone(), db.write_id()).await {
         Ok(answer) => answer,
-        Err(refusal) => return refuse(&db, &refusal),
+        Err(refusal) => return refuse(call, &db, refusal).await,
     };
     json.push('\n');
     if json.len() > PIECE_BYTES {
@@ -182,12 +231,19 @@ fn problem(refusal: &Refusal) -> Problem {
     Problem::new(status, refusal.code, &refusal.message)
 }
 
-fn refuse(db: &SessionDatabase, refusal: &Refusal) -> Answer {
-    if let Some(problem) = db.problem_of(refusal) {
+async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) -> Answer {
+    if let Some(problem) = db.problem_of(&refusal) {
         return Err(problem);
     }
+    if let Some(lost) = &mut refusal.lost
+        && let Some(notes) = Notes::of(call.member(), &call.database()?)
+        && let Ok(resume) = Box::pin(notes.resume(lost)).await
+    {
+        lost.resume = resume;
+    }
+
     // A refusal can have more fields than a problem.
-    let mut response = problem(refusal).into_response();
+    let mut response = problem(&refusal).into_response();
     *response.body_mut() = (refusal.json() + "\n").into();
     Ok(response)
 }
@@ -207,12 +263,12 @@ async fn open_stream(call: &HttpRequest, log: &str) -> Answer {
     let opened = http::follow(db.clone(), log, query, call.header("last-event-id"));
     let mut follower = match opened.await {
         Ok(follower) => follower,
-        Err(refusal) => return refuse(&db, &refusal),
+        Err(refusal) => return refuse(call, &db, refusal).await,
     };
     let first = follower.read().await;
     match first {
         Ok(text) => Sender::start(call, db, text, Some((follower, database))).await,
-        Err(refusal) => refuse(&db, &refusal),
+        Err(refusal) => refuse(call, &db, refusal).await,
     }
 }
 

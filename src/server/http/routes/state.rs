@@ -130,10 +130,11 @@ pub(super) async fn slow(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn metrics(call: HttpRequest) -> Answer {
-    here_or_at_leader(&call, || scrape(&call.client)).await
+    here_or_at_leader(&call, || scrape(&call)).await
 }
 
-async fn scrape(client: &Client) -> Answer {
+async fn scrape(call: &HttpRequest) -> Answer {
+    let client = &call.client;
     let context = &*client.context;
     // The name of a tenant is none of another tenant's business.
     let has_set = context.access.rules().has_role_on_set(&client.caller);
@@ -143,6 +144,7 @@ async fn scrape(client: &Client) -> Answer {
     let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
     let mut backups = backups.await.unwrap_or_default();
     backups.retain(|(database, _)| shows(database));
+    let lags = call.event_lags().lock().await.refresh(&context.member).await;
     // One scrape at a time: each clears and fills the series of gauges.
     static SCRAPING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _scraping = SCRAPING.lock();
@@ -151,6 +153,7 @@ async fn scrape(client: &Client) -> Answer {
     set_consensus(context);
     set_node(context);
     set_archives(context.member.as_ref(), shows);
+    super::event_metrics::set(client, &lags, shows);
     Ok(typed(OPENMETRICS, metrics.text()))
 }
 

@@ -65,6 +65,17 @@ impl StreamListener {
         Ok(StreamListener { poll_every: Some(every), ..StreamListener::watching(store, stream)? })
     }
 
+    async fn head(&self) -> Result<Position, Error> {
+        let head = self.feed.head().await;
+        let log = self.feed.log();
+        if matches!(head, Err(log::Error::Gone(_)))
+            && log::dropped::is_dropped(&*self.feed.db, &log).await?
+        {
+            return Err(Error::Invalid(format!("the log {} was dropped", log.name)));
+        }
+        Ok(head?)
+    }
+
     /// Returns the next notifications, and what is reported after them.
     async fn news(
         &self,
@@ -78,7 +89,7 @@ impl StreamListener {
             },
             None => None,
         };
-        let Some(page) = page else { return Ok(((self.feed.head().await?, asked), vec![None])) };
+        let Some(page) = page else { return Ok(((self.head().await?, asked), vec![None])) };
         let of_source = |event: log::Event| {
             (event.content.source.map(|source| source.id).unwrap_or_default(), event.position)
         };

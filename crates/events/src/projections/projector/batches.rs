@@ -16,6 +16,7 @@ use super::load::{Item, Source, Wanted};
 use super::options::ProjectorOptions;
 use super::storage::{ProjectionRawState, ProjectorTransaction};
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
+use crate::log::dropped;
 use crate::payload::Registry;
 use crate::poison::{Orders, Poison};
 use crate::projections::error::Error;
@@ -81,7 +82,8 @@ impl<P: Projection> Job<'_, P> {
     /// Gives a parked event to the handler again. The checkpoint stays.
     async fn retry(&self, tx: &mut ProjectorTransaction<'_>, poison: &Poison) -> Result<(), Error> {
         let (poisons, no) = (tx.poisons(), poison.position);
-        let wanted = Wanted { after: no.saturating_sub(1), last: no, ..self.wanted };
+        let after = dropped::number_before(no, tx.projection.last_dropped);
+        let wanted = Wanted { after, last: no, ..self.wanted };
         let item = self.source.load(self.registry, wanted).await?.try_next().await?;
         let mut pending = Pending::<P::State>::after(tx)?;
         pending.effects.push(poisons.delete(poison).expect(1));

@@ -117,6 +117,9 @@ impl ProjectorStorage {
     /// Registers the projection, unless it exists.
     pub async fn create_projection(&self) -> Result<(), Error> {
         crate::schema::check(&**self.db()).await?;
+        if let Some(existing) = Registration::find(&**self.db(), &self.name).await? {
+            existing.check_not_dropped()?;
+        }
         let (stream, db) = (self.feed.find().await?, self.db());
         let insert = "INSERT INTO ev_projection(name, log_id, events, aggregate_type) VALUES(?1, ?2, ?3, ?4)";
         let insert = Statement::new(db.dialect().unless_present(insert, "name")).bind(&self.name);
@@ -152,6 +155,7 @@ impl ProjectorStorage {
     /// not failed. Projectors do the same piece by piece, with bounded memory.
     pub async fn load_out_of_sync(&self) -> Result<Vec<ProjectionNotification>, Error> {
         let (projection, db) = (self.registration().await?, &**self.db());
+        projection.check_not_dropped()?;
         let settled = projection.settled(db, projection.active).await?;
         let resumed = projection.resumed(db, projection.active, settled).await?.into_iter();
         let mut newest = BTreeMap::from_iter(resumed.map(|it| (it.aggregate_id.clone(), it)));
@@ -174,6 +178,7 @@ impl ProjectorStorage {
         notification: Option<&ProjectionNotification>,
     ) -> Result<ProjectorTransaction<'_>, Error> {
         let projection = self.registration().await?;
+        projection.check_not_dropped()?;
         self.acquire_in(projection.active, projection, notification).await
     }
 
@@ -184,6 +189,7 @@ impl ProjectorStorage {
     /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the row.
     pub(super) async fn registered(&self) -> Result<Registration, Error> {
         if let Some(found) = Registration::find(&**self.db(), &self.name).await? {
+            found.check_not_dropped()?;
             return Ok(found);
         }
         self.create_projection().await?;
@@ -256,6 +262,7 @@ impl ProjectorStorage {
     /// Reports the lag of a stream's active generation. That of aggregates needs a long query.
     fn report_lag(&self, projection: &Registration, generation: u64, scanned_to: u64) {
         if self.aggregate_type.is_none() && generation == projection.active {
+            let scanned_to = scanned_to.max(projection.last_dropped);
             self.options.metrics.lag(&self.name, projection.head.saturating_sub(scanned_to));
         }
     }

@@ -1,0 +1,292 @@
+//! `GET /db/DB/checkpoints`: the checkpoints of consumers, and how far each is behind its log.
+//!
+//! *Invariant*: a checkpoint has a lag only if its log is known, and still has its event.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use super::refusal::Refusal;
+use super::url::Options;
+use crate::checkpoint::{self, Progress};
+use crate::consumer::{self, Saved};
+use crate::db::{Database, DbError, ReadLevel, Row, Statement};
+use crate::feed::{Kind, Position, SqlFeed};
+use crate::log::{self, dropped};
+use crate::schema;
+
+/// Most checkpoints of a page.
+pub const PAGE_MAX: usize = 1000;
+
+/// Beginning of the name of the checkpoints of a conductor's reactors. The log's id follows.
+const CONDUCTOR: &str = "conductor:";
+
+/// Says whether a checkpoint has a lag, and why not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(into = "&str")]
+pub enum Status {
+    /// Its log has its event.
+    Ok,
+    /// It was saved without its log, or its log is in another database.
+    UnknownLog,
+    /// Its log no longer has its event.
+    Lost,
+    /// Its log was dropped.
+    Dropped,
+}
+
+impl From<Status> for &'static str {
+    fn from(status: Status) -> &'static str {
+        match status {
+            Status::Ok => "ok",
+            Status::UnknownLog => "unknown_log",
+            Status::Lost => "lost",
+            Status::Dropped => "dropped",
+        }
+    }
+}
+
+/// A checkpoint of the list.
+#[derive(Clone, Debug, Serialize)]
+pub struct Listed {
+    /// Its name, as it is stored.
+    pub name: String,
+    /// Its part.
+    pub part: String,
+    /// Kind of its log.
+    pub kind: Option<String>,
+    /// Name of its log.
+    pub log: Option<String>,
+    /// Its position, as it was saved.
+    pub position: String,
+    /// Number of its log's last event.
+    pub head: Option<u64>,
+    /// Events after its position.
+    pub lag: Option<u64>,
+    /// The reason if it has no lag.
+    pub status: Status,
+}
+
+/// The name and the part after which a page begins. The default is the first page.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Cursor {
+    after: String,
+    after_part: String,
+}
+
+impl Cursor {
+    /// Begins after the checkpoint with this name and an empty part.
+    pub fn after(name: &str) -> Cursor {
+        Cursor { after: name.to_owned(), after_part: String::new() }
+    }
+}
+
+/// Checkpoints in the order of their names and parts.
+#[derive(Debug, Default, Serialize)]
+pub struct Page {
+    /// The checkpoints.
+    pub checkpoints: Vec<Listed>,
+    /// Start of the next page, if there is one.
+    pub next: Option<Cursor>,
+}
+
+/// Returns the start and the size of the page that a URL asks for.
+pub(super) fn parse(options: Options<'_>) -> Result<(Cursor, usize), Refusal> {
+    let after = options.one("after")?.unwrap_or_default();
+    let after_part = options.one("after_part")?.unwrap_or_default();
+    Ok((Cursor { after, after_part }, options.limit()?.unwrap_or(PAGE_MAX)))
+}
+
+/// Reads up to `limit` checkpoints. Needs a cluster or an SQLite file.
+pub async fn list(db: Arc<dyn Database>, from: Cursor, limit: usize) -> Result<Page, log::Error> {
+    let mut page = Page::default();
+    if schema::version(&*db).await? == 0 {
+        return Ok(page);
+    }
+
+    let limit = limit.clamp(1, PAGE_MAX);
+    let mut all = read_stored(&*db, from, limit + 1).await?;
+    if all.len() > limit {
+        all.truncate(limit);
+        page.next =
+            all.last().map(|it| Cursor { after: it.name.clone(), after_part: it.part.clone() });
+    }
+
+    // Neighbours usually have the same log, which is then looked up once.
+    let groups: Vec<_> = all.chunk_by(|one, next| one.link == next.link).collect();
+    for group in groups {
+        let log = LinkedLog::find(&db, &group[0].link).await?;
+        for stored in group {
+            page.checkpoints.push(stored.measure(log.as_ref()).await?);
+        }
+    }
+    Ok(page)
+}
+
+/// Reads up to `count` checkpoints of consumers.
+async fn read_stored(
+    db: &dyn Database,
+    from: Cursor,
+    count: usize,
+) -> Result<Vec<Stored>, DbError> {
+    let Cursor { mut after, mut after_part } = from;
+    let mut comparison = ">";
+    let mut all = Vec::new();
+    'search: loop {
+        // A user's state and a projection's error can be large, and are not needed.
+        let sql = format!(
+            "SELECT position, CASE WHEN length(state) < 4096 THEN CAST(state AS BLOB) END, name, \
+             part, scanned_to, substr(failed, 1, 64) FROM ev_checkpoint \
+             WHERE (name, part) {comparison} (?1, ?2) ORDER BY name, part LIMIT ?3"
+        );
+        let left = (count - all.len()) as u64;
+        let query = Statement::new(sql).bind(&after).bind(&after_part).bind(left);
+        for row in db.read(ReadLevel::Linearizable, query).await? {
+            let stored = Stored::from_row(row)?;
+            if let Some(end) = end_of_unlisted(&stored.name) {
+                after = end;
+                after_part.clear();
+                comparison = ">=";
+                continue 'search;
+            }
+            all.push(stored);
+        }
+        return Ok(all);
+    }
+}
+
+/// Snapshots and projections can have millions of rows. If `name` is of such an owner, returns the
+/// lowest name after all of that owner's rows.
+fn end_of_unlisted(name: &str) -> Option<String> {
+    let is_reactor = name.starts_with(consumer::PREFIX) || name.starts_with(CONDUCTOR);
+    if is_reactor || !checkpoint::is_reserved(name) {
+        return None;
+    }
+    Some(match name.split_once(':') {
+        Some((owner, _)) => format!("{owner};"),
+        None => format!("{name}\u{1}"),
+    })
+}
+
+/// What a checkpoint says about its log.
+#[derive(PartialEq)]
+enum Link {
+    /// Id of a log of this database, or 0.
+    Id(i64),
+    /// `KIND:NAME` of a consumer's feed, which may be in any database.
+    Feed(String),
+}
+
+struct Stored {
+    name: String,
+    part: String,
+    position: Position,
+    link: Link,
+}
+
+impl Stored {
+    fn from_row(mut row: Row) -> Result<Stored, DbError> {
+        let progress = Progress { position: row.take(0)?, state: row.take(1)? };
+        let name: String = row.take(2)?;
+        let (link, marked) = if name.starts_with(consumer::PREFIX) {
+            let Saved { feed, position } = Saved::of(&progress);
+            (Link::Feed(feed), position)
+        } else if let Some(id) = name.strip_prefix(CONDUCTOR) {
+            (Link::Id(id.parse().unwrap_or(0)), Saved::of(&progress).position)
+        } else {
+            (Link::Id(row.take(4)?), row.take::<Option<String>>(5)?.unwrap_or_default())
+        };
+
+        // Other programs may move the number alone.
+        let marked = marked.parse::<Position>().ok().filter(|it| it.number() == progress.position);
+        let position = marked.unwrap_or(Position::unmarked(progress.position));
+        Ok(Stored { name, part: row.take(3)?, position, link })
+    }
+
+    async fn measure(&self, log: Option<&LinkedLog>) -> Result<Listed, log::Error> {
+        let unknown = Listed {
+            name: self.name.clone(),
+            part: self.part.clone(),
+            kind: None,
+            log: None,
+            position: self.position.to_string(),
+            head: None,
+            lag: None,
+            status: Status::UnknownLog,
+        };
+        let Some(log) = log else { return Ok(unknown) };
+        let known = Listed {
+            kind: Some(log.kind.to_string()),
+            log: Some(log.name.clone()),
+            ..unknown.clone()
+        };
+
+        let number = self.position.number();
+        let is_dropped = (1..=log.last_dropped).contains(&number);
+        let Some(feed) = log.feed.as_ref().filter(|_| !is_dropped) else {
+            return Ok(Listed { status: Status::Dropped, ..known });
+        };
+
+        // Only the mark proves that a consumer reads this log, and not its namesake elsewhere.
+        let needs_proof = matches!(self.link, Link::Feed(_));
+        match feed.head_after(self.position).await {
+            Ok(_) if needs_proof && self.position.time_bits().is_none() => Ok(unknown),
+            Ok(head) => {
+                let lag = head.number().saturating_sub(number.max(log.last_dropped));
+                Ok(Listed {
+                    head: Some(head.number()),
+                    lag: Some(lag),
+                    status: Status::Ok,
+                    ..known
+                })
+            }
+            Err(log::Error::BeyondHead { head, .. }) if !needs_proof => {
+                Ok(Listed { head: Some(head), status: Status::Lost, ..known })
+            }
+            Err(log::Error::BeyondHead { .. } | log::Error::Gone(_)) => Ok(unknown),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+struct LinkedLog {
+    kind: Kind,
+    name: String,
+    /// `None` if the log was dropped.
+    feed: Option<SqlFeed>,
+    last_dropped: u64,
+}
+
+impl LinkedLog {
+    async fn find(db: &Arc<dyn Database>, link: &Link) -> Result<Option<LinkedLog>, log::Error> {
+        let (kind, name) = match link {
+            Link::Feed(feed) => {
+                let (kind, name) = feed.split_once(':').unwrap_or_default();
+                (kind.to_owned(), name.to_owned())
+            }
+            Link::Id(id) => {
+                let query = Statement::new("SELECT kind, name FROM ev_log WHERE id = ?1").bind(*id);
+                let Some(mut row) = db.read_one(query).await? else { return Ok(None) };
+                let kind: String = row.take(0)?;
+                let name: String = row.take(1)?;
+                if kind == dropped::KIND {
+                    // The position's number tells whether it is of that log or of a new one.
+                    (Kind::Log.to_string(), name.replacen(&dropped::name_prefix(*id), "", 1))
+                } else {
+                    (kind, name)
+                }
+            }
+        };
+
+        let Some(kind) = Kind::from_stored(&kind) else { return Ok(None) };
+        let last_dropped =
+            if kind == Kind::Log { dropped::last_number(&**db, &name).await? } else { 0 };
+        let feed = match SqlFeed::open(db.clone(), kind, &name).await {
+            Ok(feed) => Some(feed),
+            Err(log::Error::Db(error)) => return Err(error.into()),
+            Err(_) if last_dropped > 0 => None,
+            Err(_) => return Ok(None),
+        };
+        Ok(Some(LinkedLog { kind, name, feed, last_dropped }))
+    }
+}

@@ -1,0 +1,69 @@
+//! What status 410 tells a reader about its lost position.
+//!
+//! *Invariant*: `resume_after` is set only if a reader that continues there skips no event.
+
+use crate::db::{Database, DbError};
+use crate::feed::{Kind, Position};
+use crate::log::dropped;
+
+/// A position that its log no longer has.
+#[derive(Clone, Debug)]
+pub struct Lost {
+    /// Kind of the log.
+    pub kind: Kind,
+    /// Name of the log.
+    pub log: String,
+    /// The reader's position.
+    pub position: Position,
+    /// The node fills this in.
+    pub resume: Resume,
+}
+
+impl Lost {
+    /// Returns true if the position is that of a dropped log.
+    pub async fn is_dropped(&self, db: &dyn Database) -> Result<bool, DbError> {
+        let last_dropped = dropped::last_number(db, &self.log).await?;
+        Ok(self.kind == Kind::Log && self.position.number() <= last_dropped)
+    }
+}
+
+/// Where a reader can continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resume {
+    /// The reader has read exactly the present events up to this position.
+    After(Position),
+    /// The reader's log was dropped, so all present events are new to it.
+    Dropped,
+    /// The log was restored with this head, but nothing proves that the reader has read up to it.
+    RestoredHead(Position),
+    /// Nothing is known.
+    Unknown,
+}
+
+impl Resume {
+    /// Returns the field `resume_after`.
+    pub fn proven(self) -> Option<Position> {
+        match self {
+            Resume::After(position) => Some(position),
+            Resume::Dropped => Some(Position::START),
+            Resume::RestoredHead(_) | Resume::Unknown => None,
+        }
+    }
+
+    /// Returns the field `restored_head`.
+    pub(super) fn unproven(self) -> Option<Position> {
+        if let Resume::RestoredHead(head) = self { Some(head) } else { None }
+    }
+
+    pub(super) fn advice(self) -> String {
+        match self {
+            Resume::After(position) => format!("It was restored: resume after position {position}"),
+            Resume::Dropped => "It was dropped: the new log begins after position 0".to_owned(),
+            Resume::RestoredHead(head) => format!(
+                "It was restored up to position {head}. Resume there only if the backup is an \
+                 earlier state of what this reader has read, and else after position 0"
+            ),
+            Resume::Unknown => "Only position 0 is sure to skip no event".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The metrics for the checkpoints of event logs.
+//!
+//! *Invariant*: the name of a checkpoint is content of its database. Only a caller that may read
+//! the database sees it.
+
+use std::cmp::Reverse;
+
+use crate::access::Need;
+use crate::member::events::lags::Report;
+use crate::metrics::{Gauge, Series, series};
+use crate::server::client::Client;
+use quire_base::Permission;
+
+/// Series of one metric. Those with the highest values are shown.
+const SERIES_MAX: usize = 100;
+
+struct Sample<'a> {
+    database: &'a str,
+    /// Value of the second label.
+    label: &'a str,
+    value: u64,
+}
+
+/// Sets the gauges for the databases whose names `shows` allows.
+pub(super) fn set(client: &Client, report: &Report, shows: impl Fn(&str) -> bool) {
+    let mut lags = Vec::new();
+    let mut without_lag = Vec::new();
+    for (database, summary) in report.databases.iter().filter(|(name, _)| shows(name.as_str())) {
+        let database = database.as_str();
+        if client.has(Need::On(database, Permission::Read)) {
+            for (name, lag) in &summary.lags {
+                lags.push(Sample { database, label: name, value: *lag });
+            }
+        } else if let Some((_, highest)) = summary.lags.first() {
+            lags.push(Sample { database, label: "", value: *highest });
+        }
+        for (reason, count) in &summary.without_lag {
+            without_lag.push(Sample { database, label: reason, value: *count });
+        }
+    }
+
+    lags.sort_by_key(|sample| Reverse(sample.value));
+    // An unknown log is usually harmless, and must not displace a consumer that has stopped.
+    without_lag.sort_by_key(|sample| (sample.label == "unknown_log", Reverse(sample.value)));
+
+    let metrics = client.member().metrics();
+    set_first(&metrics.events_checkpoint_lag, "checkpoint", &lags);
+    set_first(&metrics.events_checkpoints_without_lag, "reason", &without_lag);
+    metrics.events_unmeasured_databases.set(report.unmeasured as f64);
+}
+
+fn set_first(gauges: &Series<Gauge>, label: &'static str, samples: &[Sample<'_>]) {
+    gauges.clear();
+    for sample in samples.iter().take(SERIES_MAX) {
+        // The encoder writes a label as it is.
+        let text = sample.label.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+        series(gauges, &[("database", sample.database), (label, &text)]).set(sample.value as f64);
+    }
+}
