@@ -23,6 +23,32 @@ pub(crate) fn put_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
     }
 }
 
+/// Like [`put_value`], for a client that may write the value back, and so must know its type. A text
+/// that is not UTF-8 also has `"type":"text"`. A text or blob above `bytes_max` is
+/// `{"omitted":BYTES,"start":VALUE}`, which no route takes as a parameter.
+pub(crate) fn put_excerpt(out: &mut Vec<u8>, value: ValueRef<'_>, bytes_max: usize) {
+    let value = value.stored();
+    match value {
+        ValueRef::Text(bytes) | ValueRef::Blob(bytes) if bytes.len() > bytes_max => {
+            out.extend_from_slice(format!("{{\"omitted\":{},\"start\":", bytes.len()).as_bytes());
+            let start = bytes.get(..bytes_max).unwrap_or_default();
+            if matches!(value, ValueRef::Text(_)) {
+                // The cut may have split a character.
+                put(out, start.utf8_chunks().next().map_or("", |chunk| chunk.valid()));
+            } else {
+                put_value(out, ValueRef::Blob(start));
+            }
+            out.push(b'}');
+        }
+        ValueRef::Text(text) if str::from_utf8(text).is_err() => {
+            out.extend_from_slice(b"{\"base64\":");
+            put_base64(out, text);
+            out.extend_from_slice(b",\"type\":\"text\"}");
+        }
+        _ => put_value(out, value),
+    }
+}
+
 pub(crate) fn put(out: &mut Vec<u8>, value: &(impl serde::Serialize + ?Sized)) {
     // Writing numbers, texts and plain structs to a vector cannot fail.
     let _ = serde_json::to_writer(out, value);

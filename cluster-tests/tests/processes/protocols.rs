@@ -2,15 +2,18 @@
 //! HTTP client that never retries.
 
 pub mod bad_input;
+mod browsers;
 mod certificates;
 mod changes;
 mod clients;
+mod commits;
 pub mod connections;
 mod console;
 mod cost;
 pub mod frames;
 mod hostile;
 mod hrana;
+mod jdbc;
 mod kills;
 mod marks;
 mod monitoring;
@@ -18,6 +21,7 @@ mod origins;
 mod query;
 mod replicas;
 pub mod requests;
+mod results;
 mod roles;
 mod rules;
 mod settings;

@@ -40,11 +40,13 @@
 //! | `waiting` | how a request waits for an archiver |
 //! | `finish` | writes the last commits when the leader stops |
 //! | `settings` | turns archives and encryption on and off |
+//! | `commits`, `rows` | list the archived commits, and the rows that each has changed |
 //! | `requests` | what else an operator asks for |
 //!
 //! *Invariant*: no write waits for an archive. An archive that lacks commits says so.
 
 mod archiver;
+pub(crate) mod commits;
 mod cursor;
 mod entries;
 pub(crate) mod facts;
@@ -53,6 +55,7 @@ mod forks;
 mod mentions;
 mod pace;
 pub(crate) mod requests;
+mod rows;
 pub(crate) mod settings;
 pub(crate) mod status;
 mod storage;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::forks::FORK;
 use super::status::{self, Status};
@@ -24,7 +24,7 @@ use quire_base::{DatabaseName, DatabaseSet};
 const CHECK_MAX: Duration = Duration::from_secs(2);
 
 /// Longest time for which the leader replays an archive for one request.
-const REPLAY_MAX: Duration = Duration::from_secs(10);
+pub(super) const REPLAY_MAX: Duration = Duration::from_secs(10);
 
 fn destinations(all: Vec<Archive>) -> Vec<String> {
     let mut destinations: Vec<String> = all.into_iter().map(|it| it.destination).collect();
@@ -194,35 +194,55 @@ async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]
     newest.map(|id| directory_of(&place, cluster, *id)).collect()
 }
 
-/// Adds the details. A replay blocks, so it gets a thread of its own, and one runs at a time.
+/// Adds the details.
 async fn replay(member: &Member, mut report: Report, lines: Vec<Line>) -> anyhow::Result<Report> {
     const TOO_SLOW: &str = "SQL and tables of some commits are not shown: the leader has no time \
         for that replay, which `quire history --full` makes";
-    let turn = member.archiving().replays.clone().lock_owned();
-    let Ok(turn) = tokio::time::timeout(REPLAY_MAX, turn).await else {
+    let Some(turn) = ReplayTurn::wait(member).await else {
         report.note(TOO_SLOW.to_owned());
         return Ok(report);
     };
 
-    let (sender, receiver) = oneshot::channel();
-    let work = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        runtime.block_on(async {
-            let keys = Identities::default();
-            let directory = std::env::temp_dir();
-            let added = add_details(&mut report, &lines, &keys, &directory, REPLAYED_BYTES_MAX);
-            if tokio::time::timeout(REPLAY_MAX, added).await.is_err() {
-                report.note(TOO_SLOW.to_owned());
-            }
-        });
-        // A read of a disk that hangs must not hold back the answer.
-        runtime.shutdown_background();
-        anyhow::Ok(report)
+    let work = move || async move {
+        let keys = Identities::default();
+        let directory = std::env::temp_dir();
+        let added = add_details(&mut report, &lines, &keys, &directory, REPLAYED_BYTES_MAX);
+        if tokio::time::timeout(REPLAY_MAX, added).await.is_err() {
+            report.note(TOO_SLOW.to_owned());
+        }
+        report
     };
-    std::thread::Builder::new().name("quire-history".to_owned()).spawn(move || {
-        // The client may have gone.
-        let _ = sender.send(work());
-        drop(turn);
-    })?;
-    receiver.await.context("the replay has panicked: this is a bug")?
+    turn.run(work).await
+}
+
+/// The right to replay an archive. A replay blocks, so it gets a thread of its own, and one runs
+/// at a time.
+pub(super) struct ReplayTurn(OwnedMutexGuard<()>);
+
+impl ReplayTurn {
+    /// `None` if other replays take too long.
+    pub(super) async fn wait(member: &Member) -> Option<ReplayTurn> {
+        let turn = member.archiving().replays.clone().lock_owned();
+        tokio::time::timeout(REPLAY_MAX, turn).await.ok().map(ReplayTurn)
+    }
+
+    pub(super) async fn run<T: Send + 'static, F: Future<Output = T>>(
+        self,
+        work: impl FnOnce() -> F + Send + 'static,
+    ) -> anyhow::Result<T> {
+        let (sender, receiver) = oneshot::channel();
+        let block_on_work = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let result = runtime.block_on(work());
+            // A read of a disk that hangs must not hold back the answer.
+            runtime.shutdown_background();
+            anyhow::Ok(result)
+        };
+        std::thread::Builder::new().name("quire-history".to_owned()).spawn(move || {
+            // The client may have gone.
+            let _ = sender.send(block_on_work());
+            drop(self.0);
+        })?;
+        receiver.await.context("the replay has panicked: this is a bug")?
+    }
 }

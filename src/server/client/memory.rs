@@ -33,8 +33,8 @@ pub(crate) fn charge_result(held: &mut Held, bytes: usize) -> Result<(), SqlErro
 
 /// Fails if a result that has filled its sink with `bytes` may not go on.
 pub(crate) fn check_full(delivery: Delivery, bytes: usize) -> Result<(), SqlError> {
-    let why = "the result exceeds 64 MiB, the limit inside a transaction that writes: read fewer \
-               rows at a time";
+    let why = "the result exceeds 64 MiB, the limit inside a transaction that writes and in a list \
+               of results: read fewer rows at a time";
     match delivery {
         Delivery::Quick => Err(SqlError::new(ffi::SQLITE_INTERRUPT, "too many rows")),
         Delivery::Hold if bytes > HELD_BYTES_MAX => Err(SqlError::new(ffi::SQLITE_TOOBIG, why)),

@@ -177,11 +177,13 @@ impl SessionRecords {
         let record = self.open.lock().records.get(&number).and_then(Weak::upgrade)?;
         let ended = record.ask_to_end();
         drop(record);
-        match tokio::time::timeout(limits::SESSION_END_MAX, ended).await {
+        let ended = match tokio::time::timeout(limits::SESSION_END_MAX, ended).await {
             // An error means that the connection has already ended.
-            Ok(ended) => Some(ended.unwrap_or(Ended::Connection)),
-            Err(_) => Some(Ended::Later),
-        }
+            Ok(ended) => ended.unwrap_or(Ended::Connection),
+            Err(_) => Ended::Later,
+        };
+        tracing::warn!(session = number, ?ended, "an operator ended a session");
+        Some(ended)
     }
 }
 

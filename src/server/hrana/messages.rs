@@ -13,7 +13,7 @@ use crate::sqlite::Value;
 use quire_base::sql;
 
 /// Clients send blobs with and without padding.
-const BASE64: GeneralPurpose = GeneralPurpose::new(
+pub(in crate::server) const BASE64: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );

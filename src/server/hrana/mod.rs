@@ -21,6 +21,7 @@ mod run;
 mod socket;
 mod streams;
 
+pub(super) use messages::BASE64;
 pub(super) use requests::{cursor, pipeline, single};
 pub(super) use socket::upgrade;
 pub(super) use streams::Streams;

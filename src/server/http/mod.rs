@@ -22,7 +22,8 @@
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
-//! statement writes, it is one page of events, or the client speaks HTTP/1.0.
+//! statement writes, it lists several results, it is one page of events or commits, or the client
+//! speaks HTTP/1.0.
 
 pub(super) mod attempt;
 mod counters;

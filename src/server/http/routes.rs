@@ -9,6 +9,7 @@
 mod admin;
 mod archives;
 mod changes;
+mod commits;
 mod concurrent;
 mod console;
 mod event_metrics;
@@ -16,9 +17,11 @@ mod events;
 mod files;
 mod lease_reads;
 mod lists;
+mod members;
 mod naming;
 mod query;
 mod replicas;
+mod sessions;
 mod state;
 mod statements;
 
@@ -53,13 +56,20 @@ pub(super) fn routes() -> Vec<Route> {
 
 fn of_node() -> Rows {
     vec![
-        ("/", vec![get(hrana::upgrade)]),
+        (
+            "/",
+            vec![
+                get(hrana::upgrade),
+                post(query::libsql::batch).runs_sql().takes_key().options(&options::OF_SQL_ON_MAIN),
+            ],
+        ),
         ("/livez", vec![get(state::live)]),
         ("/readyz", vec![get(state::ready)]),
         ("/openapi.json", vec![get(state::openapi)]),
         ("/version", vec![get(state::version)]),
         ("/metrics", vec![get(state::metrics)]),
         ("/slow", vec![get(state::slow)]),
+        ("/sessions", vec![get(sessions::list)]),
         ("/console", vec![get(console::page)]),
         ("/console/{file}", vec![get(console::file)]),
     ]
@@ -91,6 +101,8 @@ fn of_cluster() -> Rows {
         ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),
         ("/schedules", vec![get(admin::list_schedules)]),
         ("/invitations", vec![post(admin::invite)]),
+        ("/members", vec![get(members::list)]),
+        ("/members/{id}/sessions/{session}", vec![delete(sessions::end)]),
         ("/members/{id}/certificate", vec![put(admin::rename_certificate)]),
     ]
 }
@@ -117,6 +129,7 @@ fn of_database() -> Rows {
             "",
             vec![
                 get(hrana::upgrade),
+                post(query::libsql::batch).runs_sql().takes_key().options(&options::OF_SQL),
                 put(admin::create_database),
                 delete(admin::drop_database).options(&options::OF_WHOLE_DATABASE),
             ],
@@ -130,6 +143,9 @@ fn of_database() -> Rows {
                 delete(changes::turn_off).options(&options::OF_WHOLE_DATABASE),
             ],
         ),
+        ("/version", vec![get(query::libsql::version)]),
+        ("/commits", vec![get(commits::list)]),
+        ("/commits/{id}", vec![get(commits::show)]),
         ("/statements", vec![get(statements::list), delete(statements::reset)]),
         ("/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
         (

@@ -28,8 +28,20 @@ pub(crate) enum RowForm {
     Cursor,
 }
 
+/// The part of a result that a client wants to see.
+#[derive(Clone, Copy)]
+pub(crate) struct Excerpt {
+    /// Further rows are only counted.
+    pub rows_max: u64,
+    /// Of a longer text or blob, only the size and the start are written.
+    pub value_bytes_max: usize,
+}
+
 pub(crate) struct JsonSink {
     form: RowForm,
+    /// Only for `RowForm::Arrays`.
+    pub excerpt: Option<Excerpt>,
+    pub rows_left_out: u64,
     /// The columns, with commas between them: names for `Arrays`, and objects for Hrana.
     pub columns: Vec<u8>,
     /// Each column's name as the key of an object.
@@ -38,7 +50,7 @@ pub(crate) struct JsonSink {
     pub rows: Vec<u8>,
     /// See [`RowSink::needs_stored_rows`].
     pub needs_stored_rows: bool,
-    has_rows: bool,
+    rows_written: u64,
     delivery: Delivery,
     held: Held,
 }
@@ -47,11 +59,13 @@ impl JsonSink {
     pub(crate) fn new(form: RowForm, account: &Arc<Account>) -> JsonSink {
         JsonSink {
             form,
+            excerpt: None,
+            rows_left_out: 0,
             columns: Vec::new(),
             keys: Vec::new(),
             rows: Vec::new(),
             needs_stored_rows: true,
-            has_rows: false,
+            rows_written: 0,
             delivery: Delivery::Hold,
             held: account.hold_nothing(),
         }
@@ -154,19 +168,27 @@ impl RowSink for JsonSink {
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
         let (start, end): (&[u8], &[u8]) = match self.form {
             RowForm::None => return Ok(()),
-            RowForm::Arrays | RowForm::Hrana if self.has_rows => (b",[", b"]"),
+            RowForm::Arrays | RowForm::Hrana if self.rows_written > 0 => (b",[", b"]"),
             RowForm::Arrays | RowForm::Hrana => (b"[", b"]"),
             RowForm::Objects => (b"{", b"}\n"),
             RowForm::Cursor => (br#"{"type":"row","row":["#, b"]}\n"),
         };
+        if self.excerpt.is_some_and(|excerpt| self.rows_written >= excerpt.rows_max) {
+            self.rows_left_out += 1;
+            return Ok(());
+        }
+
         self.make_room(self.columns.len() + values.iter().map(json_bytes_max).sum::<usize>())?;
-        self.has_rows = true;
+        self.rows_written += 1;
         self.rows.extend_from_slice(start);
         for (at, value) in values.iter().enumerate() {
             self.rows.extend((at > 0).then_some(b','));
             self.rows.extend_from_slice(self.keys.get(at).map_or(&[], Vec::as_slice));
             match self.form {
                 RowForm::Hrana | RowForm::Cursor => put_hrana_value(&mut self.rows, *value),
+                _ if let Some(excerpt) = self.excerpt => {
+                    json::put_excerpt(&mut self.rows, *value, excerpt.value_bytes_max)
+                }
                 _ => json::put_value(&mut self.rows, *value),
             }
         }
@@ -179,7 +201,9 @@ impl RowSink for JsonSink {
         self.columns.clear();
         self.keys.clear();
         self.rows.clear();
-        (self.has_rows, self.delivery) = (false, delivery);
+        self.rows_written = 0;
+        self.rows_left_out = 0;
+        self.delivery = delivery;
         true
     }
 

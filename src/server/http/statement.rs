@@ -21,7 +21,7 @@ use super::foreign_keys::ClientKeys;
 use super::output::Output;
 use super::problem::Problem;
 use super::request::HttpRequest;
-use super::sink::{JsonSink, RowForm};
+use super::sink::{Excerpt, JsonSink, RowForm};
 use super::value_sink::ValueSink;
 
 /// The next rows of a statement.
@@ -31,6 +31,8 @@ pub(crate) struct JsonSession {
     pub session: ClientSession,
     /// Request id for the next statement.
     pub once: Option<Once>,
+    /// Shortens the results of all further statements.
+    pub excerpt: Option<Excerpt>,
     pub(super) keys: ClientKeys,
     counters: Counters,
     /// Stops the running statement.
@@ -104,6 +106,7 @@ impl JsonSession {
         Ok(JsonSession {
             session,
             once: None,
+            excerpt: None,
             keys: ClientKeys::default(),
             counters: Counters::default(),
             cancel: None,
@@ -128,7 +131,9 @@ impl JsonSession {
     }
 
     pub(crate) fn sink(&self, form: RowForm) -> JsonSink {
-        JsonSink::new(form, self.session.record.account())
+        let mut sink = JsonSink::new(form, self.session.record.account());
+        sink.excerpt = self.excerpt;
+        sink
     }
 
     /// Begins a statement. [`JsonSession::send_rows`] must follow, unless the answer is `Done`.

@@ -5,6 +5,7 @@
 //! to the holder of its key, and writing an archive costs nothing for them.
 
 mod schema;
+pub(super) mod walk;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -117,9 +118,7 @@ impl Replay<'_> {
         let last = self.wanted.keys().next_back().copied().unwrap_or(0);
         let (segments, _) = self.line.chain(self.backup.to, last);
 
-        let (header, _) = read_header(&self.backup.file.place, self.backup.file.bytes).await?;
-        let database_bytes = u64::from(header.pages) * u64::from(header.page_size);
-        let bytes = database_bytes + segments.iter().map(|it| it.file.bytes).sum::<u64>();
+        let bytes = database_bytes(self.backup).await? + file_bytes(&segments);
         *bytes_left = bytes_left.checked_sub(bytes).ok_or(TooLong)?;
 
         let mut rebuilt = rebuild(self.line, self.backup.to, keys, directory).await?;
@@ -146,7 +145,7 @@ impl Replay<'_> {
                     None => OpenCommit::begin(notable, &mut rebuilt)?,
                 };
                 rebuilt.apply(&record, &file.place)?;
-                commit.add_pages(&record)?;
+                add_pages(&mut commit.pages, &record)?;
                 if record.is_last {
                     commit.describe(notable, &mut rebuilt)?;
                 } else {
@@ -158,6 +157,24 @@ impl Replay<'_> {
         }
         Ok(())
     }
+}
+
+async fn database_bytes(backup: &Piece) -> Result<u64> {
+    let (header, _) = read_header(&backup.file.place, backup.file.bytes).await?;
+    Ok(u64::from(header.pages) * u64::from(header.page_size))
+}
+
+fn file_bytes(segments: &[&Piece]) -> u64 {
+    segments.iter().map(|it| it.file.bytes).sum()
+}
+
+/// Adds the numbers of the pages that a record changes.
+fn add_pages(pages: &mut BTreeSet<PageNo>, record: &Record<'_>) -> Result<()> {
+    let mut reader = Reader::new(record.pages);
+    while !reader.is_empty() {
+        pages.insert(ChangedPage::decode(&mut reader)?.number);
+    }
+    Ok(())
 }
 
 /// A notable commit of which some records are applied.
@@ -176,14 +193,6 @@ impl OpenCommit {
         Ok(OpenCommit { schema_before, pages: BTreeSet::new() })
     }
 
-    fn add_pages(&mut self, record: &Record<'_>) -> Result<()> {
-        let mut reader = Reader::new(record.pages);
-        while !reader.is_empty() {
-            self.pages.insert(ChangedPage::decode(&mut reader)?.number);
-        }
-        Ok(())
-    }
-
     fn describe(self, notable: &mut Notable, rebuilt: &mut Rebuilt) -> Result<()> {
         let connection = connect(rebuilt)?;
         if let Some(before) = &self.schema_before {
@@ -193,7 +202,13 @@ impl OpenCommit {
                 return Ok(());
             }
         }
-        notable.tables = Some(tables_with(&connection, &self.pages)?);
+
+        let mut tables = tables_with(&connection, &self.pages)?;
+        if tables.len() > TABLES_MAX {
+            let more = tables.split_off(TABLES_MAX).len();
+            tables.push(format!("and {more} more"));
+        }
+        notable.tables = Some(tables);
         Ok(())
     }
 }
@@ -228,7 +243,5 @@ fn tables_with(connection: &Connection, pages: &BTreeSet<PageNo>) -> Result<Vec<
     // SQLite and Quire keep their own records in the same commit.
     tables.retain(|(name, _)| !name.starts_with("sqlite_") && !name.starts_with("_quire_"));
     tables.sort_by_key(|(_, count)| Reverse(*count));
-    let more = tables.len().saturating_sub(TABLES_MAX);
-    let names = tables.into_iter().take(TABLES_MAX).map(|(name, _)| name);
-    Ok(names.chain((more > 0).then(|| format!("and {more} more"))).collect())
+    Ok(tables.into_iter().map(|(name, _)| name).collect())
 }

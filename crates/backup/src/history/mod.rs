@@ -17,7 +17,7 @@
 //! | `writer` | adds files, and merges small ones |
 //! | `summary` | spans and notable commits, for an operator |
 //! | `condition` | what the leader finds when it looks at its own files |
-//! | `details` | replays notable commits, to find their SQL and their tables |
+//! | `details` | replays commits, to find their SQL, their tables and their rows |
 //! | `readings` | finds all versions that a time may mean |
 //! | `choice` | picks the one that an operator means |
 //! | `clusters`, `plan` | do the same for a whole cluster, and for each of its databases |
@@ -62,6 +62,7 @@ pub use writer::{Run, Writer};
 pub use {
     choice::{Wanted, select},
     condition::{Condition, Witness, check_storage},
+    details::walk::{Step, Walk, version_near},
     details::{REPLAYED_BYTES_MAX, add_details},
     directory::renew_mark,
     facts::Leader,

@@ -86,7 +86,7 @@ impl Rebuilt {
         })
     }
 
-    fn offset(&self, page: PageNo) -> u64 {
+    pub(super) fn offset(&self, page: PageNo) -> u64 {
         u64::from(page - 1) * u64::from(self.page_size)
     }
 
@@ -166,7 +166,7 @@ impl Rebuilt {
 
     /// Completes the file, and compares its pages with the leader's digest of this version.
     /// Hashing each changed page would take most of a replay's time, so all are hashed once, here.
-    fn finish(&mut self) -> Result<()> {
+    pub(super) fn finish(&mut self) -> Result<()> {
         self.flush()?;
         let file = self.file.as_file();
         let page_size = self.page_size as usize;

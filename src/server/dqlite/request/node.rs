@@ -100,7 +100,6 @@ impl DqliteConnection {
         let ended = if id == self.record.number() { None } else { sessions.end(id).await };
         let why = || format!("there is no session {id} on this node: its client has disconnected");
         let ended = ended.ok_or_else(|| Refusal::new(code::NOTFOUND, why()))?;
-        tracing::warn!(session = id, ?ended, "an operator ended a session");
         Ok(Response::SessionEnded { what: ended.code() })
     }
 }

@@ -226,7 +226,8 @@ fn forgotten() -> ClientError {
 fn record(lines: &mut Option<Vec<u8>>, sql: &str, answer: &Slice) {
     *lines = lines.take().and_then(|mut lines| {
         let Ok(Answer::Done(ran, sink)) = answer else { return None };
-        if sink.rows.len() > OUTCOME_BYTES_MAX {
+        // The repeat of a shortened result would pass for a whole one.
+        if sink.rows.len() > OUTCOME_BYTES_MAX || sink.rows_left_out > 0 {
             return None;
         }
         let stored = StoredAnswer {

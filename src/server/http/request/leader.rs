@@ -224,6 +224,24 @@ impl HttpRequest {
         self.send(self.link(to).await?, None).await
     }
 
+    /// Asks the member `to` about itself, with a GET of `path` in this caller's name. The caller
+    /// limits the time.
+    pub(crate) async fn ask_member(&self, to: NodeId, path: &str) -> Option<serde_json::Value> {
+        let Services { forwarder, context, .. } = &*self.connection.services;
+        let link = forwarder.link(context, Recipient { id: to, is_leader: false }).await.ok()?;
+        let request = Request::get(format!("http://member{path}"));
+        let request = request.header(CALLER_HEADER, self.caller_header()?).body(Full::default());
+
+        let answer = forwarder.send(context, link, request.ok()?).await.ok()?;
+        let body = answer.status().is_success().then(|| answer.into_body())?;
+        serde_json::from_slice(&body.collect().await.ok()?.to_bytes()).ok()
+    }
+
+    fn caller_header(&self) -> Option<HeaderValue> {
+        let caller = serde_json::to_vec(&self.client.caller).ok()?;
+        HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()
+    }
+
     async fn link(&self, to: NodeId) -> Result<Link, Unanswered> {
         if self.is_forwarded {
             return Err(Unanswered::NotExecuted);
@@ -266,10 +284,8 @@ impl HttpRequest {
         if self.head.method == Method::GET {
             request = request.header(CONNECTION_HEADER, self.connection.id);
         }
-        let caller = serde_json::to_vec(&self.client.caller).unwrap_or_default();
-        let caller = HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()?;
         let body = Full::new(self.body.get().cloned().unwrap_or_default());
-        request.header(CALLER_HEADER, caller).body(body).ok()
+        request.header(CALLER_HEADER, self.caller_header()?).body(body).ok()
     }
 
     async fn send(&self, link: Link, attempt: Option<Attempt>) -> Result<Response, Unanswered> {

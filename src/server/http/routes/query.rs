@@ -1,60 +1,99 @@
 //! `POST /db/NAME/query`: SQL for curl, and for every language with an HTTP client.
 //!
-//! *Invariant*: a request is one transaction. Its answer is that of its last statement.
+//! `body` reads the request, this file runs it, and `layout` writes the answer. `libsql` is the same
+//! route in the form that libSQL had before Hrana.
+//!
+//! *Invariant*: a request is one transaction.
+
+mod body;
+mod layout;
+pub(super) mod libsql;
 
 use std::sync::Arc;
 
-use base64::Engine as _;
-use hyper::http::header::{ACCEPT, CONTENT_TYPE};
 use hyper::http::{HeaderValue, StatusCode};
-use serde::Deserialize;
 
 use crate::member::Failure;
+use crate::server::client::memory::charge_result;
 use crate::server::client::{ClientError, SessionOptions};
 use crate::server::http::once::{self, Key, POSITION_HEADER, reused};
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{Answer, JSON, Problem};
+use crate::server::http::problem::{Answer, Problem};
 use crate::server::http::repeat::Repeat;
-use crate::server::http::request::{HttpRequest, as_text};
+use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
-use crate::server::http::statement::{JsonSession, bind, changes, check_all_bound, check_script};
+use crate::server::http::statement::{JsonSession, changes};
 use crate::server::http::unused::unused;
-use crate::sqlite::{Ran, Retention, Value, pragma, tokens};
+use crate::sqlite::{Ran, Retention, Value, pragma};
 use quire_base::sql::{self, Verb};
-use quire_base::{Permission, limits};
+use quire_base::{DatabaseName, Permission, limits};
 
-const NDJSON: &str = "application/x-ndjson";
-
-/// Content type that `curl -d` sends.
-const FORM: &str = "application/x-www-form-urlencoded";
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct QueryBody {
-    sql: String,
-    #[serde(default)]
-    args: serde_json::Value,
-}
+use layout::Layout;
 
 struct Query {
-    /// The statements with their values. There is at least one.
-    statements: Vec<(String, Vec<Value>)>,
+    /// There is at least one.
+    statements: Vec<Statement>,
     key: Option<Key>,
-    form: RowForm,
+    layout: Layout,
+    /// True when the transaction ends with ROLLBACK.
+    is_dry_run: bool,
     /// Hash of the body, to notice a key that is used for another request.
     fingerprint: [u8; 16],
 }
 
+struct Statement {
+    sql: String,
+    values: Vec<Value>,
+    expected: Expected,
+}
+
+/// The numbers of rows that a statement must change. Otherwise its request fails.
+#[derive(Clone, Copy, Default)]
+struct Expected {
+    changes: Option<u64>,
+    /// With the rows that triggers and foreign keys change.
+    total_changes: Option<u64>,
+}
+
+impl Expected {
+    fn is_any(self) -> bool {
+        self.changes.is_some() || self.total_changes.is_some()
+    }
+
+    fn check(self, sql: &str, ran: &Ran) -> Result<(), Problem> {
+        let counts = [
+            (self.changes, changes(sql, ran), "it"),
+            (self.total_changes, ran.total_changes, "with triggers and foreign keys, it"),
+        ];
+        for (expected, found, subject) in counts {
+            if let Some(expected) = expected
+                && expected != found
+            {
+                let why = format!(
+                    "{subject} would change {found} rows instead of {expected}, so nothing was done"
+                );
+                return Err(Problem::new(StatusCode::CONFLICT, "UNEXPECTED_CHANGES", why));
+            }
+        }
+        Ok(())
+    }
+}
+
 pub(super) async fn query(call: HttpRequest) -> Answer {
     let name = call.admit().await?;
-    let query = Arc::new(Query::read(&call).await?);
+    let query = Arc::new(body::read(&call).await?);
+    answer(&call, &name, query).await
+}
+
+async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<Query>) -> Answer {
     let here = || async {
-        let (call, query) = (call.clone(), query.clone());
+        let call = call.clone();
+        let query = query.clone();
         let options = SessionOptions { is_single_request: true, ..call.session_options() };
-        let mut session = JsonSession::open(&call.client, &name, options).await?;
+        let mut session = JsonSession::open(&call.client, name, options).await?;
         session.serve(&call);
-        let position = Box::pin(once::position(&call, &name, Retention::default())).await;
-        let content_type = if query.form == RowForm::Objects { NDJSON } else { JSON };
+        let position = Box::pin(once::position(&call, name, Retention::default())).await;
+        let content_type = query.layout.content_type();
         let work = |out| async move { query.run(&call, session, out).await };
         let mut response = respond(content_type, work).await?;
         if let Some(Ok(position)) = position.map(|it| HeaderValue::try_from(it.to_string())) {
@@ -62,101 +101,12 @@ pub(super) async fn query(call: HttpRequest) -> Answer {
         }
         Ok(response)
     };
-    let judge = || Repeat::of_transaction(query.texts());
+    let judge =
+        || if query.is_dry_run { Repeat::Freely } else { Repeat::of_transaction(query.texts()) };
     if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
 }
 
-fn value(json: serde_json::Value) -> Result<Value, Problem> {
-    use serde_json::Value as Json;
-    let blob = |object: serde_json::Map<_, _>| {
-        let text = object.get("base64").filter(|_| object.len() == 1)?.as_str()?;
-        base64::engine::general_purpose::STANDARD.decode(text).ok().map(Value::from)
-    };
-    let value = match json {
-        Json::Null => Some(Value::Null),
-        Json::Bool(flag) => Some(Value::Integer(flag.into())),
-        Json::Number(number) if number.is_f64() => number.as_f64().map(Value::Float),
-        Json::Number(number) => number.as_i64().map(Value::Integer),
-        Json::String(text) => Some(text.into()),
-        Json::Object(object) => blob(object),
-        Json::Array(_) => None,
-    };
-    let why = r#"a value is null, true, false, a number of 64 bits, a string, or {"base64":".."}"#;
-    value.ok_or_else(|| Problem::bad("ARGS_INVALID", why))
-}
-
-/// Fails if `sql` looks like a file from which `curl -d @FILE` has removed the line ends. A `--`
-/// comment then hides the rest of the file, which may be the condition of a DELETE.
-fn check_line_ends(sql: &str) -> Result<(), Problem> {
-    const CLAUSES: &str = "=|<|>|(|WHERE | AND | NULL| LIKE | GLOB | MATCH |LIMIT ";
-    const STATEMENTS: &str =
-        ";|INSERT INTO |REPLACE INTO |DELETE FROM |CREATE TABLE |ALTER TABLE |DROP TABLE ";
-    if !sql.contains("--") || sql.contains('\n') {
-        return Ok(());
-    }
-    let comment = tokens::with_comments(sql).find(|token| token.starts_with("--"));
-    let comment = comment.unwrap_or_default().to_ascii_uppercase();
-    let is_open_write = |last: sql::Piece<'_>| !last.complete && !sql::is_read_only(last.text);
-    let hides = |signs: &str| signs.split('|').any(|sign| comment.contains(sign));
-    let hides_statement = hides(STATEMENTS) || hides("UPDATE ") && hides("SET ");
-    let hides_condition = hides(CLAUSES) && sql::pieces(sql).last().is_some_and(is_open_write);
-    if !hides_statement && !hides_condition {
-        return Ok(());
-    }
-    let why = "the body has no line end, so its -- comment hides the SQL after it. `curl -d @FILE` \
-               removes line ends: use `--data-binary @FILE`, or leave out the comment";
-    Err(Problem::bad("SQL_INPUT_ERROR", why))
-}
-
 impl Query {
-    async fn read(call: &HttpRequest) -> Result<Query, Problem> {
-        let (key, body) = (Key::of(call)?, call.read_body().await?);
-        let text = call.unmark(body).await?;
-        let QueryBody { sql, args } = if text.trim_ascii_start().starts_with(b"{") {
-            call.parse(&text).await?
-        } else {
-            let sql = as_text(&text)?;
-            if call.header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with(FORM)) {
-                check_line_ends(sql)?;
-            }
-            QueryBody { sql: sql.to_owned(), args: serde_json::Value::Null }
-        };
-        check_script(&sql)?;
-        let (mut positional, mut named) = (Vec::new(), Vec::new());
-        match args {
-            serde_json::Value::Null => {}
-            serde_json::Value::Array(all) => {
-                positional = all.into_iter().map(value).collect::<Result<_, _>>()?
-            }
-            serde_json::Value::Object(all) => {
-                for (name, it) in all {
-                    named.push((name, value(it)?));
-                }
-            }
-            _ => return Err(Problem::bad("ARGS_INVALID", "args is an array or an object")),
-        }
-        let named = named.iter().map(|(name, value)| (name.as_str(), value)).collect();
-        let (mut positional, mut statements, mut items) = (positional.into_iter(), Vec::new(), 0);
-        for piece in sql::pieces(&sql) {
-            if sql::control(piece.text).is_some() {
-                let why = "a request is one transaction: leave out BEGIN, COMMIT and SAVEPOINT";
-                return Err(Problem::bad("SQL_INPUT_ERROR", why));
-            }
-            let values = bind(piece.text, &mut positional, &named)?;
-            items += 1 + values.len();
-            call.hold_items(items)?;
-            statements.push((piece.text.to_owned(), values));
-        }
-        check_all_bound(positional)?;
-        if statements.is_empty() {
-            return Err(Problem::bad("SQL_NO_STATEMENT", "the body has no SQL"));
-        }
-        let wants_lines = call.header(ACCEPT).is_some_and(|accept| accept.contains(NDJSON));
-        let form = if wants_lines { RowForm::Objects } else { RowForm::Arrays };
-        let fingerprint = key.as_ref().map(|_| once::hash(body)).unwrap_or_default();
-        Ok(Query { statements, key, form, fingerprint })
-    }
-
     async fn run(
         &self,
         call: &HttpRequest,
@@ -168,9 +118,7 @@ impl Query {
         match ran.and(stored) {
             Err(problem) if problem.code == "SQLITE_MISUSE" && self.key.is_some() => Err(reused()),
             Err(problem) if out.has_begun() => {
-                let before =
-                    if self.form == RowForm::Objects { "{\"error\":" } else { "],\"error\":" };
-                out.put_json(before, &problem, "}\n");
+                self.layout.put_late_error(&problem, &mut out);
                 drop(session);
                 out.flush().await.and(Err(problem))
             }
@@ -192,10 +140,16 @@ impl Query {
         for sql in pragmas.filter(|sql| pragma::auto_vacuum(sql).is_some()) {
             Box::pin(session.run(sql)).await?;
         }
+
+        if let Layout::Each(excerpt) = self.layout {
+            session.excerpt = Some(excerpt);
+        }
+        out.put(self.layout.opening());
         match &self.statements[..] {
-            [(sql, params)] => {
+            _ if self.is_dry_run => Box::pin(self.run_transaction(call, session, out)).await,
+            [statement] if !statement.expected.is_any() => {
                 self.give_key(call, session)?;
-                self.stream(session, sql, params, out).await
+                self.send_last(session, statement, out).await
             }
             _ if self.only_vacuums() => Box::pin(self.vacuum(call, session, out)).await,
             _ => Box::pin(self.run_transaction(call, session, out)).await,
@@ -203,7 +157,7 @@ impl Query {
     }
 
     fn texts(&self) -> impl DoubleEndedIterator<Item = &str> {
-        self.statements.iter().map(|(sql, _)| sql.as_str())
+        self.statements.iter().map(|statement| statement.sql.as_str())
     }
 
     fn give_key(&self, call: &HttpRequest, session: &mut JsonSession) -> Result<(), Problem> {
@@ -226,14 +180,14 @@ impl Query {
         session: &mut JsonSession,
         out: &mut Output,
     ) -> Result<(), Problem> {
-        let Some(((vacuum, params), settings)) = self.statements.split_last() else {
+        let Some((vacuum, settings)) = self.statements.split_last() else {
             return Ok(());
         };
-        for (sql, _) in settings {
-            session.start_for_client(sql, Vec::new(), RowForm::None, false).await?;
+        for setting in settings {
+            self.run_earlier(session, setting, out).await?;
         }
         self.give_key(call, session)?;
-        self.stream(session, vacuum, params, out).await
+        self.send_last(session, vacuum, out).await
     }
 
     /// True when no statement can write to the database. SQLite is asked where words do not tell.
@@ -259,62 +213,111 @@ impl Query {
         true
     }
 
-    /// Runs one statement, and sends its rows as they come.
-    async fn stream(
+    /// Runs a statement that no COMMIT follows, and ends the answer.
+    async fn send_last(
         &self,
         session: &mut JsonSession,
-        sql: &str,
-        params: &[Value],
+        statement: &Statement,
         out: &mut Output,
     ) -> Result<(), Problem> {
-        let answer = session.start_for_client(sql, params.to_vec(), self.form, false).await?;
-        self.put_head(answer.sink(), out);
+        if matches!(self.layout, Layout::Each(_)) || statement.expected.is_any() {
+            // The rows wait, so that even a late error has its own status.
+            let _memory = Box::pin(self.hold_result(session, statement, out)).await?;
+            out.put(self.layout.closing());
+            return session.flush_if_full(out).await;
+        }
+
+        let Statement { sql, values, .. } = statement;
+        let answer =
+            session.start_for_client(sql, values.clone(), self.layout.row_form(), false).await?;
+        self.layout.put_head(sql, answer.sink(), out);
         let ran = session.send_rows(answer, out).await?;
-        self.put_tail(sql, &ran, out);
+        self.layout.put_tail(sql, &ran, out);
+        out.put(self.layout.closing());
         Ok(())
     }
 
-    /// Runs several statements. Nothing is sent before the commit.
+    /// Runs a statement other than the last. Writes its result if the layout has all results.
+    async fn run_earlier(
+        &self,
+        session: &mut JsonSession,
+        statement: &Statement,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
+        if self.layout.has_all_results() {
+            self.hold_result(session, statement, out).await?;
+            out.put(",");
+            return Ok(());
+        }
+
+        let Statement { sql, values, expected } = statement;
+        let answer = session.start_for_client(sql, values.clone(), RowForm::None, false).await?;
+        let (ran, _) = session.hold_rows(answer).await?;
+        expected.check(sql, &ran)
+    }
+
+    /// Runs a statement to its end, and writes its result without sending it. The returned sink
+    /// holds the charge for the memory of the rows.
+    async fn hold_result(
+        &self,
+        session: &mut JsonSession,
+        Statement { sql, values, expected }: &Statement,
+        out: &mut Output,
+    ) -> Result<JsonSink, Problem> {
+        let answer =
+            session.start_for_client(sql, values.clone(), self.layout.row_form(), false).await?;
+        let (ran, mut sink) = session.hold_rows(answer).await?;
+        expected.check(sql, &ran)?;
+
+        self.layout.put_head(sql, &sink, out);
+        out.bytes.append(&mut sink.rows);
+        self.layout.put_tail(sql, &ran, out);
+        Ok(sink)
+    }
+
+    /// Runs the statements between BEGIN and COMMIT. Nothing is sent before the commit.
     async fn run_transaction(
         &self,
         call: &HttpRequest,
         session: &mut JsonSession,
         out: &mut Output,
     ) -> Result<(), Problem> {
+        let Some((last, earlier)) = self.statements.split_last() else { return Ok(()) };
         let only_reads = self.only_reads(session).await;
         self.give_key(call, session)?;
         match session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;
-                out.bytes.extend_from_slice(answer);
+                out.bytes = answer.to_vec();
                 return Ok(());
             }
             Err(ClientError::Failed(Failure::Once(_))) => return Err(reused()),
             begun => begun?,
         }
-        for (number, (sql, params)) in (1..).zip(&self.statements) {
-            let numbered = |error: ClientError| {
-                let problem = Problem::from(error);
-                Problem { message: format!("statement {number}: {}", problem.message), ..problem }
-            };
-            let is_last = number == self.statements.len();
-            if is_last && only_reads {
-                return self.stream(session, sql, params, out).await;
-            }
-            let form = if is_last { self.form } else { RowForm::None };
-            let answer = session.start_for_client(sql, params.clone(), form, false).await;
-            let answer = answer.map_err(numbered)?;
-            if is_last {
-                let (ran, mut sink) = session.hold_rows(answer).await.map_err(numbered)?;
-                self.put_head(&sink, out);
-                out.bytes.append(&mut sink.rows);
-                self.put_tail(sql, &ran, out);
-                self.commit(session, out).await?;
-                // The sink still holds the memory of the rows.
-                return session.flush_if_full(out).await;
-            }
+
+        let numbered = |number: usize, problem: Problem| Problem {
+            message: format!("statement {number}: {}", problem.message),
+            ..problem
+        };
+        let mut earlier_results = session.session.record.account().hold_nothing();
+        for (number, statement) in (1..).zip(earlier) {
+            let ran = self.run_earlier(session, statement, out).await;
+            ran.map_err(|problem| numbered(number, problem))?;
+            charge_result(&mut earlier_results, out.bytes.len())?;
         }
-        Ok(())
+        if only_reads {
+            return self.send_last(session, last, out).await;
+        }
+
+        let held = self.hold_result(session, last, out).await;
+        let _memory = held.map_err(|problem| numbered(self.statements.len(), problem))?;
+        out.put(self.layout.closing());
+        if self.is_dry_run {
+            session.run("ROLLBACK").await?;
+        } else {
+            self.commit(session, out).await?;
+        }
+        session.flush_if_full(out).await
     }
 
     async fn commit(&self, session: &mut JsonSession, out: &Output) -> Result<(), Problem> {
@@ -331,21 +334,6 @@ impl Query {
 
     /// Returns the bytes before the stored answer of a transaction.
     fn outcome_head(&self) -> Vec<u8> {
-        [&self.fingerprint[..], &[self.form as u8]].concat()
-    }
-
-    fn put_head(&self, sink: &JsonSink, out: &mut Output) {
-        if self.form == RowForm::Arrays {
-            out.put("{\"columns\":[");
-            out.bytes.extend_from_slice(&sink.columns);
-            out.put("],\"rows\":[");
-        }
-    }
-
-    fn put_tail(&self, sql: &str, ran: &Ran, out: &mut Output) {
-        if self.form == RowForm::Arrays {
-            let (changes, rowid) = (changes(sql, ran), ran.last_insert_rowid);
-            out.put(&format!("],\"changes\":{changes},\"last_insert_rowid\":{rowid}}}\n"));
-        }
+        [&self.fingerprint[..], &[self.layout.row_form() as u8]].concat()
     }
 }

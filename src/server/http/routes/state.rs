@@ -22,7 +22,7 @@ use crate::server::http::{forward, options};
 use crate::server::net::accepted::Origin;
 use quire_base::{Permission, ReadLevel, address};
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -74,7 +74,7 @@ pub(super) async fn version(call: HttpRequest) -> Answer {
 }
 
 /// Answers with `here`: on this node, or with `?leader` on the leader.
-async fn here_or_at_leader<F: Future<Output = Answer>>(
+pub(super) async fn here_or_at_leader<F: Future<Output = Answer>>(
     call: &HttpRequest,
     here: impl Fn() -> F,
 ) -> Answer {
@@ -108,6 +108,7 @@ fn describe_cluster(client: &Client) -> serde_json::Value {
     json!({
         "node": context.member.id(),
         "cluster": quire_backup::owner::cluster_name(context.member.network().cluster()),
+        "disk_free_bytes": context.member.catalog().room().beyond_bytes(),
         "term": status.term,
         "leader": context.member.leadership().leader.map(|(id, _)| id),
         "members": status.members.iter().map(member).collect::<Vec<_>>(),
@@ -126,7 +127,8 @@ fn describe_cluster(client: &Client) -> serde_json::Value {
 
 pub(super) async fn slow(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    Ok(json(&json!({ "statements": call.context().sessions.slow() })))
+    let here = || async { Ok(json(&json!({ "statements": call.context().sessions.slow() }))) };
+    here_or_at_leader(&call, here).await
 }
 
 pub(super) async fn metrics(call: HttpRequest) -> Answer {

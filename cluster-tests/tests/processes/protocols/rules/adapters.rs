@@ -8,7 +8,7 @@ use quire_client::{Client, Session};
 use serde_json::{Value, json};
 
 use crate::protocols::sockets::Socket;
-use crate::protocols::{Http, execute};
+use crate::protocols::{Http, execute, jdbc};
 use Feature::{Remote, RequestIds, Transactions};
 
 pub const PROTOCOLS: &[Protocol] = &[
@@ -35,6 +35,12 @@ pub const PROTOCOLS: &[Protocol] = &[
         label: "http",
         features: &[Remote],
         connect: |to| Box::new(Single(to.clone())),
+    },
+    Protocol {
+        name: "jdbc",
+        label: "http",
+        features: &[Remote],
+        connect: |to| Box::new(Jdbc(to.clone())),
     },
     Protocol {
         name: "websocket",
@@ -170,6 +176,18 @@ impl Adapter for Single {
             let line = format!("POST /db/{}/v1/execute", self.0.database);
             let reply = self.0.http().send(&line, json!({ "stmt": { "sql": sql } })).await?;
             Ok((reply.status != 200).then(|| reply.text()))
+        })
+    }
+}
+
+struct Jdbc(Target);
+
+impl Adapter for Jdbc {
+    fn send<'a>(&'a mut self, sql: &'a str, _: Option<u8>) -> Sent<'a> {
+        Box::pin(async move {
+            let path = format!("/db/{}", self.0.database);
+            let sent = jdbc::execute(&mut self.0.http(), &path, json!([sql])).await;
+            Ok(sent.err().map(|error| error.to_string()))
         })
     }
 }

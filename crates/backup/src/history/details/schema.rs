@@ -138,6 +138,12 @@ impl Schema {
         Ok(Schema(objects))
     }
 
+    /// Leaves out the node's own tables, which appear with the first write that needs them.
+    pub(super) fn without_reserved(mut self) -> Schema {
+        self.0.retain(|_, object| !object.table.starts_with("_quire_"));
+        self
+    }
+
     fn find(&self, like: &Object) -> Option<&Object> {
         self.0.get(&(like.kind.clone(), like.name.clone()))
     }

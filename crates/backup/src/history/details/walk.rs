@@ -1,0 +1,169 @@
+//! Replays consecutive commits, and shows the database before and after each of them to SQLite.
+//!
+//! *Invariant*: between two commits, both temporary files hold the same version.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use rusqlite::{Connection, OpenFlags};
+use tempfile::NamedTempFile;
+
+use quire_store::pages::PageNo;
+
+use super::schema::{self, Schema};
+use super::{REPLAYED_BYTES_MAX, add_pages, connect, database_bytes, file_bytes, tables_with};
+use crate::encryption::Identities;
+use crate::history::directory::{Line, Piece};
+use crate::history::rebuild::{Rebuilt, rebuild};
+use crate::history::segment::{self, Record};
+use crate::history::summary::spans;
+
+/// Each step reads the whole database, so a walk through a large one has fewer steps.
+const WALKED_BYTES_MAX: u64 = 64 << 20;
+
+/// One commit of a walk.
+pub struct Step {
+    pub version: u64,
+    pub time_ms: u64,
+    pub pages: usize,
+    /// Has the version after the commit as `main`, and the one before it as `earlier`.
+    pub connection: Connection,
+    /// Statements that lead from the earlier schema to the new one, if the two differ.
+    pub sql: Option<String>,
+    /// The tables of `main` in which a page has changed.
+    pub tables: Vec<String>,
+}
+
+/// Returns the last version of the first segment that reaches the time `ms`.
+pub fn version_near(lines: &[Line], ms: u64) -> Option<u64> {
+    let segments = lines.iter().flat_map(Line::segments);
+    segments.filter(|it| it.file.name.latest_ms >= ms).map(|it| it.to).min()
+}
+
+/// The commits after the version `from`, up to the version `to`.
+pub struct Walk<'a> {
+    line: &'a Line,
+    from: u64,
+    to: u64,
+}
+
+impl<'a> Walk<'a> {
+    /// Returns the newest commit up to the version `until` that a walk can show.
+    pub fn newest(lines: &[Line], until: u64) -> Option<u64> {
+        let all = lines.iter().flat_map(spans);
+        let ends = all.map(|span| (span.first_version, span.last_version.min(until)));
+        ends.filter(|(first, last)| first < last).map(|(_, last)| last).max()
+    }
+
+    /// Plans a walk of at most `steps_max` commits, which ends with the version `to`.
+    pub async fn plan(lines: &'a [Line], to: u64, steps_max: u64) -> Result<Walk<'a>> {
+        ensure!(
+            lines.iter().all(|line| !line.is_forked),
+            "the archive has several histories of this database, which `quire history` lists"
+        );
+        let mut starts = lines.iter().filter_map(|line| {
+            let backup = line.backups().rev().find(|backup| backup.to < to)?;
+            let (segments, reached) = line.chain(backup.to, to);
+            (reached == to).then_some((line, backup, segments))
+        });
+        let missing = || format!("the archive lacks version {to}, or the one before it");
+        let (line, backup, segments) = starts.next().with_context(missing)?;
+        ensure!(starts.next().is_none(), "several lines of the archive have a version {to}");
+
+        ensure!(
+            segments.iter().chain([&backup]).all(|piece| !piece.file.name.is_encrypted),
+            "the archive is encrypted, and no member has its key"
+        );
+        let bytes = database_bytes(backup).await? + file_bytes(&segments);
+        ensure!(
+            bytes <= REPLAYED_BYTES_MAX,
+            "the leader replays at most {} MiB of an archive",
+            REPLAYED_BYTES_MAX >> 20
+        );
+
+        let steps = (WALKED_BYTES_MAX / bytes.max(1)).min(steps_max).max(1);
+        Ok(Walk { line, from: to.saturating_sub(steps).max(backup.to), to })
+    }
+
+    /// Gives each commit to `visit`, the oldest first. This blocks its thread.
+    pub async fn run(
+        &self,
+        directory: &Path,
+        visit: &mut dyn FnMut(Step) -> Result<()>,
+    ) -> Result<()> {
+        let keys = Identities::default();
+        let mut rebuilt = rebuild(self.line, self.from, &keys, directory).await?;
+        let earlier = tempfile::Builder::new().prefix(".quire-").tempfile_in(directory)?;
+        std::fs::copy(rebuilt.file.path(), earlier.path())?;
+
+        let mut pages = BTreeSet::new();
+        let (segments, _) = self.line.chain(self.from, self.to);
+        for Piece { file, to } in segments {
+            let mut each = |_: &segment::Head, record: Record<'_>| {
+                if !(rebuilt.version..self.to.min(*to)).contains(&record.header.base_version) {
+                    return Ok(());
+                }
+                rebuilt.apply(&record, &file.place)?;
+                add_pages(&mut pages, &record)?;
+                if record.is_last {
+                    visit(describe(&mut rebuilt, &earlier, &pages)?)?;
+                    copy_pages(&rebuilt, &earlier, &pages)?;
+                    pages.clear();
+                }
+                Ok(())
+            };
+            segment::read(&file.place, file.bytes, &keys, &mut each).await?;
+        }
+
+        // The caller may write these rows back, so the pages must have the leader's digest.
+        ensure!(rebuilt.version == self.to, "the archive lacks version {}", rebuilt.version + 1);
+        rebuilt.finish()
+    }
+}
+
+fn describe(
+    rebuilt: &mut Rebuilt,
+    earlier: &NamedTempFile,
+    pages: &BTreeSet<PageNo>,
+) -> Result<Step> {
+    let connection = connect(rebuilt)?;
+    let tables = tables_with(&connection, pages)?;
+
+    let before = Connection::open_with_flags(earlier.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let mut sql = None;
+    if schema_cookie(&before)? != schema_cookie(&connection)? {
+        let old = Schema::read(&before)?;
+        let new = Schema::read(&connection)?;
+        let is_same = old.statements_to(&new, pages).is_empty();
+        let of_user = old.without_reserved().statements_to(&new.without_reserved(), pages);
+        sql = (is_same || !of_user.is_empty()).then(|| schema::join(&of_user));
+    }
+
+    let path = earlier.path().to_str().context("the path of TMPDIR is not UTF-8")?;
+    connection.execute("ATTACH ? AS earlier", [path])?;
+    Ok(Step {
+        version: rebuilt.version,
+        time_ms: rebuilt.time_ms,
+        pages: pages.len(),
+        connection,
+        sql,
+        tables,
+    })
+}
+
+fn schema_cookie(connection: &Connection) -> Result<i64> {
+    Ok(connection.query_row("PRAGMA schema_version", [], |row| row.get(0))?)
+}
+
+/// Brings `earlier` to the version of `rebuilt`, from which it differs in `pages`.
+fn copy_pages(rebuilt: &Rebuilt, earlier: &NamedTempFile, pages: &BTreeSet<PageNo>) -> Result<()> {
+    let mut page = vec![0; rebuilt.page_size as usize];
+    for number in pages {
+        let offset = rebuilt.offset(*number);
+        rebuilt.file.as_file().read_exact_at(&mut page, offset)?;
+        earlier.as_file().write_all_at(&page, offset)?;
+    }
+    Ok(earlier.as_file().set_len(rebuilt.file.as_file().metadata()?.len())?)
+}

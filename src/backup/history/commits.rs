@@ -1,0 +1,146 @@
+//! Lists the archived commits of a database, with what each has changed.
+//!
+//! *Invariant*: only the database that has the name now is read. A role on a name gives no right
+//! to the rows of a dropped database.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use serde::Serialize;
+use tokio::time::timeout;
+
+use super::requests::{REPLAY_MAX, ReplayTurn};
+use super::rows::{self, Room, TableChange};
+use super::status;
+use super::waiting::{flush_all, listed};
+use crate::member::archives::Archive;
+use crate::member::{Failure, Member};
+use quire_backup::Place;
+use quire_backup::history::{Directory, Line, Step, Walk};
+use quire_backup::history::{check_mark, directory_of, is_outdated, version_near};
+use quire_backup::owner::cluster_name;
+use quire_base::DatabaseName;
+
+const COMMITS_MAX: u64 = 25;
+
+/// Longest wait for the newest commits to reach the archive.
+const FLUSH_MAX: Duration = Duration::from_secs(3);
+
+const TOO_SLOW: &str = "the leader has no time for this replay";
+
+#[derive(Clone, Copy)]
+pub(crate) enum Wanted {
+    /// The newest commits up to this version.
+    Until(u64),
+    /// The commits near a time, in milliseconds since 1970.
+    Around { ms: u64 },
+    /// The commit that made this version, with its rows.
+    RowsOf(u64),
+}
+
+#[derive(Default, Serialize)]
+pub(crate) struct Listing {
+    /// `None` if the database has no archive.
+    archive: Option<ArchiveHealth>,
+    /// The version of the live database.
+    version: u64,
+    /// The newest first.
+    commits: Vec<Commit>,
+    /// The version with which the next older page begins.
+    next: Option<u64>,
+    /// Why the commits are missing.
+    note: Option<String>,
+}
+
+#[derive(Serialize)]
+struct ArchiveHealth {
+    /// The last version in the archive.
+    version: Option<u64>,
+    trouble: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Commit {
+    version: u64,
+    time_ms: u64,
+    pages: usize,
+    sql: Option<String>,
+    /// `None` if there was no time to compare the rows.
+    tables: Option<Vec<TableChange>>,
+}
+
+pub(crate) async fn list(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+    wanted: Wanted,
+) -> Result<Listing, Failure> {
+    let store = member.existing(name).await?;
+    let version = store.applied().version;
+    let all = listed(member).await?;
+    let Some(archive) = all.iter().find(|it| it.id == store.id()) else {
+        return Ok(Listing { version, ..Listing::default() });
+    };
+
+    // The commit that the user looks for may be a moment old. A failure shows in the health.
+    if health(member, archive).version < Some(version) {
+        let _ = timeout(FLUSH_MAX, flush_all(member, std::slice::from_ref(archive))).await;
+    }
+
+    let mut found = read(member, archive, wanted).await;
+    if found.as_ref().is_err_and(is_outdated) {
+        // The archiver has merged some of the listed files.
+        found = read(member, archive, wanted).await;
+    }
+    let noted = |error| Listing { note: Some(format!("{error:#}")), ..Listing::default() };
+    Ok(Listing { archive: Some(health(member, archive)), version, ..found.unwrap_or_else(noted) })
+}
+
+fn health(member: &Member, archive: &Archive) -> ArchiveHealth {
+    let status = status::all(member).into_iter().find(|it| it.id == archive.id);
+    ArchiveHealth {
+        version: status.as_ref().and_then(|it| it.version),
+        trouble: status.and_then(|it| it.error.or(it.concern)),
+    }
+}
+
+async fn read(member: &Member, archive: &Archive, wanted: Wanted) -> Result<Listing> {
+    let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+    let place = Place::parse(&archive.destination).await?;
+    let lines = Directory::list(directory_of(&place, &cluster, archive.id)).await?.lines();
+    if lines.is_empty() {
+        check_mark(&place).await?;
+    }
+
+    let turn = ReplayTurn::wait(member).await.context(TOO_SLOW)?;
+    let work = move || async move { timeout(REPLAY_MAX, replay(&lines, wanted)).await };
+    turn.run(work).await?.ok().context(TOO_SLOW)?
+}
+
+async fn replay(lines: &[Line], wanted: Wanted) -> Result<Listing> {
+    let last = match wanted {
+        Wanted::Until(version) => Walk::newest(lines, version),
+        Wanted::Around { ms } => Walk::newest(lines, version_near(lines, ms).unwrap_or(u64::MAX)),
+        Wanted::RowsOf(version) => Some(version),
+    };
+    let Some(last) = last else { return Ok(Listing::default()) };
+    let wants_rows = matches!(wanted, Wanted::RowsOf(_));
+    let walk = Walk::plan(lines, last, if wants_rows { 1 } else { COMMITS_MAX }).await?;
+
+    let began = Instant::now();
+    let mut commits = Vec::new();
+    let mut visit = |Step { version, time_ms, pages, connection, sql, tables }| {
+        // A timeout cannot interrupt the commits of one segment.
+        ensure!(began.elapsed() < REPLAY_MAX, TOO_SLOW);
+        let has_time = version == last || began.elapsed() < REPLAY_MAX / 3;
+        let room = if wants_rows { Room::FOR_ONE_COMMIT } else { Room::NONE };
+        let tables = has_time.then(|| rows::compare(&connection, tables, room));
+        commits.push(Commit { version, time_ms, pages, sql, tables });
+        Ok(())
+    };
+    walk.run(&std::env::temp_dir(), &mut visit).await?;
+
+    commits.reverse();
+    let next = commits.last().and_then(|oldest| Walk::newest(lines, oldest.version - 1));
+    Ok(Listing { commits, next, ..Listing::default() })
+}

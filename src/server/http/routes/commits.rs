@@ -1,0 +1,41 @@
+//! `/db/NAME/commits`: the archived commits of a database, and the rows that they have changed.
+
+use crate::access::Need;
+use crate::backup::history::commits::{self, Wanted};
+use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::request::HttpRequest;
+use crate::server::http::router::Variables;
+use quire_base::{DatabaseName, Permission};
+
+pub(super) async fn list(call: HttpRequest) -> Answer {
+    let name = admit(&call).await?;
+    let wanted = match (call.option("until"), call.option("around_ms")) {
+        (None, None) => Wanted::Until(u64::MAX),
+        (Some(version), None) => Wanted::Until(number("until", &version)?),
+        (None, Some(time)) => Wanted::Around { ms: number("around_ms", &time)? },
+        _ => return Err(Problem::bad("BAD_REQUEST", "give either until or around_ms")),
+    };
+    answer(&call, &name, wanted).await
+}
+
+pub(super) async fn show(
+    Variables((_, version)): Variables<(String, String)>,
+    call: HttpRequest,
+) -> Answer {
+    let name = admit(&call).await?;
+    answer(&call, &name, Wanted::RowsOf(number("a version", &version)?)).await
+}
+
+async fn admit(call: &HttpRequest) -> Result<DatabaseName, Problem> {
+    let name = call.database()?;
+    call.client.require(Need::On(name.as_str(), Permission::Admin)).await?;
+    Ok(name)
+}
+
+fn number(what: &str, text: &str) -> Result<u64, Problem> {
+    text.parse().map_err(|_| Problem::bad("BAD_REQUEST", format!("{what} must be a whole number")))
+}
+
+async fn answer(call: &HttpRequest, name: &DatabaseName, wanted: Wanted) -> Answer {
+    call.at_leader(|| async { Ok(json(&commits::list(call.member(), name, wanted).await?)) }).await
+}

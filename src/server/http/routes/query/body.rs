@@ -1,0 +1,233 @@
+//! Reads the body of `/query`: plain SQL, or JSON with SQL and its values.
+
+use base64::Engine as _;
+use base64::engine::GeneralPurpose;
+use base64::engine::general_purpose::STANDARD;
+use hyper::http::header::{ACCEPT, CONTENT_TYPE};
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use crate::server::http::once::{self, Key};
+use crate::server::http::problem::Problem;
+use crate::server::http::request::{HttpRequest, as_text};
+use crate::server::http::sink::Excerpt;
+use crate::server::http::statement::{bind, check_all_bound, check_script};
+use crate::sqlite::{Value, tokens};
+use quire_base::sql::{self, Verb};
+
+use super::layout::{Layout, NDJSON};
+use super::{Expected, Query, Statement};
+
+/// Content type that `curl -d` sends.
+const FORM: &str = "application/x-www-form-urlencoded";
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct QueryBody {
+    sql: Option<String>,
+    #[serde(default)]
+    args: Json,
+    statements: Option<Vec<ListedStatement>>,
+    #[serde(default)]
+    dry_run: bool,
+    #[serde(default)]
+    each: bool,
+    row_limit: Option<u64>,
+    value_limit: Option<usize>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ListedStatement {
+    sql: String,
+    #[serde(default)]
+    args: Json,
+    expect_changes: Option<u64>,
+    expect_total_changes: Option<u64>,
+}
+
+fn wrong(why: &str) -> Problem {
+    Problem::bad("BAD_REQUEST", why)
+}
+
+pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
+    let key = Key::of(call)?;
+    let bytes = call.read_body().await?;
+    let text = call.unmark(bytes).await?;
+    let body = if text.trim_ascii_start().starts_with(b"{") {
+        call.parse(&text).await?
+    } else {
+        let sql = as_text(&text)?;
+        if call.header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with(FORM)) {
+            check_line_ends(sql)?;
+        }
+        QueryBody { sql: Some(sql.to_owned()), ..QueryBody::default() }
+    };
+    let layout = layout_of(call, &body)?;
+
+    let mut statements = Statements::new(call, &STANDARD);
+    match (body.sql, body.statements) {
+        (Some(script), None) => statements.add_script(&script, body.args)?,
+        (None, Some(listed)) if body.args.is_null() => {
+            for ListedStatement { sql, args, expect_changes, expect_total_changes } in listed {
+                let expected =
+                    Expected { changes: expect_changes, total_changes: expect_total_changes };
+                statements.add_one(&sql, args, expected)?;
+            }
+        }
+        _ => {
+            return Err(wrong(
+                "the JSON is wrong: it needs either sql and its args, or statements",
+            ));
+        }
+    }
+    let statements = statements.finish()?;
+
+    // Some PRAGMAs act outside of the transaction.
+    let has_pragma = || statements.iter().any(|it| Verb::of(&it.sql) == Verb::Pragma);
+    if body.dry_run && (key.is_some() || has_pragma()) {
+        return Err(wrong("a dry run takes neither an Idempotency-Key nor a PRAGMA"));
+    }
+
+    let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
+    Ok(Query { statements, key, layout, is_dry_run: body.dry_run, fingerprint })
+}
+
+fn layout_of(call: &HttpRequest, body: &QueryBody) -> Result<Layout, Problem> {
+    let wants_lines = call.header(ACCEPT).is_some_and(|accept| accept.contains(NDJSON));
+    if !body.each {
+        if body.row_limit.is_some() || body.value_limit.is_some() {
+            return Err(wrong("row_limit and value_limit need \"each\": true"));
+        }
+        return Ok(if wants_lines { Layout::Lines } else { Layout::Last });
+    }
+    if wants_lines {
+        return Err(wrong("lines of JSON hold only one result: leave out each"));
+    }
+    Ok(Layout::Each(Excerpt {
+        rows_max: body.row_limit.unwrap_or(u64::MAX),
+        value_bytes_max: body.value_limit.unwrap_or(usize::MAX),
+    }))
+}
+
+/// Collects the statements of a request, and charges their memory.
+pub(super) struct Statements<'a> {
+    call: &'a HttpRequest,
+    base64: &'a GeneralPurpose,
+    all: Vec<Statement>,
+    /// Number of statements and values.
+    items: usize,
+}
+
+impl<'a> Statements<'a> {
+    pub(super) fn new(call: &'a HttpRequest, base64: &'a GeneralPurpose) -> Statements<'a> {
+        Statements { call, base64, all: Vec::new(), items: 0 }
+    }
+
+    /// Adds any number of statements. They share `args`.
+    fn add_script(&mut self, script: &str, args: Json) -> Result<(), Problem> {
+        check_script(script)?;
+        let mut positional = Vec::new();
+        let mut named = Vec::new();
+        match args {
+            Json::Null => {}
+            Json::Array(all) => {
+                for json in all {
+                    positional.push(value(json, self.base64)?);
+                }
+            }
+            Json::Object(all) => {
+                for (name, json) in all {
+                    named.push((name, value(json, self.base64)?));
+                }
+            }
+            _ => return Err(Problem::bad("ARGS_INVALID", "args is an array or an object")),
+        }
+
+        let named = named.iter().map(|(name, value)| (name.as_str(), value)).collect();
+        let mut positional = positional.into_iter();
+        for piece in sql::pieces(script) {
+            if sql::control(piece.text).is_some() {
+                let why = "a request is one transaction: leave out BEGIN, COMMIT and SAVEPOINT";
+                return Err(Problem::bad("SQL_INPUT_ERROR", why));
+            }
+            let values = bind(piece.text, &mut positional, &named)?;
+            self.items += 1 + values.len();
+            self.call.hold_items(self.items)?;
+            let sql = piece.text.to_owned();
+            self.all.push(Statement { sql, values, expected: Expected::default() });
+        }
+        check_all_bound(positional)
+    }
+
+    /// Adds an item of a list. It must be one statement, so that results and items correspond.
+    pub(super) fn add_one(
+        &mut self,
+        sql: &str,
+        args: Json,
+        expected: Expected,
+    ) -> Result<(), Problem> {
+        let before = self.all.len();
+        self.add_script(sql, args)?;
+
+        let refuse = |code, why| Err(Problem::bad(code, format!("item {} {why}", before + 1)));
+        let statement = match self.all.get_mut(before..).unwrap_or_default() {
+            [statement] => statement,
+            [] => return refuse("SQL_NO_STATEMENT", "has no SQL"),
+            _ => return refuse("SQL_MANY_STATEMENTS", "has more than one statement"),
+        };
+        if expected.is_any() && !Verb::of(&statement.sql).counts_changes() {
+            return refuse("BAD_REQUEST", "expects changes, but is no INSERT, UPDATE or DELETE");
+        }
+        statement.expected = expected;
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Result<Vec<Statement>, Problem> {
+        if self.all.is_empty() {
+            return Err(Problem::bad("SQL_NO_STATEMENT", "the body has no SQL"));
+        }
+        Ok(self.all)
+    }
+}
+
+fn value(json: Json, base64: &GeneralPurpose) -> Result<Value, Problem> {
+    let blob = |object: serde_json::Map<_, _>| {
+        let text = object.get("base64").filter(|_| object.len() == 1)?.as_str()?;
+        base64.decode(text).ok().map(Value::from)
+    };
+    let value = match json {
+        Json::Null => Some(Value::Null),
+        Json::Bool(flag) => Some(Value::Integer(flag.into())),
+        Json::Number(number) if number.is_f64() => number.as_f64().map(Value::Float),
+        Json::Number(number) => number.as_i64().map(Value::Integer),
+        Json::String(text) => Some(text.into()),
+        Json::Object(object) => blob(object),
+        Json::Array(_) => None,
+    };
+    let why = r#"a value is null, true, false, a number of 64 bits, a string, or {"base64":".."}"#;
+    value.ok_or_else(|| Problem::bad("ARGS_INVALID", why))
+}
+
+/// Fails if `sql` looks like a file from which `curl -d @FILE` has removed the line ends. A `--`
+/// comment then hides the rest of the file, which may be the condition of a DELETE.
+fn check_line_ends(sql: &str) -> Result<(), Problem> {
+    const CLAUSES: &str = "=|<|>|(|WHERE | AND | NULL| LIKE | GLOB | MATCH |LIMIT ";
+    const STATEMENTS: &str =
+        ";|INSERT INTO |REPLACE INTO |DELETE FROM |CREATE TABLE |ALTER TABLE |DROP TABLE ";
+    if !sql.contains("--") || sql.contains('\n') {
+        return Ok(());
+    }
+    let comment = tokens::with_comments(sql).find(|token| token.starts_with("--"));
+    let comment = comment.unwrap_or_default().to_ascii_uppercase();
+    let is_open_write = |last: sql::Piece<'_>| !last.complete && !sql::is_read_only(last.text);
+    let hides = |signs: &str| signs.split('|').any(|sign| comment.contains(sign));
+    let hides_statement = hides(STATEMENTS) || hides("UPDATE ") && hides("SET ");
+    let hides_condition = hides(CLAUSES) && sql::pieces(sql).last().is_some_and(is_open_write);
+    if !hides_statement && !hides_condition {
+        return Ok(());
+    }
+    let why = "the body has no line end, so its -- comment hides the SQL after it. `curl -d @FILE` \
+               removes line ends: use `--data-binary @FILE`, or leave out the comment";
+    Err(Problem::bad("SQL_INPUT_ERROR", why))
+}

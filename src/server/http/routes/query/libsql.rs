@@ -1,0 +1,117 @@
+//! libSQL's oldest route: a POST of `{"statements":[..]}` to the database's URL. DBeaver's JDBC
+//! driver uses it.
+//!
+//! *Invariant*: each failure has a text in its field `error`. That driver ignores the status, and
+//! takes any other JSON for a success.
+
+use std::sync::Arc;
+
+use axum::response::{IntoResponse as _, Response};
+use hyper::http::header::CONTENT_LENGTH;
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+
+use crate::access::Need;
+use crate::server::hrana::BASE64;
+use crate::server::http::once::{self, Key};
+use crate::server::http::output::PIECE_BYTES;
+use crate::server::http::problem::{Answer, Problem, typed};
+use crate::server::http::request::HttpRequest;
+use crate::server::http::routes::state::VERSION;
+use crate::sqlite::Value;
+
+use super::body::Statements;
+use super::layout::Layout;
+use super::{Expected, Query, answer};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Batch {
+    statements: Vec<Item>,
+    /// The version that a replica of libSQL must have reached. The leader has all versions.
+    #[serde(rename = "replication_index")]
+    _replication_index: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, deny_unknown_fields)]
+#[serde(expecting = "a statement is a string, or an object with q and params")]
+enum Item {
+    Plain(String),
+    WithValues {
+        q: String,
+        #[serde(default)]
+        params: Json,
+    },
+}
+
+pub(in crate::server::http) async fn batch(call: Result<HttpRequest, Problem>) -> Response {
+    let run = async {
+        let call = call?;
+        let name = call.admit().await?;
+        let query = Arc::new(read(&call).await?);
+        answer(&call, &name, query).await
+    };
+    let response = run.await.into_response();
+    if response.status().is_success() { response } else { add_error_field(response).await }
+}
+
+async fn read(call: &HttpRequest) -> Result<Query, Problem> {
+    let key = Key::of(call)?;
+    let bytes = call.read_body().await?;
+    let batch: Batch = call.parse(&*call.unmark(bytes).await?).await?;
+
+    let mut statements = Statements::new(call, &BASE64);
+    for item in batch.statements {
+        match item {
+            Item::Plain(sql) => statements.add_one(&sql, Json::Null, Expected::default())?,
+            Item::WithValues { q, params } => {
+                statements.add_one(&q, params, Expected::default())?
+            }
+        }
+    }
+    let statements = statements.finish()?;
+    if statements.iter().flat_map(|statement| &statement.values).any(is_address_of_java_bytes) {
+        let why = "the JDBC driver has sent the address of a blob instead of its bytes: write \
+                   unhex(?), and pass the bytes as a string of hexadecimal digits";
+        return Err(Problem::bad("ARGS_INVALID", why));
+    }
+
+    let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
+    Ok(Query { statements, key, layout: Layout::Libsql, is_dry_run: false, fingerprint })
+}
+
+/// For `setBytes` and `setBlob`, the driver sends the object's `toString()`, such as `[B@1b6d3586`.
+fn is_address_of_java_bytes(value: &Value) -> bool {
+    let Value::Text(text) = value else { return false };
+    let classes: [&[u8]; 2] = [b"[B@", b"javax.sql.rowset.serial.SerialBlob@"];
+    let hash = classes.iter().find_map(|class| text.as_bytes().strip_prefix(*class));
+    hash.is_some_and(|hash| (1..=8).contains(&hash.len()) && hash.iter().all(u8::is_ascii_hexdigit))
+}
+
+/// Repeats a failure's code and message as `error`. The failure may come from the leader, and so
+/// from a release without this route.
+async fn add_error_field(response: Response) -> Response {
+    let (mut head, body) = response.into_parts();
+    let body = axum::body::to_bytes(body, PIECE_BYTES).await.unwrap_or_default();
+    let mut fields: Map<String, Json> = serde_json::from_slice(&body).unwrap_or_default();
+
+    let text = |name: &str| fields.get(name).and_then(Json::as_str);
+    let error = match text("code").zip(text("message")) {
+        Some((code, message)) => format!("{code}: {message}"),
+        None => head.status.to_string(),
+    };
+    fields.insert("error".to_owned(), error.into());
+
+    head.headers.remove(CONTENT_LENGTH);
+    Response::from_parts(head, format!("{}\n", Json::Object(fields)).into())
+}
+
+/// Names the product. The driver asks without its token, and fails if it is refused. So a stranger
+/// gets an answer too, but without the version.
+pub(in crate::server::http) async fn version(call: HttpRequest) -> Answer {
+    if !call.client.has(Need::AnyRole) {
+        return Ok(typed("text/plain", "Quire\n"));
+    }
+    Ok(typed("text/plain", format!("Quire {VERSION} (SQLite {})\n", rusqlite::version())))
+}
