@@ -19,6 +19,7 @@ fn main() {
     };
     let has_go = runs("go", "version");
     let tools = [
+        ("certutil", runs("certutil", "--build-flags")),
         ("chromium", runs("chromium", "--version")),
         ("curl", runs("curl", "--version")),
         ("go", has_go),

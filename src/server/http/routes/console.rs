@@ -24,17 +24,34 @@ macro_rules! files {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("console/", $name)))),*] };
 }
 
-const FILES: [(&str, &str); 12] = files![
+const FILES: &[(&str, &str)] = &files![
+    "activity.mjs",
     "api.mjs",
     "backups.mjs",
+    "cascades.mjs",
     "changes.mjs",
     "charts.mjs",
     "cluster.mjs",
+    "commit.mjs",
+    "completion.mjs",
     "data.mjs",
     "dom.mjs",
     "editor.mjs",
+    "edits.mjs",
+    "events.mjs",
+    "export.mjs",
+    "field.mjs",
+    "filters.mjs",
     "history.mjs",
     "main.mjs",
+    "paging.mjs",
+    "rates.mjs",
+    "review.mjs",
+    "row.mjs",
+    "schema.mjs",
+    "sql.mjs",
+    "undo.mjs",
+    "values.mjs",
     "icon.svg",
     "style.css"
 ];
@@ -50,7 +67,7 @@ pub(super) async fn file(path: Result<Path<String>, PathRejection>) -> Answer {
     let missing =
         || Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", "the console has no such file");
     let Path(wanted) = path.map_err(|_| missing())?;
-    let (name, text) = FILES.into_iter().find(|(name, _)| *name == wanted).ok_or_else(missing)?;
+    let &(name, text) = FILES.iter().find(|(name, _)| *name == wanted).ok_or_else(missing)?;
 
     let content_type = match name.rsplit('.').next() {
         Some("css") => "text/css; charset=utf-8",

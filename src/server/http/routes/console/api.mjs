@@ -1,7 +1,9 @@
 // Calls the node's public routes, with the user's token. The token lives as long as the tab.
 
-/** @typedef {null | string | { number: string } | { base64: string }} Value */
-/** @typedef {{ columns: string[], rows: Value[][], changes?: { number: string } }} Result */
+/** @import { Value } from "./values.mjs" */
+
+import { Sql } from "./sql.mjs";
+
 /** @typedef {{ user: string | null, is_admin: boolean, roles: Record<string, string>, next?: string | null }} Caller */
 
 /**
@@ -10,17 +12,47 @@
  * @property {AbortSignal} signal Ends when the user leaves the page.
  * @property {Caller} caller
  * @property {string} database Empty if the user may read none.
- * @property {URLSearchParams} place
+ * @property {URLSearchParams} place The URL's fragment.
  */
 
-/** Size of a result after which the rest is not read. */
-const RESULT_MAX = 4 << 20;
+/**
+ * @typedef {object} Result
+ * @property {string} statement Its start.
+ * @property {string[]} columns
+ * @property {Value[][]} rows
+ * @property {number} rows_left_out
+ * @property {number | null} changes Null unless it is an INSERT, UPDATE or DELETE.
+ * @property {number} total_changes With the rows of triggers and foreign keys.
+ */
+
+/** @typedef {{ sql: Sql, expect_changes?: number, expect_total_changes?: number }} Statement */
+/** @typedef {{ row_limit?: number, value_limit?: number, dry_run?: boolean }} Options */
+
+/** A write is sent this often before the user is asked. */
+const ATTEMPTS_MAX = 4;
+const ATTEMPT_MS = 40_000;
 
 export const token = {
   get: () => sessionStorage.getItem("token") ?? "",
   /** @param {string} text */
   set: (text) => sessionStorage.setItem("token", text.trim()),
 };
+
+/** An error that a node has sent. Any other error of a request leaves its outcome open. */
+export class Problem extends Error {
+  /**
+   * @param {number} status
+   * @param {{ code: string, message: string }} body
+   */
+  constructor(status, { code, message }) {
+    super(message);
+    this.status = status;
+    this.code = code;
+  }
+}
+
+/** @param {unknown} error */
+export const mayHaveRun = (error) => !(error instanceof Problem) || error.code === "OUTCOME_UNKNOWN";
 
 /**
  * @param {string} path
@@ -32,18 +64,36 @@ export async function call(path, options = {}) {
   // Without credentials, the browser asks for no password of its own.
   const response = await fetch(path, { ...options, headers, credentials: "omit", cache: "no-store" });
   if (response.ok) return response;
-  const problem = await response.json().catch(() => ({ message: `status ${response.status}` }));
-  throw new Error(problem.message, { cause: response.status });
+  const body = await response.json().catch(() => null);
+  throw body?.code ? new Problem(response.status, body) : new Error(`status ${response.status}`);
+}
+
+/** @typedef {(this: unknown, key: string, value: unknown, context?: { source: string }) => unknown} Reviver */
+
+/**
+ * Returns a number as the node has written it. JavaScript's own numbers have only 53 bits.
+ * @param {{ source: string } | undefined} context
+ */
+export function digitsOf(context) {
+  if (!context) throw new Error("This browser cannot read 64-bit integers exactly. Update it.");
+  return context.source;
+}
+
+/**
+ * A number in an array is a value of a row. Any other is a count, or an id that may have 64 bits.
+ * @type {Reviver}
+ */
+function keepDigits(_, value, context) {
+  if (typeof value !== "number") return value;
+  if (Array.isArray(this)) return { number: digitsOf(context) };
+  return value > Number.MAX_SAFE_INTEGER ? digitsOf(context) : value;
 }
 
 /** @type {(path: string, options?: RequestInit) => Promise<any>} */
-export const json = async (path, options) => (await call(path, options)).json();
+export const json = async (path, options) => JSON.parse(await (await call(path, options)).text(), keepDigits);
 
 /** @param {string} database */
 export const pathOf = (database) => `/db/${encodeURIComponent(database)}`;
-
-/** @param {string} name */
-export const quoted = (name) => `"${name.replaceAll('"', '""')}"`;
 
 /**
  * Yields the body as it arrives.
@@ -52,49 +102,73 @@ export const quoted = (name) => `"${name.replaceAll('"', '""')}"`;
 export async function* texts(response) {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   try {
-    for (let next; reader && !(next = await reader.read()).done; ) yield next.value;
+    for (let next; reader && !(next = await reader.read()).done;) yield next.value;
   } finally {
     reader?.cancel().catch(() => {});
   }
 }
 
-/**
- * Keeps the digits of each number, which may have 64 bits.
- * @type {(key: string, value: unknown, context?: { source: string }) => unknown}
- */
-const exact = (_, value, context) =>
-  typeof value === "number" ? { number: context?.source ?? String(value) } : value;
+/** @param {Sql | Statement} statement */
+const toItem = (statement) =>
+  statement instanceof Sql ? statement.bound() : { ...statement, ...statement.sql.bound() };
 
 /**
- * Returns the complete rows of an answer that is cut short.
- * @param {string} text
+ * Runs a script or a list of statements as one transaction.
+ * @param {Pick<Page, "database" | "signal">} page
+ * @param {string | (Sql | Statement)[]} statements
+ * @param {Options} options
+ * @returns {Promise<{ results: Result[], position: string }>}
  */
-function wholeRows(text) {
-  let [depth, end, isText] = [0, text.indexOf('"rows":[') + 8, false];
-  for (let at = end; at < text.length; at++) {
-    if (text[at] === "\\") at++;
-    else if (text[at] === '"') isText = !isText;
-    else if (!isText && text[at] === "[") depth++;
-    else if (!isText && text[at] === "]" && --depth === 0) end = at + 1;
-  }
-  return `${text.slice(0, end)}]}`;
+export async function run({ database, signal }, statements, options = {}) {
+  const work = typeof statements === "string" ? { sql: statements } : { statements: statements.map(toItem) };
+  const body = JSON.stringify({ ...work, ...options, each: true });
+  const response = await call(`${pathOf(database)}/query`, { method: "POST", body, signal });
+  const { results } = JSON.parse(await response.text(), keepDigits);
+  return { results, position: response.headers.get("Quire-Position") ?? "" };
 }
 
 /**
- * Runs SQL as one transaction. A result that is cut short has no `changes`.
- * @param {Pick<Page, "database" | "signal">} page
- * @param {string} sql
- * @param {unknown[]} args
- * @returns {Promise<Result>}
+ * Runs a query that gives one number.
+ * @param {Page} page
+ * @param {Sql} query
  */
-export async function query({ database, signal }, sql, args = []) {
-  const body = JSON.stringify({ sql, args });
-  let text = "";
-  for await (const piece of texts(await call(`${pathOf(database)}/query`, { method: "POST", body, signal }))) {
-    text += piece;
-    if (text.length > RESULT_MAX) return JSON.parse(wholeRows(text), exact);
+export async function count(page, query) {
+  const { results } = await run(page, [query]);
+  return Number(/** @type {{ number: string }} */ (results[0].rows[0][0]).number);
+}
+
+/** A transaction that runs once, however often it is sent. */
+export class Write {
+  #path;
+  #request;
+  /** True once an attempt may have run. No later error rules that out. */
+  isInDoubt = false;
+
+  /**
+   * @param {string} database
+   * @param {string} position From an earlier answer. The write fails if the database was replaced since.
+   * @param {Statement[]} statements
+   */
+  constructor(database, position, statements) {
+    const key = `${position}.console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
+    const body = JSON.stringify({ statements: statements.map(toItem) });
+    this.#path = `${pathOf(database)}/query`;
+    this.#request = { method: "POST", headers: { "Idempotency-Key": key }, body };
   }
-  return JSON.parse(text, exact);
+
+  async send() {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        await json(this.#path, { ...this.#request, signal: AbortSignal.timeout(ATTEMPT_MS) });
+        return;
+      } catch (error) {
+        this.isInDoubt ||= mayHaveRun(error);
+        const isFinal = error instanceof Problem && ![503, 504].includes(error.status);
+        if (isFinal || attempt === ATTEMPTS_MAX) throw error;
+        await pause(500 * attempt);
+      }
+    }
+  }
 }
 
 /**

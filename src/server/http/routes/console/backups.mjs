@@ -1,7 +1,7 @@
 // Downloads a backup, restores one under a new name, and shows the schedules.
 
 import { call, json, pathOf } from "./api.mjs";
-import { action, element, note, span, table } from "./dom.mjs";
+import { action, bar, download, element, heading, note, span, table, warning } from "./dom.mjs";
 
 /**
  * @typedef {object} Schedule
@@ -17,20 +17,18 @@ import { action, element, note, span, table } from "./dom.mjs";
  * @param {string} path
  * @param {string} name
  */
-async function download(path, name) {
+async function save(path, name) {
   const response = await call(path);
-  const href = URL.createObjectURL(await response.blob());
-  element("a", { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+  download(name, await response.blob());
   return [note(`${name} has version ${response.headers.get("Quire-Version")}.`, "good")];
 }
 
 /** @param {string} database */
 function downloads(database) {
   const [output, path] = [element("div"), pathOf(database)];
-  const backup = action("Download a backup", output, () => download(`${path}/backup`, `${database}.db.zst`));
-  const file = action("Download an SQLite file", output, () => download(`${path}/file`, `${database}.db`));
-  return [element("div", { className: "row" }, backup, file), output];
+  const backup = action("Download a backup", output, () => save(`${path}/backup`, `${database}.db.zst`));
+  const file = action("Download an SQLite file", output, () => save(`${path}/file`, `${database}.db`));
+  return [bar(backup, file), output];
 }
 
 function restoring() {
@@ -39,11 +37,11 @@ function restoring() {
     const body = file.files?.[0];
     if (!body || !name.value) throw new Error("Choose a file and a name.");
     const route = (await body.slice(0, 6).text()) === "SQLite" ? "file" : "backup";
-    const { warning } = await json(`${pathOf(name.value)}/${route}`, { method: "PUT", body });
-    return [note(`The database ${name.value} is restored. ${warning ?? ""}`, warning ? "bad" : "good")];
+    const { warning: flaw } = await json(`${pathOf(name.value)}/${route}`, { method: "PUT", body });
+    return [note(`The database ${name.value} is restored. ${flaw ?? ""}`, flaw ? "bad" : "good")];
   });
   const fields = [element("label", {}, "File ", file), element("label", {}, "New database ", name)];
-  return [element("h2", {}, "Restore"), element("div", { className: "row" }, ...fields, start), output];
+  return [heading("Restore"), bar(...fields, start), output];
 }
 
 /** @param {Schedule[]} all */
@@ -56,7 +54,7 @@ function schedules(all) {
     it.succeeded_at ? new Date(it.succeeded_at * 1000).toLocaleString() : "never",
     span(it.error ?? "", "bad"),
   ]);
-  if (rows.length === 0) return note("No backups are scheduled: see `quire backup schedule --help`.", "bad");
+  if (rows.length === 0) return warning("No backups are scheduled: see `quire backup schedule --help`.");
   return table(["Database", "Destination", "Every, s", "Keeps", "Last success", "Error"], rows);
 }
 
@@ -64,9 +62,9 @@ function schedules(all) {
 export async function backups({ main, database, caller, signal }) {
   if (database) {
     const parts = caller.roles[database] === "admin" ? downloads(database) : [note("A copy needs the role admin.")];
-    main.append(element("h2", {}, `Copy ${database}`), ...parts);
+    main.append(heading(`Copy ${database}`), ...parts);
   }
   if (!caller.is_admin) return main.append(note("Restores and schedules need the role admin on all databases."));
-  main.append(...restoring(), element("h2", {}, "Schedules"));
+  main.append(...restoring(), heading("Schedules"));
   main.append(schedules((await json("/schedules", { signal })).schedules));
 }

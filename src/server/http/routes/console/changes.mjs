@@ -1,30 +1,55 @@
 // The changed rows of a database, as they are committed. An EventSource could not send a token.
 
-import { call, pathOf, pause, query, texts } from "./api.mjs";
-import { action, element, failure, note, shorten, table, tableRow } from "./dom.mjs";
+/** @import { Reviver } from "./api.mjs" */
+/** @import { Value } from "./values.mjs" */
+
+import { Problem, call, count, digitsOf, pathOf, pause, texts } from "./api.mjs";
+import { action, bar, element, failure, link, note, reload, span, table, tableRow } from "./dom.mjs";
+import { sql } from "./sql.mjs";
+import { difference } from "./values.mjs";
 
 const ROWS_MAX = 200;
 
-const IS_RECORDED = "SELECT 1 FROM sqlite_schema WHERE name = '_quire_changes_kept'";
+const IS_RECORDED = sql`SELECT count(*) FROM sqlite_schema WHERE name = '_quire_changes_kept'`;
+
+/** @typedef {Record<string, any> | null | undefined} Columns */
+
+/** @type {Reviver} */
+const keepDigits = (_, value, context) => (typeof value === "number" ? { number: digitsOf(context) } : value);
 
 /**
- * Keeps the digits of a number, where the browser can.
- * @type {(key: string, value: unknown, context?: { source: string }) => unknown}
+ * The size of an omitted value has kept its digits too.
+ * @type {(value: any) => Value | undefined}
  */
-const exact = (_, value, context) =>
-  typeof value === "number" && context ? Reflect.get(JSON, "rawJSON")(context.source) : value;
+const toValue = (value) => (value?.omitted ? { omitted: Number(value.omitted.number) } : value);
 
-/** @param {string} data */
-function row(data) {
-  const { kind, table = "", key, before, after } = JSON.parse(data, exact);
-  const values = [key, before, after].map((it) => (it ? shorten(JSON.stringify(it)) : ""));
-  return tableRow([new Date().toLocaleTimeString(), kind, table, ...values]);
+/**
+ * Lists the columns of a row, and marks those that have changed.
+ * @param {Columns} before
+ * @param {Columns} after
+ */
+function columns(before, after) {
+  const pairs = Object.keys(before ?? after ?? {}).map((name) =>
+    element("span", {}, span(`${name} `, "faint"), difference(toValue(before?.[name]), toValue(after?.[name]))),
+  );
+  return bar(...pairs);
+}
+
+/**
+ * @param {string} database
+ * @param {string} data
+ */
+function row(database, data) {
+  const { kind, table = "", key, before, after } = JSON.parse(data, keepDigits);
+  const values =
+    kind === "schema" ? link("The history has its SQL.", { page: "History", database }) : columns(before, after);
+  return tableRow([new Date().toLocaleTimeString(), kind, table, columns(key, null), values]);
 }
 
 /** @param {import("./api.mjs").Page} page */
 async function follow({ main, database, signal }) {
   const status = element("div");
-  const shown = table(["Seen", "Kind", "Table", "Key", "Before", "After"], [], "rows");
+  const shown = table(["Seen", "Kind", "Table", "Key", "Row"], [], "rows");
   const rows = shown.getElementsByTagName("tbody")[0];
   main.replaceChildren(status, shown);
   for (let position = "now"; !signal.aborted; await pause(1000)) {
@@ -37,13 +62,12 @@ async function follow({ main, database, signal }) {
         for (const event of events.slice(-ROWS_MAX)) {
           const [, id, data] = event.match(/(?:^|\n)id: (\S+)\ndata: ([^\n]*)/) ?? [];
           position = id ?? position;
-          if (data && data !== "{}") rows.prepend(row(data));
+          if (data && data !== "{}") rows.prepend(row(database, data));
         }
         while (rows.childElementCount > ROWS_MAX) rows.lastElementChild?.remove();
       }
     } catch (error) {
-      const cause = error instanceof Error ? error.cause : undefined;
-      if (cause !== undefined && cause !== 503) throw error;
+      if (error instanceof Problem && error.status !== 503) throw error;
       status.replaceChildren(failure(error));
     }
   }
@@ -52,13 +76,14 @@ async function follow({ main, database, signal }) {
 /** @param {import("./api.mjs").Page} page */
 export async function changes(page) {
   const { main, database, caller } = page;
-  if ((await query(page, IS_RECORDED)).rows.length > 0) return follow(page);
+  if ((await count(page, IS_RECORDED)) > 0) return follow(page);
   const output = element("div");
   const turnOn = action("Record changes", output, async () => {
     await call(`${pathOf(database)}/changes`, { method: "PUT" });
-    dispatchEvent(new HashChangeEvent("hashchange"));
+    reload();
     return [];
   });
-  const how = caller.roles[database] === "admin" ? turnOn : note(`An admin can run \`quire changes on ${database}\`.`);
+  const how =
+    caller.roles[database] === "admin" ? bar(turnOn) : note(`An admin can run \`quire changes on ${database}\`.`);
   main.append(note(`The database ${database} records no changes.`), how, output);
 }

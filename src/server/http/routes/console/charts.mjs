@@ -1,91 +1,61 @@
-// Charts of the leader's statements: their rate and their latency, from the differences of its metrics.
+// Draws the leader's rates and latencies.
+
+/** @import { Sample } from "./rates.mjs" */
 
 import { element, span } from "./dom.mjs";
-
-/** Points of a line: one for each second. */
-const POINTS = 60;
-
-const KINDS = ["read", "write"];
-const BUCKET = /^quire_statement_duration_seconds_bucket\{(.*)\} (\S+)$/gm;
-
-/** @typedef {Map<number, number>} Buckets The number of statements up to each duration. */
+import { GAP_MS, KEPT_MS, KINDS, samples } from "./rates.mjs";
+import { rounded } from "./values.mjs";
 
 /**
- * Sums the histograms of one kind of statement over all doors.
- * @param {string} metrics
- * @param {string} kind
+ * @param {string} tag
+ * @param {Record<string, string>} attributes
  */
-function buckets(metrics, kind) {
-  /** @type {Buckets} */
-  const sums = new Map();
-  for (const [, labels, count] of metrics.matchAll(BUCKET)) {
-    const bound = Number(labels.match(/le="(.*?)"/)?.[1].replace("+Inf", "Infinity"));
-    if (labels.includes(`kind="${kind}"`)) sums.set(bound, (sums.get(bound) ?? 0) + Number(count));
-  }
-  return sums;
+function shape(tag, attributes) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) made.setAttribute(name, value);
+  return made;
 }
 
 /**
- * Estimates the duration that 99% of the statements stayed below, in milliseconds.
- * @param {Buckets} counts
+ * Returns a round number for the top of an axis.
+ * @param {number} peak
  */
-function percentile(counts) {
-  const rank = 0.99 * (counts.get(Infinity) ?? 0);
-  let [low, below] = [0, 0];
-  for (const [bound, count] of counts) {
-    if (count > rank && bound < Infinity) return 1000 * (low + ((bound - low) * (rank - below)) / (count - below));
-    if (rank > 0 && bound < Infinity) [low, below] = [bound, count];
-  }
-  return 1000 * low;
+function topFor(peak) {
+  const power = 10 ** Math.floor(Math.log10(peak || 1));
+  return power * ([1, 2, 4, 6, 8].find((step) => step * power >= peak) ?? 10);
 }
 
-/** @param {number} value */
-const rounded = (value) => value.toLocaleString(undefined, { maximumSignificantDigits: 3 });
+/** @type {(className: string, labels: string[]) => HTMLElement} */
+const axis = (className, labels) => element("div", { className }, ...labels.map((label) => span(label, "faint")));
 
 /**
  * @param {string} title
- * @param {number[][]} lines
+ * @param {Sample[]} all
+ * @param {"rates" | "latencies"} measure
  */
-function chart(title, lines) {
-  const [space, top] = ["http://www.w3.org/2000/svg", Math.max(0, ...lines.flat())];
-  const svg = document.createElementNS(space, "svg");
-  svg.setAttribute("viewBox", `0 0 ${POINTS - 1} 100`);
-  svg.setAttribute("preserveAspectRatio", "none");
-  const legend = lines.map((values, at) => {
-    const points = values.map((value, x) => `${POINTS - values.length + x},${100 - (100 * value) / (top || 1)}`);
-    const line = svg.appendChild(document.createElementNS(space, "polyline"));
-    line.setAttribute("points", points.join(" "));
-    line.setAttribute("class", `series${at}`);
-    return span(`${KINDS[at]}s ${rounded(values.at(-1) ?? 0)}`, `series${at}`);
+function chart(title, all, measure) {
+  const now = Date.now();
+  const width = Math.min(KEPT_MS, Math.max(60_000, now - (all.at(0)?.at ?? now)));
+  const top = topFor(Math.max(0, ...all.flatMap((it) => it[measure])));
+  const plot = shape("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true" });
+  plot.append(shape("path", { class: "grid", d: "M0 0H100M0 50H100M0 100H100M0 0V100" }));
+
+  const legend = KINDS.map((name, kind) => {
+    const steps = all.map((sample, at) => {
+      const follows = at > 0 && sample.at - all[at - 1].at <= GAP_MS;
+      return `${follows ? "L" : "M"}${100 - (100 * (now - sample.at)) / width} ${100 - (100 * sample[measure][kind]) / top}`;
+    });
+    plot.append(shape("path", { class: `series${kind}`, d: steps.join("") }));
+    const newest = all.filter((it) => now - it.at <= GAP_MS).at(-1);
+    return span(`${name}s ${newest ? rounded(newest[measure][kind]) : "…"}`, `series${kind}`);
   });
-  const peak = span(`peak of the last minute ${rounded(top)}`, "faint");
-  return element("figure", {}, element("figcaption", {}, element("strong", {}, title), ...legend, peak), svg);
+
+  const caption = element("figcaption", {}, element("strong", {}, title), ...legend);
+  const times = [width, width / 2, 0].map((ago) => new Date(now - ago).toLocaleTimeString());
+  return element("figure", {}, caption, axis("y", [top, top / 2, 0].map(rounded)), plot, axis("x", times));
 }
 
-export class Charts {
-  element = element("section", { className: "charts" });
-  /** @type {number[][]} */
-  #rates = KINDS.map(() => []);
-  /** @type {number[][]} */
-  #latencies = KINDS.map(() => []);
-  /** @type {{ term: number, at: number, counts: Buckets[] } | undefined} */
-  #last;
-
-  /**
-   * @param {number} term Counters of different leaders cannot be compared.
-   * @param {string} metrics
-   */
-  add(term, metrics) {
-    const [last, now] = [this.#last, { term, at: performance.now(), counts: KINDS.map((it) => buckets(metrics, it)) }];
-    this.#last = now;
-    for (const [kind, counts] of last?.term === term ? now.counts.entries() : []) {
-      const since = (/** @type {number} */ bound) => (counts.get(bound) ?? 0) - (last?.counts[kind].get(bound) ?? 0);
-      const fresh = new Map([...counts.keys()].map((bound) => [bound, Math.max(0, since(bound))]));
-      const rate = (1000 * (fresh.get(Infinity) ?? 0)) / (now.at - (last?.at ?? 0));
-      this.#rates[kind] = [...this.#rates[kind], rate].slice(-POINTS);
-      this.#latencies[kind] = [...this.#latencies[kind], percentile(fresh)].slice(-POINTS);
-    }
-    const latency = chart("Latency, ms (99th percentile)", this.#latencies);
-    this.element.replaceChildren(chart("Statements per second", this.#rates), latency);
-  }
+export function charts() {
+  const all = samples();
+  return [chart("Statements per second", all, "rates"), chart("Latency, ms (99th percentile)", all, "latencies")];
 }

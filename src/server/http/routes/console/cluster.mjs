@@ -1,8 +1,13 @@
-// The members with their roles, lag and health, and the leader's rates. It asks once a second.
+// The page Cluster. Its overview has the members, the leader's rates and the databases.
 
-import { call, json, pause } from "./api.mjs";
-import { Charts } from "./charts.mjs";
-import { element, failure, note, span, table } from "./dom.mjs";
+/** @import { Page } from "./api.mjs" */
+
+import { sessions, slow, statements, users } from "./activity.mjs";
+import { Problem, json, pause } from "./api.mjs";
+import { charts } from "./charts.mjs";
+import { bar, button, element, failure, heading, link, menuLink, note, span, table, warning } from "./dom.mjs";
+import { measure } from "./rates.mjs";
+import { figure, size } from "./values.mjs";
 
 /**
  * @typedef {object} Member
@@ -13,56 +18,130 @@ import { element, failure, note, span, table } from "./dom.mjs";
  * @property {number | null} answered_seconds
  */
 
+/** @typedef {{ id: number, version: string | null, disk_free_bytes: number | null }} Facts */
 /** @typedef {{ node: number, leader: number | null, term: number, members: Member[] }} View */
 /** @typedef {View & { trouble: string | null, warnings: string[] }} Cluster */
 
 /** Silence after which a member counts as lost. */
 const SILENT_SECONDS = 2;
 
+/** The members are asked for their versions and disks in each of this many rounds. */
+const FACTS_EVERY = 5;
+
+const DATABASES_LISTED = 20;
+
 /**
  * @param {Member} member
  * @param {Cluster} cluster
  */
 function health({ id, answered_seconds: seconds }, { node, leader, trouble }) {
-  if (id === node) return span(trouble ?? "up", trouble ? "bad" : "good");
-  if (node !== leader) return span("unknown", "faint");
-  if (seconds === null) return span("no answer", "bad");
-  return seconds < SILENT_SECONDS ? span("up", "good") : span(`no answer for ${Math.round(seconds)} s`, "bad");
+  if (id === node) return span(trouble ?? "up", trouble ? "bad" : "badge good");
+  if (node !== leader) return span("unknown", "badge");
+  if (seconds === null) return span("no answer", "badge bad");
+  return seconds < SILENT_SECONDS
+    ? span("up", "badge good")
+    : span(`no answer for ${Math.round(seconds)} s`, "badge bad");
 }
 
-/** @param {Cluster} cluster */
-function members(cluster) {
-  const rows = cluster.members.map((member) => [
-    String(member.id),
-    member.address,
-    member.id === cluster.leader ? element("strong", {}, "leader") : member.role,
-    member.lag_entries?.toLocaleString() ?? "",
-    health(member, cluster),
-  ]);
-  const leader = cluster.leader === null ? "There is no leader" : `Node ${cluster.leader} leads`;
-  return [
-    element("h2", {}, `${leader} in term ${cluster.term}`),
-    ...cluster.warnings.map((warning) => note(warning, "bad")),
-    table(["Node", "Address", "Role", "Lag, entries", "Health"], rows),
-  ];
+/**
+ * @param {Cluster} cluster
+ * @param {Facts[]} facts
+ */
+function members(cluster, facts) {
+  const rows = cluster.members.map((member) => {
+    const { version, disk_free_bytes: free } = facts.find((it) => it.id === member.id) ?? {};
+    return [
+      String(member.id),
+      health(member, cluster),
+      member.id === cluster.leader ? element("strong", {}, "leader") : member.role,
+      member.address,
+      version ?? "",
+      figure(typeof free === "number" ? size(free) : ""),
+      figure(member.lag_entries ?? ""),
+    ];
+  });
+  return table(["Node", "Health", "Role", "Address", "Version", "Free disk", "Lag, entries"], rows, "single");
 }
 
-/** @param {import("./api.mjs").Page} page */
-export async function cluster({ main, signal }) {
-  const [state, charts] = [element("section"), new Charts()];
-  main.append(state, charts.element);
-  for (; !signal.aborted; await pause(1000)) {
-    try {
-      /** @type {Cluster} */
-      let view = await json("/cluster", { signal });
-      // Only the leader knows the lag. Without one, this node's view must do.
-      const hasLeader = view.leader !== null && (view.leader === view.node || !view.trouble);
-      if (hasLeader) view = await json("/cluster?leader", { signal });
-      state.replaceChildren(...members(view));
-      if (hasLeader) charts.add(view.term, await (await call("/metrics?leader", { signal })).text());
-    } catch (error) {
-      if (error instanceof Error && error.cause === 401) throw error;
-      state.replaceChildren(failure(error));
+/** @param {AbortSignal} signal */
+function databases(signal) {
+  const output = element("div", { className: "stack" });
+  const search = element("input", { type: "search", placeholder: "Name begins with", ariaLabel: "Name begins with" });
+
+  /** @param {string} after */
+  const list = async (after) => {
+    const prefix = search.value;
+    const options = new URLSearchParams({ prefix, after, limit: String(DATABASES_LISTED) });
+    /** @type {{ details: { name: string, bytes: number, version: number }[], next: string | null }} */
+    const { details, next } = await json(`/db?${options}`, { signal });
+    if (prefix !== search.value) return;
+    const rows = details.map((it) => [
+      link(it.name, { page: "Data", database: it.name }),
+      figure(size(it.bytes)),
+      figure(it.version),
+    ]);
+    output.replaceChildren(rows.length > 0 ? table(["Name", "Size", "Commits"], rows) : note("None."));
+    if (after || next) {
+      output.append(
+        bar(
+          button("First", () => show(""), { disabled: !after }),
+          button("Next", () => show(next ?? ""), { disabled: !next }),
+        ),
+      );
     }
+  };
+  /** @param {string} after */
+  const show = (after) => list(after).catch((error) => output.replaceChildren(failure(error)));
+  search.oninput = () => show("");
+  show("");
+  return [bar(heading("Databases"), search), output];
+}
+
+/** @param {Page} page */
+async function overview({ main, signal }) {
+  const state = element("section", { className: "stack" });
+  const list = table([], []);
+  const plots = element("section", { className: "charts" });
+  main.append(state, list, plots, ...databases(signal));
+
+  /** @type {Facts[]} */
+  let facts = [];
+  for (let round = 0; !signal.aborted; round++) {
+    try {
+      const view = await measure(signal);
+      if (view.node !== view.leader || view.trouble) facts = [];
+      // A leader of an earlier release has no such route.
+      else if (round % FACTS_EVERY === 0) facts = (await json("/members", { signal }).catch(() => null))?.members ?? [];
+
+      const leader = view.leader === null ? "There is no leader" : `Node ${view.leader} leads`;
+      state.replaceChildren(heading(`${leader} in term ${view.term}`), ...view.warnings.map(warning));
+      // The frame stays, and with it the focus and the place to which a phone has scrolled.
+      list.replaceChildren(...members(view, facts).children);
+    } catch (error) {
+      if (error instanceof Problem && error.status === 401) throw error;
+      state.replaceChildren(failure(error));
+      list.replaceChildren();
+    }
+    plots.replaceChildren(...charts());
+    await pause(1000);
   }
+}
+
+/** @param {Page} page */
+export async function cluster(page) {
+  const { main, caller, database, place } = page;
+  const tabs = [
+    { name: "Overview", show: overview, isAllowed: true },
+    { name: "Sessions", show: sessions, isAllowed: caller.is_admin },
+    { name: "Statements", show: statements, isAllowed: caller.roles[database] === "admin" },
+    { name: "Slow", show: slow, isAllowed: caller.is_admin },
+    { name: "Users", show: users, isAllowed: caller.is_admin },
+  ].filter((it) => it.isAllowed);
+  const wanted = place.get("tab") ?? "Overview";
+  const links = tabs.map(({ name }) => menuLink(name, { page: "Cluster", database, tab: name }, name === wanted));
+  main.append(element("nav", { className: "tabs", ariaLabel: "Cluster" }, ...links));
+
+  const tab = tabs.find((it) => it.name === wanted);
+  if (!tab) throw new Error(`There is no page ${wanted} that your role may see.`);
+  await tab.show(page);
 }

@@ -1,36 +1,193 @@
-// The tables and views of a database, with their schema and their rows.
+// The page Data: the rows of a table or a view.
 
-import { query, quoted } from "./api.mjs";
-import { element, failure, link, note, resultTable } from "./dom.mjs";
+/** @import { Page } from "./api.mjs" */
+/** @import { Row } from "./paging.mjs" */
+/** @import { Column, ForeignKey, Schema, Table } from "./schema.mjs" */
 
-const PAGE_ROWS = 50;
+import { count } from "./api.mjs";
+import {
+  action,
+  bar,
+  button,
+  dialog,
+  element,
+  failure,
+  fill,
+  link,
+  menuLink,
+  note,
+  span,
+  table as grid,
+  tableList,
+} from "./dom.mjs";
+import { openInEditor } from "./editor.mjs";
+import { exportButtons, readWhole } from "./export.mjs";
+import { conditionsOf, filterBar, firstPage, placeOfRows } from "./filters.mjs";
+import { readPage, valuesOf, wholeQuery } from "./paging.mjs";
+import { addRow, mayEdit, openRow } from "./row.mjs";
+import { primaryKey, readColumns, readSchema } from "./schema.mjs";
+import { integer, quoted, sql, where } from "./sql.mjs";
+import { counted, shown } from "./values.mjs";
 
-const TABLES = String.raw`SELECT name FROM pragma_table_list WHERE schema = 'main' AND type <> 'shadow'
-  AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND name NOT LIKE '\_quire\_%' ESCAPE '\' ORDER BY name`;
+/** More rows are counted only on request. */
+const COUNTED_MAX = 10_000;
 
-const SCHEMA = "SELECT sql || ';' FROM sqlite_schema WHERE tbl_name = ? AND sql NOT NULL ORDER BY rowid";
+/** Names of a column that says what its row is, the best first. */
+const LABELS = ["name", "title", "label", "username", "email"];
 
-/** @param {import("./api.mjs").Page} page */
+/**
+ * Returns an expression for the name of the parent row.
+ * @param {ForeignKey} key
+ */
+function labelOf({ from, parent, to }) {
+  const label = LABELS.flatMap((name) => parent.columns.filter((it) => it.name.toLowerCase() === name)).at(0);
+  // Only a primary key is sure to have an index.
+  const isIndexed = to.length === 1 && to[0] === primaryKey(parent)[0];
+  if (!label || !isIndexed || label.name === to[0]) return sql`NULL`;
+  return sql`(SELECT substr(p.${quoted(label.name)}, 1, 100) FROM ${quoted(parent.name)} AS p
+    WHERE p.${quoted(to[0])} = +t.${quoted(from[0])})`;
+}
+
+/**
+ * @param {string} database
+ * @param {ForeignKey[]} keys The row's extras are their labels.
+ * @param {Row} row
+ * @param {Column} column
+ */
+function cell(database, keys, row, { name }) {
+  const value = shown(row.values.get(name) ?? null);
+  const key = keys.find((it) => it.from.includes(name));
+  const parent = key && placeOfRows(database, key.parent, key.to, valuesOf(row, key.from));
+  if (!parent) return value;
+  const label = row.extras[keys.indexOf(key)];
+  const text = typeof label === "string" ? [" ", span(label, "faint")] : [];
+  return link(element("span", {}, value, ...text), parent, { title: key.parent.name });
+}
+
+/**
+ * @param {URLSearchParams} place
+ * @param {Column} column
+ */
+function header(place, { name, type, keyPlace }) {
+  const direction = place.has("descending") ? "descending" : "ascending";
+  const className = place.get("sort") === name ? direction : "";
+  const sorted = firstPage(place);
+  sorted.set("sort", name);
+  sorted.delete("descending");
+  if (className === "ascending") sorted.set("descending", "");
+  const details = [keyPlace > 0 ? "key" : "", type.toLowerCase()].filter(Boolean).join(" · ");
+  return element("span", {}, link(name, sorted, { id: `sort-${name}`, className }), element("small", {}, details));
+}
+
+/**
+ * @param {Page} page
+ * @param {Table} table
+ */
+function total(page, table) {
+  const output = element("div", { className: "bar faint" });
+  const rows = sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(page.place, table))}`;
+  const countAll = async () => [counted(await count(page, sql`SELECT count(*) ${rows}`), "row")];
+  fill(output, async () => {
+    const found = await count(page, sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT ${integer(COUNTED_MAX + 1)})`);
+    if (found <= COUNTED_MAX) return [counted(found, "row")];
+    return [`more than ${counted(COUNTED_MAX, "row")}`, action("Count all", output, countAll, "quiet")];
+  });
+  return output;
+}
+
+/**
+ * @param {Page} page
+ * @param {Schema} schema
+ * @param {Table} table
+ * @param {HTMLElement} output
+ */
+function tools(page, schema, table, output) {
+  const query = wholeQuery(page.place, table);
+  const buttons = [
+    button("Schema", () => dialog(page.main, table.name, element("pre", {}, table.definition))),
+    button("Open in SQL", () => openInEditor(page.database, String(query))),
+    ...exportButtons(table.name, output, () => readWhole(page, query)),
+  ];
+  if (mayEdit(page, table))
+    buttons.push(button("Add row", () => addRow(page, schema, table), { id: "add", className: "primary" }));
+  return element("div", { className: "bar end" }, ...buttons);
+}
+
+/**
+ * Lets the arrow keys move between the buttons that open rows.
+ * @param {KeyboardEvent} event
+ */
+function moveBetweenRows(event) {
+  const row = event.target instanceof Element ? event.target.closest("tr") : null;
+  const next = { ArrowUp: row?.previousElementSibling, ArrowDown: row?.nextElementSibling }[event.key];
+  if (!next) return;
+  event.preventDefault();
+  next.querySelector("button")?.focus();
+}
+
+/** @type {(text: string, place: URLSearchParams | null) => HTMLElement} */
+const turn = (text, place) => (place ? link(text, place, { id: text, className: "button" }) : span(text, "button off"));
+
+/**
+ * @param {Page} page
+ * @param {Schema} schema
+ * @param {Table} table
+ */
+async function browse(page, schema, table) {
+  const { database, place } = page;
+  await readColumns(page, table);
+  const keys = schema.foreignKeys.filter((it) => it.child === table);
+  const { rows, from, previous, next } = await readPage(page, table, keys.map(labelOf));
+
+  const lines = rows.map((row, at) => [
+    button("Open", () => openRow(page, schema, table, row), { id: `row-${at}`, className: "quiet" }),
+    ...table.columns.map((column) => cell(database, keys, row, column)),
+  ]);
+  const shownRows = grid(["", ...table.columns.map((it) => header(place, it))], lines, "rows single");
+  shownRows.id = `rows-${table.name}`;
+  shownRows.onkeydown = moveBetweenRows;
+  shownRows.ondblclick = ({ target }) => {
+    if (target instanceof Element && !target.closest("a, button"))
+      target.closest("tr")?.querySelector("button")?.click();
+  };
+
+  const output = element("div");
+  const range =
+    rows.length > 0 ? `Rows ${(from + 1).toLocaleString()} to ${(from + rows.length).toLocaleString()}` : "No rows";
+  return [
+    bar(element("h1", {}, table.name), total(page, table), tools(page, schema, table, output)),
+    filterBar(page, table),
+    output,
+    shownRows,
+    bar(
+      turn("First", previous && firstPage(place)),
+      turn("Previous", previous),
+      turn("Next", next),
+      span(range, "faint"),
+    ),
+  ];
+}
+
+/** @param {Page} page */
 export async function data(page) {
   const { main, database, place } = page;
-  const names = (await query(page, TABLES)).rows.map(([name]) => String(name));
-  const table = place.get("table") ?? names.at(0);
-  if (table === undefined) return main.append(note(`The database ${database} has no tables.`));
-  const links = names.map((name) => link(name, { page: "Data", database, table: name }, name === table));
-  const section = element("section", {}, element("h2", {}, table));
-  main.append(element("div", { className: "split" }, element("nav", {}, element("h2", {}, "Tables"), ...links), section));
-  if (!names.includes(table)) return section.append(failure(`There is no table ${table} in ${database}.`));
+  const schema = await readSchema(page);
+  const wanted = place.get("table") ?? schema.tables.at(0)?.name;
+  if (wanted === undefined) return main.append(note(`The database ${database} has no tables.`));
+  if (!place.has("table")) {
+    // After a reload, another table may be the first one.
+    place.set("table", wanted);
+    window.history.replaceState(null, "", `#${place}`);
+  }
 
-  const schema = element("pre", {}, (await query(page, SCHEMA, [table])).rows.join("\n"));
-  section.append(schema);
-  const from = Math.max(0, parseInt(place.get("from") ?? "") || 0);
-  const result = await query(page, `SELECT * FROM ${quoted(table)} LIMIT ? OFFSET ?`, [PAGE_ROWS + 1, from]);
-  const hasMore = result.rows.splice(PAGE_ROWS).length > 0 || !result.changes;
-  const end = from + result.rows.length;
-  /** @type {(text: string, start: number) => HTMLElement} */
-  const turn = (text, start) => link(text, { page: "Data", database, table, from: String(start) });
-  const pages = element("div", { className: "row" }, end > from ? `Rows ${from + 1} to ${end}` : "No rows");
-  if (from > 0) pages.append(turn("Previous", Math.max(0, from - PAGE_ROWS)));
-  if (hasMore) pages.append(turn("Next", Math.max(end, from + 1)));
-  section.append(pages, resultTable(result));
+  const links = schema.tables.map(({ name }) => ({
+    name,
+    item: menuLink(name, { page: "Data", database, table: name }, name === wanted),
+  }));
+  const section = element("section", { className: "browser" });
+  main.className = "split";
+  main.append(tableList(links), section);
+  const table = schema.tables.find((it) => it.name === wanted);
+  if (!table) return section.append(failure(`There is no table ${wanted} in ${database}.`));
+  await fill(section, () => browse(page, schema, table));
 }

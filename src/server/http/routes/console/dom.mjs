@@ -1,9 +1,14 @@
 // Builds elements. A string always becomes text, never HTML.
 
 /** @typedef {Node | string} Child */
+/** @typedef {Record<string, string> | URLSearchParams} Place The fragment of a URL of the console. */
 
-/** Characters of a value that a cell shows. */
-const CELL_MAX = 2000;
+/** Time for which a success is announced. A failure stays until it is closed. */
+const ANNOUNCED_MS = 8000;
+
+/** Matches where style.css has room for the list of tables. */
+const WIDE = matchMedia("(min-width: 761px)");
+WIDE.onchange = () => document.getElementById("tables")?.toggleAttribute("open", WIDE.matches);
 
 /**
  * @template {keyof HTMLElementTagNameMap} K
@@ -18,26 +23,67 @@ export function element(tag, properties = {}, ...children) {
   return made;
 }
 
-/** @type {(text: string, className?: string) => HTMLElement} */
-export const note = (text, className = "faint") => element("p", { className }, text);
-
 /** @type {(text: string, className: string) => HTMLElement} */
 export const span = (text, className) => element("span", { className }, text);
 
-/** @param {unknown} error */
-export function failure(error) {
-  const text = error instanceof Error ? error.message : String(error);
-  return element("p", { className: "bad", role: "alert" }, text);
+/** @param {string} text */
+export const code = (text) => element("code", {}, text);
+
+/** @param {string} text */
+export const heading = (text) => element("h2", {}, text);
+
+/** @param {Child[]} children */
+export const bar = (...children) => element("div", { className: "bar" }, ...children);
+
+/**
+ * Makes a paragraph. A command such as `quire health` loses its backticks, but a user's name keeps any.
+ * @param {string} text
+ */
+export function note(text, className = "faint") {
+  const parts = text.split(/`(quire [^`]*)`/).map((part, at) => (at % 2 === 1 ? code(part) : part));
+  return element("p", { className }, ...parts);
 }
+
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+/** @param {unknown} error */
+export const failure = (error) => Object.assign(note(messageOf(error), "notice bad"), { role: "alert" });
+
+/** @param {string} text */
+export const warning = (text) => note(text, "notice");
 
 /**
  * Links to a page of the console.
- * @param {string} text
- * @param {Record<string, string>} place
+ * @param {Child} content
+ * @param {Place} place
+ * @param {Partial<HTMLAnchorElement>} properties
  */
-export function link(text, place, isCurrent = false) {
-  const href = `#${new URLSearchParams(place)}`;
-  return element("a", { href, ariaCurrent: isCurrent ? "page" : null }, text);
+export function link(content, place, properties = {}) {
+  return element("a", { href: `#${new URLSearchParams(place)}`, ...properties }, content);
+}
+
+/** @type {(text: string, place: Place, isCurrent: boolean) => HTMLElement} */
+export const menuLink = (text, place, isCurrent) =>
+  link(text, place, { id: `to-${new URLSearchParams(place)}`, ariaCurrent: isCurrent ? "page" : null });
+
+/** Builds the page again. */
+export const reload = () => dispatchEvent(new HashChangeEvent("hashchange"));
+
+/** @param {Place} place */
+export function go(place) {
+  const hash = `#${new URLSearchParams(place)}`;
+  if (hash === location.hash) reload();
+  else location.hash = hash;
+}
+
+/**
+ * @param {string} text
+ * @param {() => unknown} onclick
+ * @param {Partial<HTMLButtonElement>} properties
+ */
+export function button(text, onclick, properties = {}) {
+  return element("button", { type: "button", onclick: () => void onclick(), ...properties }, text);
 }
 
 /**
@@ -46,42 +92,110 @@ export function link(text, place, isCurrent = false) {
  * @param {HTMLElement} output
  * @param {() => Promise<Child[]>} work
  */
-export function action(text, output, work) {
-  const button = element("button", { type: "button" }, text);
-  button.onclick = async () => {
-    button.disabled = true;
-    output.replaceChildren(note("Working…"));
-    output.replaceChildren(...(await work().catch((error) => [failure(error)])));
-    button.disabled = false;
+export function action(text, output, work, className = "") {
+  const start = async () => {
+    // A disabled button would lose the keyboard's focus.
+    if (made.ariaDisabled) return;
+    made.ariaDisabled = "true";
+    await fill(output, work);
+    made.ariaDisabled = null;
   };
-  return button;
+  const made = button(text, start, { className });
+  return made;
 }
+
+/**
+ * @param {HTMLElement} output
+ * @param {() => Promise<Child[]>} work
+ */
+export async function fill(output, work) {
+  output.replaceChildren(note("Working…"));
+  output.replaceChildren(...(await work().catch((error) => [failure(error)])));
+}
+
+/**
+ * @param {() => void} submit
+ * @param {Child[]} children
+ */
+export function form(submit, ...children) {
+  const made = element("form", { className: "bar" }, ...children);
+  made.onsubmit = (event) => {
+    event.preventDefault();
+    submit();
+  };
+  return made;
+}
+
+/** @type {(label: string, names: string[], chosen?: string) => HTMLSelectElement} */
+export const select = (label, names, chosen) =>
+  element("select", { ariaLabel: label }, ...names.map((name) => new Option(name, name, false, name === chosen)));
 
 /** @param {Child[]} cells */
 export const tableRow = (cells) => element("tr", {}, ...cells.map((it) => element("td", {}, it)));
 
 /**
- * @param {string[]} columns
+ * @param {Child[]} columns
  * @param {Child[][]} rows
  */
 export function table(columns, rows, className = "") {
-  const head = element("tr", {}, ...columns.map((name) => element("th", {}, name)));
-  const parts = [element("thead", {}, head), element("tbody", {}, ...rows.map(tableRow))];
-  return element("div", { className: "scroll" }, element("table", { className }, ...parts));
+  const headers = columns.map((name, at) => {
+    const hasNumbers = rows.some(({ [at]: cell }) => cell instanceof HTMLElement && cell.className === "number");
+    return element("th", { scope: "col", className: hasNumbers ? "number" : "" }, name);
+  });
+  const head = element("thead", {}, element("tr", {}, ...headers));
+  const whole = element("table", { className }, head, element("tbody", {}, ...rows.map(tableRow)));
+  return element("div", { className: "scroll", tabIndex: 0 }, whole);
 }
 
-/** @param {string} text */
-export const shorten = (text) => (text.length > CELL_MAX ? `${text.slice(0, CELL_MAX)}…` : text);
-
-/** @param {import("./api.mjs").Value} value */
-function cell(value) {
-  if (value === null) return span("NULL", "faint");
-  if (typeof value !== "object") return shorten(value);
-  if ("number" in value) return value.number;
-  const bytes = atob(value.base64);
-  const hex = Array.from(bytes.slice(0, 32), (it) => it.charCodeAt(0).toString(16).padStart(2, "0"));
-  return span(`x'${hex.join("")}'${bytes.length > 32 ? `… ${bytes.length} bytes` : ""}`, "faint");
+/**
+ * Makes the list of tables that stands beside a page. On a phone, the list is folded.
+ * @param {{ name: string, item: HTMLElement }[]} tables
+ */
+export function tableList(tables) {
+  const search = element("input", { type: "search", placeholder: "Find a table", ariaLabel: "Find a table" });
+  search.oninput = () => {
+    for (const { name, item } of tables) item.hidden = !name.toLowerCase().includes(search.value.toLowerCase());
+  };
+  const list = element("nav", { ariaLabel: "Tables" }, ...tables.map((it) => it.item));
+  return element("details", { id: "tables", open: WIDE.matches }, element("summary", {}, "Tables"), search, list);
 }
 
-/** @param {import("./api.mjs").Result} result */
-export const resultTable = ({ columns, rows }) => table(columns, rows.map((it) => it.map(cell)), "rows");
+/**
+ * Opens a dialog, which ends with its page.
+ * @param {HTMLElement} main
+ * @param {string} title
+ * @param {Child[]} children
+ */
+export function dialog(main, title, ...children) {
+  const close = button("×", () => made.close(), { ariaLabel: "Close", className: "quiet" });
+  const top = element("div", { className: "bar top" }, heading(title), close);
+  const made = element("dialog", { ariaLabel: title, onclose: () => made.remove() }, top, ...children);
+  main.append(made);
+  made.showModal();
+  return made;
+}
+
+/**
+ * Shows an outcome, even if the user has left its page.
+ * @param {string} text
+ * @param {"good" | "bad"} kind
+ */
+export function announce(text, kind) {
+  const message = note(text, `notice ${kind}`);
+  message.append(button("×", () => message.remove(), { ariaLabel: "Dismiss", className: "quiet" }));
+  document.querySelector("footer")?.replaceChildren(message);
+  if (kind === "good") setTimeout(() => message.remove(), ANNOUNCED_MS);
+}
+
+/** Removes an announced success, which could be taken for that of the next action. */
+export const forgetSuccess = () => document.querySelector("footer .good")?.remove();
+
+/**
+ * @param {string} name
+ * @param {Blob} content
+ */
+export function download(name, content) {
+  const href = URL.createObjectURL(content);
+  element("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,38 +1,155 @@
-// Runs the user's SQL, or shows its query plan.
+// The page SQL: runs the user's statements as one transaction, and shows the result of each.
 
-import { query } from "./api.mjs";
-import { action, element, note, resultTable } from "./dom.mjs";
+/** @import { Page, Result } from "./api.mjs" */
+/** @import { Table } from "./schema.mjs" */
 
-const ROWS_MAX = 1000;
+import { Problem, mayHaveRun, run } from "./api.mjs";
+import { insert, withCompletion, written } from "./completion.mjs";
+import {
+  announce,
+  bar,
+  button,
+  code,
+  dialog,
+  element,
+  fill,
+  forgetSuccess,
+  go,
+  messageOf,
+  note,
+  span,
+  table,
+  tableList,
+} from "./dom.mjs";
+import { exportButtons, readWhole } from "./export.mjs";
+import { readSchema } from "./schema.mjs";
+import { Sql } from "./sql.mjs";
+import { counted, duration, isShortened, shown } from "./values.mjs";
 
-/** The text outlives a change of page. */
-let draft = "";
+const LIMITS = { row_limit: 1000, value_limit: 2000 };
+
+/** Further results show when the user asks. */
+const RESULTS_SHOWN = 50;
+
+const HISTORY_MAX = 50;
+const REMEMBERED_CHARACTERS_MAX = 20_000;
 
 /**
- * @param {import("./api.mjs").Page} page
- * @param {string} sql
+ * The text of each database outlives a change of page. It never moves to another database.
+ * @type {Map<string, string>}
  */
-async function run(page, sql) {
-  const began = performance.now();
-  const result = await query(page, sql);
-  const took = `in ${Math.round(performance.now() - began)} ms`;
-  if (result.columns.length === 0) return [note(`Rows changed: ${result.changes?.number}, ${took}`)];
-  const count = `${result.changes ? "" : "more than "}${result.rows.length}`;
-  const shown = result.rows.splice(ROWS_MAX).length > 0 ? `. The first ${ROWS_MAX} are shown` : "";
-  return [note(`Rows: ${count}, ${took}${shown}`), resultTable(result)];
+const drafts = new Map();
+
+/**
+ * SQL can hold secrets, so the history lives only as long as the token.
+ * @returns {{ database: string, text: string }[]}
+ */
+const readHistory = () => JSON.parse(sessionStorage.getItem("history") ?? "[]");
+
+/**
+ * @param {string} database
+ * @param {string} text
+ */
+function remember(database, text) {
+  if (!text.trim() || text.length > REMEMBERED_CHARACTERS_MAX) return;
+  const others = readHistory().filter((it) => it.database !== database || it.text !== text);
+  sessionStorage.setItem("history", JSON.stringify([{ database, text }, ...others].slice(0, HISTORY_MAX)));
 }
 
 /**
- * @param {import("./api.mjs").Page} page
- * @param {string} sql
+ * @param {string} database
+ * @param {string} text
  */
-async function explain(page, sql) {
-  // Later statements would run.
-  const bare = sql.replace(/'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--.*|\/\*[^]*?\*\//g, " ");
-  if (/;[\s;]*[^\s;]/.test(bare)) throw new Error("Select one statement to explain.");
+export function openInEditor(database, text) {
+  remember(database, drafts.get(database) ?? "");
+  drafts.set(database, text);
+  go({ page: "SQL", database });
+}
+
+/** @param {Result} result */
+function summary({ columns, rows, rows_left_out: leftOut, changes, total_changes: total }) {
+  const parts = [];
+  if (changes !== null) parts.push(`${counted(changes, "row")} changed`);
+  if (changes !== null && total > changes) parts.push(`${(total - changes).toLocaleString()} more written indirectly`);
+  if (columns.length > 0) parts.push(counted(rows.length + leftOut, "row"));
+  if (leftOut > 0) parts.push(`the first ${rows.length.toLocaleString()} are shown`);
+  return parts.join(", ") || "Done";
+}
+
+/**
+ * @param {Page} page
+ * @param {Result} result
+ * @param {string | null} query Its SQL, if it can run again by itself.
+ */
+function showResult(page, result, query) {
+  const { statement, columns, rows } = result;
+  const title = bar(element("strong", {}, summary(result)), span(statement, "statement"));
+  if (columns.length === 0) return element("article", {}, title);
+
+  const read = async () => {
+    if (result.rows_left_out === 0 && !rows.flat().some(isShortened)) return result;
+    if (query === null) throw new Error("This result is shortened. To export all of it, run one SELECT by itself.");
+    return readWhole(page, new Sql([query]));
+  };
+  const output = element("div");
+  title.append(...exportButtons(page.database, output, read));
+  return element(
+    "article",
+    { className: "stack" },
+    title,
+    output,
+    table(
+      columns,
+      rows.map((it) => it.map(shown)),
+      "rows",
+    ),
+  );
+}
+
+/**
+ * @param {Page} page
+ * @param {Result[]} results
+ * @param {string | null} query
+ * @returns {HTMLElement[]}
+ */
+function showResults(page, results, query) {
+  const first = results.slice(0, RESULTS_SHOWN).map((result) => showResult(page, result, query));
+  const rest = results.slice(RESULTS_SHOWN);
+  const more = button(counted(rest.length, "more result"), () => more.replaceWith(...showResults(page, rest, query)));
+  return rest.length > 0 ? [...first, more] : first;
+}
+
+/**
+ * @param {Page} page
+ * @param {AbortSignal} signal
+ * @param {string} text
+ */
+async function execute(page, signal, text) {
+  remember(page.database, text);
+  const began = performance.now();
+  const { results } = await run({ ...page, signal }, text, LIMITS).catch((error) => {
+    if (!mayHaveRun(error)) throw new Error(`${messageOf(error)}\nNothing was changed.`);
+    const cause = signal.aborted ? "The SQL was cancelled" : `The answer was lost (${messageOf(error)})`;
+    const doubt = `${cause}. If it writes, look at the data: either all of it was committed, or none of it.`;
+    if (page.signal.aborted) announce(doubt, "bad");
+    throw new Error(doubt);
+  });
+  const took = duration((performance.now() - began) / 1000);
+  const query = results.length === 1 && results[0].changes === null ? text : null;
+  return [note(`${counted(results.length, "statement")} in ${took}`), ...showResults(page, results, query)];
+}
+
+/** @type {typeof execute} */
+async function explain(page, signal, text) {
+  // The node refuses an item with several statements. In a script, the later ones would run.
+  const { results } = await run({ ...page, signal }, [new Sql([`EXPLAIN QUERY PLAN ${text}`])]).catch((error) => {
+    throw error instanceof Problem && error.code === "SQL_MANY_STATEMENTS"
+      ? new Error("Select one statement to explain.")
+      : error;
+  });
   /** @type {Map<string, number>} */
   const depths = new Map();
-  const lines = (await query(page, `EXPLAIN QUERY PLAN ${sql}`)).rows.map(([id, parent, , detail]) => {
+  const lines = results[0].rows.map(([id, parent, , detail]) => {
     const depth = (depths.get(JSON.stringify(parent)) ?? -1) + 1;
     depths.set(JSON.stringify(id), depth);
     return `${"  ".repeat(depth)}${detail}`;
@@ -40,18 +157,84 @@ async function explain(page, sql) {
   return [element("pre", {}, lines.join("\n") || "This statement has no plan.")];
 }
 
-/** @param {import("./api.mjs").Page} page */
-export async function editor(page) {
-  const text = element("textarea", { rows: 8, value: draft, spellcheck: false, ariaLabel: "SQL" });
-  const output = element("section");
-  const chosen = () => text.value.slice(text.selectionStart, text.selectionEnd) || text.value;
-  const start = action("Run", output, () => run(page, chosen()));
-  const plan = action("Explain", output, () => explain(page, chosen()));
-  text.oninput = () => (draft = text.value);
-  text.onkeydown = (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) start.click();
+/**
+ * @param {Page} page
+ * @param {HTMLTextAreaElement} input
+ */
+function showHistory({ main, database }, input) {
+  /** @param {string} text */
+  const take = (text) => {
+    opened.close();
+    input.select();
+    insert(input, text);
   };
-  const hint = note("Ctrl+Enter runs the selection, or all, as one transaction.");
-  page.main.append(text, element("div", { className: "row" }, start, plan, hint), output);
-  text.focus();
+  const own = readHistory().filter((it) => it.database === database);
+  const items = own.map(({ text }) =>
+    element("button", { className: "earlier", onclick: () => take(text) }, code(text)),
+  );
+  const opened = dialog(main, `Earlier SQL for ${database}`, ...items, note("This tab keeps it until you sign out."));
+}
+
+/**
+ * @param {Table} table
+ * @param {HTMLTextAreaElement} input
+ */
+function tableItem({ name, columns }, input) {
+  /** @type {(label: string, text: string) => HTMLElement} */
+  const inserting = (label, text) => button(label, () => insert(input, text), { className: "quiet" });
+  const all = inserting("SELECT *", `SELECT * FROM ${written(name)} LIMIT 100;\n`);
+  const each = columns.map((it) => inserting(it.name, written(it.name)));
+  return { name, item: element("details", {}, element("summary", {}, name), all, ...each) };
+}
+
+/** @param {Page} page */
+export async function editor(page) {
+  const { main, database } = page;
+  const { tables } = await readSchema(page);
+  const input = element("textarea", {
+    rows: 8,
+    spellcheck: false,
+    autocapitalize: "off",
+    ariaLabel: "SQL",
+    className: "first",
+  });
+  input.value = drafts.get(database) ?? "";
+  input.oninput = () => drafts.set(database, input.value);
+  const listTables = () => tableList(tables.map((it) => tableItem(it, input)));
+
+  const followSchema = async () => {
+    // Without an answer, the earlier names stay.
+    const now = await readSchema(page).catch(() => ({ tables }));
+    if (JSON.stringify(now.tables) === JSON.stringify(tables)) return;
+    tables.splice(0, tables.length, ...now.tables);
+    main.querySelector("#tables")?.replaceWith(listTables());
+  };
+
+  const output = element("section", { className: "stack" });
+  let running = new AbortController();
+  const cancel = button("Cancel", () => running.abort(), { disabled: true });
+  /** @param {typeof execute} work */
+  const start = async (work) => {
+    if (!cancel.disabled) return;
+    forgetSuccess();
+    running = new AbortController();
+    cancel.disabled = false;
+    const text = input.value.slice(input.selectionStart, input.selectionEnd) || input.value;
+    await fill(output, () => work(page, AbortSignal.any([page.signal, running.signal]), text));
+    cancel.disabled = true;
+    await followSchema();
+  };
+  input.onkeydown = (event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) start(execute);
+  };
+
+  const buttons = bar(
+    button("Run", () => start(execute), { className: "primary" }),
+    button("Explain", () => start(explain)),
+    cancel,
+    button("Earlier", () => showHistory(page, input)),
+    span("Ctrl+Enter runs the selection, or all, as one transaction. Tab completes.", "faint"),
+  );
+  main.className = "split";
+  main.append(listTables(), element("section", {}, withCompletion(input, tables), buttons, output));
 }

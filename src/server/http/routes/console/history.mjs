@@ -1,14 +1,101 @@
-// What the archive of a database can restore, and the commits that an operator may look for.
+// The page History: the commits in the archive of a database, and what can be restored.
+
+/** @import { Page } from "./api.mjs" */
+/** @import { Commit, Listing } from "./commit.mjs" */
 
 import { json, pathOf } from "./api.mjs";
-import { element, note, span, table } from "./dom.mjs";
+import { commit, countsOf, restoreAdvice } from "./commit.mjs";
+import {
+  bar,
+  code,
+  element,
+  failure,
+  fill,
+  form,
+  go,
+  heading,
+  link,
+  menuLink,
+  note,
+  span,
+  table,
+  warning,
+} from "./dom.mjs";
+import { figure, time } from "./values.mjs";
 
 /** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string, line: string }} Span */
-/** @typedef {{ version: number, time_ms: number, pages: number, changes_schema: boolean, sql?: string | null, tables?: string[] | null }} Commit */
-/** @typedef {{ database: string, is_dropped: boolean, lag_seconds: number, error: string | null, concern?: string | null }} Status */
+/** @typedef {{ version: number, time_ms: number, pages: number, changes_schema: boolean, line: string, sql: string | null, tables: string[] | null }} Notable */
 
-/** @param {number} ms */
-const time = (ms) => new Date(ms).toISOString();
+const RECENT = "Each commit";
+const NOTABLE = "Schema changes and large commits";
+
+/** @type {(database: string, version: number) => HTMLElement} */
+const commitLink = (database, version) =>
+  link(`Version ${version}`, { page: "History", database, commit: String(version) });
+
+/** @param {Commit} commit */
+function changesOf({ sql, tables }) {
+  const lines = (tables ?? []).filter((it) => it.is_compared || !sql).map((it) => bar(it.name, ...countsOf(it)));
+  if (!tables) lines.push(bar(span("Open it to see its rows.", "faint")));
+  if (sql) lines.unshift(bar(code(sql)));
+  return lines.length > 0 ? element("div", {}, ...lines) : span("No rows of your tables", "faint");
+}
+
+/** @param {string} database */
+function jumps(database) {
+  const version = element("input", {
+    type: "number",
+    min: "1",
+    required: true,
+    placeholder: "Version",
+    ariaLabel: "Version",
+  });
+  const moment = element("input", { type: "datetime-local", step: "1", required: true, ariaLabel: "Local time" });
+  const toVersion = () => go({ page: "History", database, until: version.value });
+  const toTime = () => go({ page: "History", database, around_ms: String(new Date(moment.value).getTime()) });
+  return bar(
+    form(toVersion, version, element("button", {}, "Go to version")),
+    form(toTime, moment, element("button", {}, "Go to time")),
+  );
+}
+
+/** @param {Page} page */
+async function recent({ database, place, signal }) {
+  const options = new URLSearchParams([...place].filter(([name]) => ["until", "around_ms"].includes(name)));
+  /** @type {Listing} */
+  const {
+    archive,
+    version,
+    commits,
+    next,
+    note: why,
+  } = await json(`${pathOf(database)}/commits?${options}`, { signal });
+  if (!archive)
+    return [warning("This database has no archive, so no mistake can be undone. See `quire archive on --help`.")];
+
+  /** @type {HTMLElement[]} */
+  const parts = [];
+  if (archive.trouble) parts.push(failure(archive.trouble));
+  if ((archive.version ?? 0) < version)
+    parts.push(warning(`The archive does not have the newest version, ${version}, yet.`));
+  if (why)
+    return [
+      ...parts,
+      warning(`The commits cannot be listed: ${why}. Try "${NOTABLE}", or \`quire history ${database}\`.`),
+    ];
+
+  const rows = commits.map((it) => [commitLink(database, it.version), changesOf(it), span(time(it.time_ms), "moment")]);
+  parts.push(
+    jumps(database),
+    rows.length > 0 ? table(["Commit", "Changes", "Time"], rows) : note("The archive has no commit up to here."),
+  );
+  if (next === null)
+    return [...parts, note("Open a commit to see its rows, and to undo it. The archive has no older commits.")];
+  const oldest = commits[commits.length - 1].version;
+  if (next < oldest - 1) parts.push(warning(`The archive lacks the commits ${next + 1} to ${oldest - 1}.`));
+  const older = link("Older", { page: "History", database, until: String(next) }, { id: "older", className: "button" });
+  return [...parts, bar(older, span("Open a commit to see its rows, and to undo it.", "faint"))];
+}
 
 /** @param {Span} it */
 function spanRow(it) {
@@ -16,30 +103,38 @@ function spanRow(it) {
   return [String(it.first_version), time(it.first_ms), String(it.last_version), time(it.last_ms), end, it.line];
 }
 
-/** @param {Commit} it */
-function commitRow(it) {
-  const changes = it.changes_schema ? "schema" : "rows";
-  return [time(it.time_ms), String(it.version), String(it.pages), changes, it.tables?.join(", ") ?? "", it.sql ?? ""];
+/** @param {Page} page */
+async function notable({ database, signal }) {
+  /** @type {{ spans: Span[], commits: Notable[], faults: string[], notes?: string[] }} */
+  const { spans, commits, faults, notes = [] } = await json(`${pathOf(database)}/archive?details`, { signal });
+  const rows = commits.reverse().map((it) => {
+    // In another line, the same number is another commit.
+    const isLive = spans.some(({ line, end }) => line === it.line && end === "open");
+    const version = isLive ? commitLink(database, it.version) : `Version ${it.version} of line ${it.line}`;
+    const sql = it.sql ? code(it.sql) : it.changes_schema ? "a change of the schema" : "";
+    return [version, sql, it.tables?.join(", ") ?? "", figure(it.pages), span(time(it.time_ms), "moment")];
+  });
+  return [
+    ...faults.map(failure),
+    table(["Commit", "SQL", "Tables", "Pages", "Time"], rows),
+    ...notes.map((it) => note(it)),
+    heading("What can be restored"),
+    table(["From version", "At", "To version", "At", "End", "Line"], spans.map(spanRow), "single"),
+    ...restoreAdvice(database, "VERSION"),
+  ];
 }
 
-/** @param {import("./api.mjs").Page} page */
-export async function history({ main, database, caller, signal }) {
-  if (!caller.is_admin) return main.append(note("The history needs the role admin on all databases."));
-  /** @type {Status[]} */
-  const all = (await json(`/archives?database=${encodeURIComponent(database)}`, { signal })).archives;
-  const status = all.filter((it) => it.database === database).pop();
-  if (!status) return main.append(note("This database has no archive: see `quire archive on --help`.", "bad"));
-  const trouble = status.error ?? status.concern;
-  main.append(trouble ? note(trouble, "bad") : note(`The archive is ${status.lag_seconds.toFixed(1)} s behind.`));
-  /** @type {{ spans: Span[], commits: Commit[], faults: string[], notes?: string[] }} */
-  const { spans, commits, faults, notes = [] } = await json(`${pathOf(database)}/archive?details`, { signal });
-  main.append(
-    ...faults.map((it) => note(it, "bad")),
-    element("h2", {}, "What can be restored"),
-    table(["From version", "At", "To version", "At", "End", "Line"], spans.map(spanRow)),
-    element("h2", {}, "Changes of the schema, and the largest commits"),
-    table(["Time", "Version", "Pages", "Changes", "Tables", "SQL"], commits.reverse().map(commitRow)),
-    ...notes.map((it) => note(it)),
-    note(`To undo a commit, restore the version before it: quire restore ${database} --as-of VERSION --into NAME`),
-  );
+/** @param {Page} page */
+export async function history(page) {
+  const { main, database, caller, place } = page;
+  if (caller.roles[database] !== "admin") return main.append(note(`The history needs the role admin on ${database}.`));
+
+  const show = place.has("commit") ? commit : place.has("notable") ? notable : recent;
+  const tabs = [
+    menuLink(RECENT, { page: "History", database, recent: "" }, show === recent),
+    menuLink(NOTABLE, { page: "History", database, notable: "" }, show === notable),
+  ];
+  const content = element("section", { className: "stack" });
+  main.append(element("nav", { className: "tabs", ariaLabel: "History" }, ...tabs), content);
+  await fill(content, () => show(page));
 }

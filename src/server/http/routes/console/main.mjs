@@ -1,26 +1,35 @@
 // The frame of the console: signing in, the menu, and the page that the URL's fragment names.
 
-import { json, token } from "./api.mjs";
+import { Problem, json, pause, token } from "./api.mjs";
 import { backups } from "./backups.mjs";
 import { changes } from "./changes.mjs";
 import { cluster } from "./cluster.mjs";
 import { data } from "./data.mjs";
-import { element, failure, link, note, span } from "./dom.mjs";
+import { button, element, failure, form, go, menuLink, note, span } from "./dom.mjs";
 import { editor } from "./editor.mjs";
+import { events } from "./events.mjs";
 import { history } from "./history.mjs";
+import { measure } from "./rates.mjs";
 
 /** @type {Map<string, (page: import("./api.mjs").Page) => Promise<void>>} */
 const PAGES = new Map([
   ["Cluster", cluster],
   ["Data", data],
   ["SQL", editor],
-  ["Changes", changes],
-  ["Backups", backups],
   ["History", history],
+  ["Changes", changes],
+  ["Events", events],
+  ["Backups", backups],
 ]);
 
 /** With more databases, the menu has a search instead of a list. */
 const LISTED_MAX = 200;
+
+/** The old page stays for this long while the new one loads, so that a quick change does not flicker. */
+const OLD_PAGE_MS = 400;
+
+/** Pause between two samples for the charts, while another page is shown. */
+const MEASURE_EVERY_MS = 10_000;
 
 const needsToken = document.documentElement.dataset.access === "users";
 let shown = new AbortController();
@@ -30,16 +39,25 @@ let shown = new AbortController();
  * @param {Node[]} before
  */
 function signIn(main, ...before) {
-  const input = element("input", { type: "password", required: true, size: 50, autocomplete: "off" });
-  const label = element("label", {}, "Token ", input);
-  const form = element("form", { className: "row" }, label, element("button", {}, "Sign in"));
-  form.onsubmit = (event) => {
-    event.preventDefault();
+  const input = element("input", {
+    type: "password",
+    required: true,
+    size: 40,
+    autocomplete: "off",
+    className: "first",
+  });
+  const submit = () => {
+    // The history of SQL may be another user's.
+    sessionStorage.clear();
     token.set(input.value);
-    show();
+    location.reload();
   };
-  main.replaceChildren(...before, form, note("`quire user token NAME` makes a token."));
-  input.focus();
+  const fields = form(
+    submit,
+    element("label", {}, "Token ", input),
+    element("button", { className: "primary" }, "Sign in"),
+  );
+  main.replaceChildren(...before, fields, note("`quire user token NAME` makes a token."));
 }
 
 /**
@@ -84,30 +102,50 @@ function search(database, caller) {
   return [input, suggestions];
 }
 
+function themeButton() {
+  const { style } = document.documentElement;
+  const toggle = () => {
+    const isDark = style.colorScheme
+      ? style.colorScheme === "dark"
+      : matchMedia("(prefers-color-scheme: dark)").matches;
+    style.colorScheme = isDark ? "light" : "dark";
+    localStorage.setItem("theme", style.colorScheme);
+  };
+  return button("◐", toggle, { className: "quiet", ariaLabel: "Dark or light theme", title: "Dark or light theme" });
+}
+
 /**
  * @param {string} page
  * @param {string} database
  * @param {import("./api.mjs").Caller} caller
+ * @param {string | null} tab
  */
-function menu(page, database, caller) {
-  const links = [...PAGES.keys()].map((name) => link(name, { page: name, database }, name === page));
+function menu(page, database, caller, tab) {
+  const links = [...PAGES.keys()].map((name) => menuLink(name, { page: name, database }, name === page));
   const [chooser, ...suggestions] = caller.next ? search(database, caller) : [list(database, caller)];
-  chooser.onchange = () => (location.hash = `${new URLSearchParams({ page, database: chooser.value })}`);
-  const signOut = element("button", { hidden: !token.get() }, "Sign out");
-  signOut.onclick = () => {
-    token.set("");
+  chooser.id = "database";
+  chooser.ariaLabel = "Database";
+  chooser.onchange = () => go({ page, database: chooser.value, ...(tab && { tab }) });
+  const signOut = () => {
+    sessionStorage.clear();
     location.reload();
   };
-  const choice = element("label", { hidden: page === "Cluster" }, "Database ", chooser, ...suggestions);
-  return [element("nav", {}, ...links), choice, span(caller.user ?? "", "faint"), signOut];
+  return [
+    chooser,
+    ...suggestions,
+    element("nav", { className: "tabs", ariaLabel: "Pages" }, ...links),
+    span(caller.user ?? "", "faint user"),
+    themeButton(),
+    button("Sign out", signOut, { hidden: !token.get(), className: "quiet" }),
+  ];
 }
 
-async function show() {
-  shown.abort();
-  const { signal } = (shown = new AbortController());
-  // A page that is left may still write to its own elements.
-  const [header, main] = [element("header", {}, element("strong", {}, "Quire")), element("main")];
-  document.body.replaceChildren(header, main);
+/**
+ * @param {HTMLElement} header
+ * @param {HTMLElement} main
+ * @param {AbortSignal} signal
+ */
+async function build(header, main, signal) {
   if (needsToken && !token.get()) return signIn(main);
   try {
     const place = new URLSearchParams(location.hash.slice(1));
@@ -124,7 +162,7 @@ async function show() {
       place.set("database", database);
       window.history.replaceState(null, "", `#${place}`);
     }
-    header.append(...menu(page, database, caller));
+    header.append(...menu(page, database, caller, place.get("tab")));
     if (!PAGES.has(page)) throw new Error(`There is no page ${page}. Choose one above.`);
     if (database && !names.includes(database) && page !== "Cluster") {
       throw new Error(`There is no database ${database} that you may read. Choose one above.`);
@@ -135,11 +173,61 @@ async function show() {
     await PAGES.get(page)?.({ main, signal, caller, database, place });
   } catch (error) {
     // The menu is missing if the token may do nothing at all.
-    const status = error instanceof Error ? error.cause : 0;
+    const status = error instanceof Problem ? error.status : 0;
     if (status === 401 || (status === 403 && header.childElementCount === 1)) signIn(main, failure(error));
     else main.append(failure(error));
   }
 }
 
+/** Notes the focus and what is scrolled. The returned function gives both to the elements with the same ids. */
+function notePlace() {
+  const focused = document.activeElement?.id ?? "";
+  const listTop = document.getElementById("tables")?.scrollTop;
+  const grid = document.querySelector(".browser .scroll");
+  const gridLeft = grid?.scrollLeft;
+  return () => {
+    document.getElementById("tables")?.scrollTo({ top: listTop });
+    document.getElementById(grid?.id ?? "")?.scrollTo({ left: gridLeft });
+    const wanted = document.querySelector(".first") ?? document.getElementById(focused);
+    if (document.activeElement === document.body && wanted instanceof HTMLElement) wanted.focus();
+  };
+}
+
+async function show() {
+  shown.abort();
+  shown = new AbortController();
+  const { signal } = shown;
+
+  // Closing a dialog gives the focus back to its button.
+  for (const dialog of [...document.querySelectorAll("dialog")].reverse()) dialog.close();
+  const restorePlace = notePlace();
+
+  // The old page may belong to another database. Only a copy stays, which takes no input and no late errors.
+  const [oldHeader, oldMain] = document.body.children;
+  const picture = Object.assign(oldMain.cloneNode(true), { inert: true, ariaHidden: "true" });
+  oldMain.replaceWith(picture);
+  restorePlace();
+
+  const header = element("header", {}, element("strong", {}, "Quire"));
+  const main = element("main");
+  const built = build(header, main, signal);
+  await Promise.race([built, pause(OLD_PAGE_MS)]);
+  if (signal.aborted) return;
+  oldHeader.replaceWith(header);
+  document.body.replaceChild(main, picture);
+  restorePlace();
+  await built;
+  if (!signal.aborted) restorePlace();
+}
+
+function measureInBackground() {
+  const isSignedIn = document.querySelector("header nav") && !document.querySelector("[type=password]");
+  if (document.hidden || !isSignedIn || document.querySelector(".charts")) return;
+  // A missing sample shows as a gap.
+  measure(AbortSignal.timeout(MEASURE_EVERY_MS)).catch(() => {});
+}
+
+document.documentElement.style.colorScheme = localStorage.getItem("theme") ?? "";
 addEventListener("hashchange", show);
+setInterval(measureInBackground, MEASURE_EVERY_MS);
 show();

@@ -1,0 +1,200 @@
+// Tries to make an edit or an undo of the console change something that the user has not asked for.
+//
+// Usage: node edits.mjs URL
+//
+// The database `shop` is empty, and has an archive.
+
+import assert from "node:assert/strict";
+import {
+  HTML,
+  NAME,
+  call,
+  cell,
+  exported,
+  input,
+  leave,
+  main,
+  node,
+  openRow,
+  page,
+  play,
+  press,
+  refused,
+  sees,
+  sql,
+  visit,
+} from "./browser.mjs";
+
+const { fetch } = globalThis;
+
+async function edit(table, values, row = 0) {
+  await visit({ page: "Data", table });
+  await openRow(row);
+  for (const [name, text] of Object.entries(values)) await input(name).fill(text);
+  await press("Review…");
+}
+
+const ready = (name) => page.getByRole("button", { name, exact: true }).waitFor();
+const confirm = (name) => leave(() => press(name));
+
+async function oddValuesStay() {
+  await sql(
+    `CREATE TABLE ${NAME}(id INTEGER PRIMARY KEY, ${NAME}, big, long, lines, mixed, broken, real, infinite, "?", twice AS (id / 2));
+    INSERT INTO ${NAME} VALUES(9007199254740993, 'a', zeroblob(8000000), hex(zeroblob(3000)), ?, ?, CAST(x'e9' AS TEXT), 0.1 + 0.2, 9e999, 1);
+    INSERT INTO ${NAME}(id) VALUES(9007199254740992)`,
+    "a\r\nb",
+    "a\r\nb\n\0",
+  );
+  const untouched = `SELECT sha256(big), hex(mixed), hex(broken), typeof(broken), real, quote(infinite) FROM ${NAME}`;
+  const before = await sql(untouched);
+
+  const hostile = `'); DROP TABLE x; -- ? ${HTML}`;
+  await visit({ page: "Data", table: HTML });
+  await cell("7.6 MiB");
+  await openRow(1);
+  assert.equal(await input("big").isEditable(), false);
+  await input(HTML).fill(hostile);
+  await input("long").fill(`${await input("long").inputValue()}!`);
+  await input("lines").fill("a\nc");
+  await input("?").fill("9223372036854775808");
+  await press("Review…");
+  await sees("at most 64 bits");
+  await input("?").fill("9223372036854775807");
+  await press("Review…");
+  await sees(`UPDATE ${NAME} SET ${NAME} = '${hostile.replaceAll("'", "''")}'`);
+  await confirm("Save");
+
+  assert.deepEqual(await sql(untouched), before);
+  const changed = await sql(`SELECT ${NAME}, length(long), lines, quote("?") FROM ${NAME}`);
+  assert.deepEqual(changed, [
+    [null, null, null, "NULL"],
+    [hostile, 6001, "a\r\nc", "9223372036854775807"],
+  ]);
+  await sql(`UPDATE ${NAME} SET big = x'00'`);
+}
+
+async function anotherWriterWins() {
+  await sql(
+    "CREATE TABLE person(name COLLATE NOCASE, age, story); INSERT INTO person VALUES('ada', 1, hex(zeroblob(500)))",
+  );
+  for (const change of ["name = 'Ada'", "story = '1' || substr(story, 2)"]) {
+    await edit("person", { age: "2" });
+    await ready("Save");
+    await sql(`UPDATE person SET ${change}`);
+    await press("Save");
+    await refused("Nothing was saved. Someone has changed");
+    assert.deepEqual(await sql("SELECT age FROM person"), [[1]]);
+  }
+}
+
+async function onlyOneRowChanges() {
+  await sql(`CREATE TABLE twins(rowid, n); INSERT INTO twins VALUES(1, 1), (1, 1);
+    CREATE TABLE seat(n UNIQUE ON CONFLICT REPLACE); INSERT INTO seat VALUES(1), (2)`);
+  await edit("twins", { n: "2" }, 1);
+  await confirm("Save");
+  assert.deepEqual(await sql("SELECT n FROM twins"), [[1], [2]]);
+  await edit("seat", { n: "2" });
+  await refused("UNIQUE constraint failed");
+  assert.deepEqual(await sql("SELECT n FROM seat"), [[1], [2]]);
+}
+
+async function lostAnswerAddsOnce() {
+  await sql("CREATE TABLE note(id INTEGER PRIMARY KEY, text, mood DEFAULT 'fine')");
+  await visit({ page: "Data", table: "note" });
+  await press("Add row");
+  await input("text").fill("=1+1");
+  await press("Review…");
+  await ready("Add");
+  assert.deepEqual(await sql("SELECT * FROM note"), []);
+  await page.route("**/query", (route) => route.fetch().then(() => route.abort()), { times: 1 });
+  await confirm("Add");
+  await refused("The row is added");
+  assert.equal(await exported("CSV"), `"id","text","mood"\r\n1,"'=1+1","fine"\r\n`);
+}
+
+const FAMILY = "SELECT * FROM team FULL JOIN player ON team = team.id FULL JOIN goal ON player = player.id";
+
+async function cascadesAreNamed() {
+  await sql(`CREATE TABLE team(id INTEGER PRIMARY KEY);
+    CREATE TABLE player(id TEXT PRIMARY KEY, team REFERENCES TEAM ON DELETE CASCADE) WITHOUT ROWID;
+    CREATE TABLE goal(player REFERENCES player(ID) ON DELETE SET NULL);
+    INSERT INTO team VALUES(1); INSERT INTO player VALUES('a', 1), ('b', 1); INSERT INTO goal VALUES('a')`);
+  await visit({ page: "Data", table: "team" });
+  await openRow();
+  await press("Delete…");
+  await sees("also deletes 2 rows of player");
+  await sees("also changes player in 1 row of goal");
+
+  await sql("INSERT INTO player VALUES('c', 1)");
+  const before = await sql(FAMILY);
+  await press("Delete");
+  await refused("Nothing was saved");
+  await press("Close");
+  await press("Delete…");
+  await sees("also deletes 3 rows of player");
+  await confirm("Delete");
+  assert.deepEqual(await sql("SELECT * FROM player"), []);
+
+  await undo(await newest());
+  await sees("are as they were");
+  assert.deepEqual(await sql(FAMILY), before);
+}
+
+const newest = async () => (await call("GET", "/db?prefix=shop")).details[0].version;
+
+async function undo(commit) {
+  await visit({ page: "History", commit });
+  await press("Undo this commit…");
+  await press("Undo");
+}
+
+async function undoIsExact() {
+  const all = `SELECT quote(id), ${NAME}, big, long, lines, mixed, broken, typeof(broken), real, infinite, quote("?") FROM ${NAME}`;
+  const before = [await sql(all), await sql("SELECT * FROM twins")];
+  await sql(`DELETE FROM ${NAME}; DELETE FROM twins; INSERT INTO ${NAME}(id) VALUES(5)`);
+  await undo(await newest());
+  await sees("are as they were");
+  assert.deepEqual([await sql(all), await sql("SELECT * FROM twins")], before);
+}
+
+async function undoKeepsLaterWrites() {
+  for (const [mistake, later] of [
+    ["UPDATE person SET age = 5", "UPDATE person SET age = 6"],
+    ["INSERT INTO team VALUES(2)", "INSERT INTO player VALUES('d', 2)"],
+    ["DELETE FROM seat WHERE n = 1", "INSERT INTO seat VALUES(1)"],
+    ["DELETE FROM note", "CREATE TRIGGER ages AFTER INSERT ON note BEGIN UPDATE person SET age = age + 1; END"],
+  ]) {
+    await sql(mistake);
+    const commit = await newest();
+    await sql(later);
+    await undo(commit);
+    await refused("Nothing was saved");
+    assert.equal(await newest(), commit + 1, mistake);
+  }
+
+  await sql("INSERT INTO twins SELECT value, 0 FROM generate_series(1, 10001)");
+  await visit({ page: "History", commit: await newest() });
+  await sees("cannot undo this commit, because it is too large");
+  assert.equal(await main.locator("button").count(), 0);
+}
+
+async function replacedDatabaseIsLeftAlone() {
+  await edit("person", { age: "70" });
+  await ready("Save");
+  const body = await (await fetch(`${node}/db/shop/file`)).arrayBuffer();
+  assert.ok((await fetch(`${node}/db/shop/file?replace`, { method: "PUT", body })).ok);
+  await press("Save");
+  await refused("The database was replaced");
+  assert.deepEqual(await sql("SELECT age FROM person"), [[6]]);
+}
+
+await play([
+  oddValuesStay,
+  anotherWriterWins,
+  onlyOneRowChanges,
+  lostAnswerAddsOnce,
+  cascadesAreNamed,
+  undoIsExact,
+  undoKeepsLaterWrites,
+  replacedDatabaseIsLeftAlone,
+]);

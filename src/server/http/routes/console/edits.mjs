@@ -1,0 +1,80 @@
+// The statements that add, change and delete one row.
+//
+// Invariant: an UPDATE or a DELETE finds its row only while that row has all the expected values.
+
+/** @import { Table } from "./schema.mjs" */
+/** @import { Value } from "./values.mjs" */
+
+import { joined, quoted, sql, where } from "./sql.mjs";
+import { isShortened } from "./values.mjs";
+
+/** @typedef {Map<string, Value>} Values */
+/** @typedef {{ values: Values, hashes?: Map<string, string> }} Expected `hashes` stand for the large values. */
+
+/**
+ * @param {Table} table
+ * @param {Values} values
+ */
+export function hasKey(table, values, alias = sql``) {
+  return table.key.map(({ name, collation }) => {
+    const value = values.get(name) ?? null;
+    if (isShortened(value)) throw new Error("The key of this row is too long for the console. Use SQL.");
+    const term = sql`${alias}${quoted(name)} = ${value}`;
+    return collation && mentions(table, "COLLATE") ? sql`${term} COLLATE ${quoted(collation)}` : term;
+  });
+}
+
+/**
+ * A word in a name or a comment counts too. That only makes a statement stricter than it has to be.
+ * @type {(table: Table, word: string) => boolean}
+ */
+const mentions = (table, word) => table.definition.toUpperCase().includes(word);
+
+/**
+ * @param {Table} table
+ * @param {Expected} row
+ */
+function whereUnchanged(table, { values, hashes }) {
+  const hasCollations = mentions(table, "COLLATE");
+  const conditions = hasKey(table, values);
+  for (const { name, isGenerated } of table.columns) {
+    const value = values.get(name);
+    const isInKey = table.key.some((it) => it.name === name);
+    if (value === undefined || isGenerated || (isInKey && !hasCollations)) continue;
+
+    const hash = hashes?.get(name);
+    if (hash) conditions.push(sql`sha256(${quoted(name)}) = ${hash}`);
+    else if (hasCollations) conditions.push(sql`${quoted(name)} COLLATE BINARY IS ${value}`);
+    else conditions.push(sql`${quoted(name)} IS ${value}`);
+  }
+  return where(conditions);
+}
+
+/**
+ * With ON CONFLICT REPLACE in the table's definition, a plain statement would delete another row.
+ * @param {Table} table
+ */
+const onConflict = (table) => (mentions(table, "CONFLICT") && mentions(table, "REPLACE") ? sql` OR ABORT` : sql``);
+
+/**
+ * @param {Table} table
+ * @param {Values} values
+ */
+export function insertion(table, values) {
+  const start = sql`INSERT${onConflict(table)} INTO ${quoted(table.name)}`;
+  if (values.size === 0) return sql`${start} DEFAULT VALUES`;
+  return sql`${start} (${joined([...values.keys()].map((name) => quoted(name)))})\nVALUES (${joined([...values.values()])})`;
+}
+
+/**
+ * @param {Table} table
+ * @param {Expected} row
+ * @param {Values} changed
+ */
+export function update(table, row, changed) {
+  const settings = [...changed].map(([name, value]) => sql`${quoted(name)} = ${value}`);
+  return sql`UPDATE${onConflict(table)} ${quoted(table.name)}\nSET ${joined(settings)}${whereUnchanged(table, row)}`;
+}
+
+/** @type {(table: Table, row: Expected) => import("./sql.mjs").Sql} */
+export const deletion = (table, row) => sql`DELETE FROM ${quoted(table.name)}${whereUnchanged(table, row)}`;

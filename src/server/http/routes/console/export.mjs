@@ -1,0 +1,85 @@
+// Saves rows as CSV or JSON, in the forms that `quire import` reads.
+//
+// Invariant: a file has all rows of its query, with whole values. Otherwise there is no file.
+
+/** @import { Page, Result } from "./api.mjs" */
+/** @import { Sql } from "./sql.mjs" */
+/** @import { Value } from "./values.mjs" */
+
+import { Problem, run } from "./api.mjs";
+import { action, announce, download, forgetSuccess } from "./dom.mjs";
+import { literal, sql, toJson } from "./sql.mjs";
+import { counted } from "./values.mjs";
+
+const ROWS_MAX = 200_000;
+
+const TOO_LARGE = `The console exports at most ${counted(ROWS_MAX, "row")} and 64 MiB. Use \`quire export\` for more.`;
+
+/**
+ * Runs a query for an export. The node refuses it if it writes.
+ * @param {Page} page
+ * @param {Sql} query
+ */
+export async function readWhole(page, query) {
+  try {
+    const { results } = await run(page, [sql`PRAGMA query_only = ON`, query], { row_limit: ROWS_MAX });
+    if (results[1].rows_left_out === 0) return results[1];
+  } catch (error) {
+    if (!(error instanceof Problem && error.code === "SQLITE_TOOBIG")) throw error;
+  }
+  throw new Error(TOO_LARGE);
+}
+
+/** @param {Value} value */
+function csvField(value) {
+  if (value === null) return "";
+  if (typeof value !== "string") return literal(value);
+  // A spreadsheet would run such a text as a formula.
+  const guard = /^'*[=+\-@\t\r]/.test(value) ? "'" : "";
+  return `"${guard}${value.replaceAll('"', '""')}"`;
+}
+
+/** @param {Value[]} row */
+function csvLine(row) {
+  // A reader would skip an empty line.
+  const mark = row.every((value) => value === null) ? "\\N" : "";
+  return `${mark}${row.map(csvField).join(",")}\r\n`;
+}
+
+/** @param {Result} result */
+function toJsonArray({ columns, rows }) {
+  const twice = columns.find((name, at) => columns.indexOf(name) !== at);
+  if (twice !== undefined)
+    throw new Error(`Two columns are named ${twice}, and JSON would keep only one. Rename one with AS.`);
+  const objects = rows.map((row) =>
+    JSON.stringify(Object.fromEntries(row.map((value, at) => [columns[at], toJson(value)]))),
+  );
+  return ["[\n", objects.join(",\n"), "\n]\n"];
+}
+
+/** @type {Record<string, (result: Result) => string[]>} */
+const FORMATS = {
+  CSV: ({ columns, rows }) => [columns, ...rows].map(csvLine),
+  JSON: toJsonArray,
+};
+
+/**
+ * @param {string} name
+ * @param {HTMLElement} output
+ * @param {() => Promise<Result>} read
+ */
+export function exportButtons(name, output, read) {
+  return Object.entries(FORMATS).map(([format, write]) => {
+    const save = async () => {
+      forgetSuccess();
+      const result = await read();
+      download(`${name}.${format.toLowerCase()}`, new Blob(write(result)));
+      announce(`Exported ${counted(result.rows.length, "row")}.`, "good");
+      return [];
+    };
+    return Object.assign(action(format, output, save), {
+      ariaLabel: `Export as ${format}`,
+      title: `Export as ${format}`,
+    });
+  });
+}

@@ -1,0 +1,130 @@
+// Asks SQLite for the tables of a database, with their columns, keys and triggers.
+
+/** @import { Page } from "./api.mjs" */
+
+import { run } from "./api.mjs";
+import { sql } from "./sql.mjs";
+
+/**
+ * @typedef {object} Column
+ * @property {string} name
+ * @property {string} type
+ * @property {number} keyPlace Its place in the primary key, from 1; or 0.
+ * @property {string | null} fallback The SQL of its default.
+ * @property {number} isGenerated
+ */
+
+/** @typedef {{ name: string, collation?: string, isDescending?: number }} KeyPart */
+
+/**
+ * @typedef {object} Table
+ * @property {string} name
+ * @property {"table" | "view" | "virtual"} type
+ * @property {string} definition With its indexes and triggers.
+ * @property {Column[]} columns For a view or a virtual table, only after `readColumns`.
+ * @property {KeyPart[]} key Tells rows apart, in their stored order. Empty if nothing does.
+ * @property {string[]} triggers
+ */
+
+/** @typedef {{ child: Table, from: string[], parent: Table, to: string[], onDelete: string, onUpdate: string }} ForeignKey */
+/** @typedef {{ tables: Table[], foreignKeys: ForeignKey[], position: string }} Schema */
+
+const COLUMNS = sql`json_group_array(json_object(
+  'name', name, 'type', type, 'keyPlace', pk, 'fallback', dflt_value, 'isGenerated', hidden > 1))`;
+
+// Asking for the columns of a broken view would fail the whole query.
+const TABLES = sql`SELECT json_object(
+    'name', t.name, 'type', t.type, 'hasRowid', t.type <> 'view' AND NOT t.wr,
+    'columns', json((SELECT ${COLUMNS} FROM pragma_table_xinfo(iif(t.type = 'table', t.name, '')))),
+    'hasKeyIndex', EXISTS (SELECT 1 FROM pragma_index_list(t.name) WHERE origin = 'pk'),
+    'key', json((SELECT json_group_array(json_object('name', name, 'collation', coll, 'isDescending', "desc"))
+      FROM pragma_index_xinfo(t.name) WHERE key)),
+    'references', json((SELECT json_group_array(json_array(seq, "table", "from", "to", on_delete, on_update) ORDER BY id, seq)
+      FROM pragma_foreign_key_list(t.name))))
+  FROM pragma_table_list AS t
+  WHERE t.schema = 'main' AND t.type <> 'shadow' AND t.name NOT GLOB 'sqlite_*' AND t.name NOT GLOB '_quire_*'
+  ORDER BY t.name COLLATE NOCASE`;
+
+const DEFINITIONS = sql`SELECT tbl_name, type, name, sql FROM sqlite_schema WHERE sql NOT NULL`;
+
+/**
+ * SQLite ignores the case of a name, but only for ASCII.
+ * @param {string} name
+ */
+const folded = (name) => name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+
+/** @param {Table} table */
+export function primaryKey({ columns }) {
+  const parts = columns.filter((it) => it.keyPlace > 0).sort((a, b) => a.keyPlace - b.keyPlace);
+  return parts.map((it) => it.name);
+}
+
+/**
+ * Returns the INTEGER PRIMARY KEY, or else a name of the rowid that no column hides.
+ * @param {Table & { hasKeyIndex?: number }} table
+ * @returns {KeyPart[]}
+ */
+function rowidKey(table) {
+  const alias = table.type === "table" && !table.hasKeyIndex ? primaryKey(table) : [];
+  const free = ["rowid", "_rowid_", "oid"].filter((name) => table.columns.every((it) => folded(it.name) !== name));
+  return [...alias, ...free].slice(0, 1).map((name) => ({ name }));
+}
+
+/**
+ * @param {Table & { references: [number, string, string, string | null, string, string][] }} child
+ * @param {Map<string, Table>} byName
+ */
+function foreignKeysOf(child, byName) {
+  /** @type {ForeignKey[]} */
+  const keys = [];
+  for (const [at, parentName, from, to, onDelete, onUpdate] of child.references) {
+    const parent = byName.get(folded(parentName));
+    if (!parent) continue;
+    if (at === 0) keys.push({ child, from: [], parent, to: [], onDelete, onUpdate });
+    const target =
+      to === null ? primaryKey(parent).at(at) : parent.columns.find((it) => folded(it.name) === folded(to))?.name;
+    keys.at(-1)?.from.push(from);
+    if (target !== undefined) keys.at(-1)?.to.push(target);
+  }
+  return keys.filter(({ from, to }) => from.length === to.length);
+}
+
+/**
+ * @param {Page} page
+ * @returns {Promise<Schema>}
+ */
+export async function readSchema(page) {
+  const { results, position } = await run(page, [TABLES, DEFINITIONS]);
+  const tables = results[0].rows.map(([json]) => ({ ...JSON.parse(String(json)), definition: "", triggers: [] }));
+  const byName = new Map(tables.map((table) => [folded(table.name), table]));
+  for (const table of tables) {
+    if (table.hasRowid) table.key = rowidKey(table);
+  }
+  for (const [owner, type, name, definition] of results[1].rows) {
+    const table = byName.get(folded(String(owner)));
+    if (!table) continue;
+    table.definition += `${definition};\n`;
+    if (type === "trigger") table.triggers.push(name);
+  }
+  return { tables, foreignKeys: tables.flatMap((table) => foreignKeysOf(table, byName)), position };
+}
+
+/**
+ * Completes a view or a virtual table.
+ * @param {Page} page
+ * @param {Table} table
+ */
+export async function readColumns(page, table) {
+  if (table.type === "table") return;
+  const { results } = await run(page, [
+    sql`SELECT ${COLUMNS} FROM pragma_table_xinfo(${table.name}) WHERE hidden <> 1`,
+  ]);
+  table.columns = JSON.parse(String(results[0].rows[0][0]));
+  if (table.key.length > 0) table.key = rowidKey(table);
+}
+
+/**
+ * True if SQLite stores a number in this column as a text.
+ * @param {Column} column
+ */
+export const holdsText = ({ type }) => !/INT/i.test(type) && /CHAR|CLOB|TEXT/i.test(type);
