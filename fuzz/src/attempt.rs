@@ -3,17 +3,12 @@
 
 use quire::server::rewrite_attempt;
 
+use super::input::check_near;
+
 const VALID: &str = "repeat 0123456789abcdef-4096.00112233445566778899aabbccddeeff";
 
 pub fn one(data: &[u8]) {
-    check(data);
-
-    // Random bytes are rarely near a valid value, so each pair also changes one byte of such a value.
-    let mut changed = VALID.as_bytes().to_vec();
-    for [at, byte] in data.as_chunks().0 {
-        changed[usize::from(*at) % VALID.len()] = *byte;
-        check(&changed);
-    }
+    check_near(VALID, data, check);
 }
 
 fn check(bytes: &[u8]) {

@@ -79,3 +79,14 @@ impl<'a> Input<'a> {
         self.odd() as u32
     }
 }
+
+/// Checks `data`. Random bytes are rarely near a valid value, so each pair of them also changes one
+/// byte of `valid`, which is then checked too.
+pub fn check_near(valid: &str, data: &[u8], check: fn(&[u8])) {
+    check(data);
+    let mut changed = valid.as_bytes().to_vec();
+    for [at, byte] in data.as_chunks().0 {
+        changed[usize::from(*at) % valid.len()] = *byte;
+        check(&changed);
+    }
+}

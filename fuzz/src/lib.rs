@@ -14,6 +14,7 @@ pub mod delta;
 pub mod files;
 pub mod input;
 pub mod peers;
+pub mod positions;
 pub mod record;
 pub mod recovery;
 pub mod schema;

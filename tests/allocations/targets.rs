@@ -52,6 +52,11 @@ fn attempt() {
 }
 
 #[test]
+fn positions() {
+    run(fuzz::positions::one, 10_000, 12, 1 << 20);
+}
+
+#[test]
 fn peers() {
     run(fuzz::peers::one, 40_000, 300, 4 << 20);
 }

@@ -42,7 +42,7 @@ _PLAIN_TYPES = (int, float, str, bytes, types.NoneType)
 _SCHEMA_FACTS = """
     SELECT max(name = '_quire_concurrent'),
            max(lower(sql) LIKE '%initially%deferred%'),
-           max(lower(sql) LIKE '%last_insert_rowid%' OR lower(sql) LIKE '%changes()%')
+           max(lower(sql) REGEXP 'last_insert_rowid|changes[^a-z0-9_,]*[(][^a-z0-9_,]*[)]')
     FROM sqlite_schema"""
 
 
@@ -68,7 +68,7 @@ def _may_batch(statement: Statement, rows: Iterable[Any]) -> bool:
     if not isinstance(rows, Sequence | AbstractSet | ValuesView) or len(rows) < ROWS_MIN:
         return False
     # A failed batch leaves its counters behind, so the second run would read other values.
-    reads_counters = statement.reads_rowid or statement.reads_changes
+    reads_counters = statement.reads_rowid or statement.reads_changes or "total_changes" in statement.text.lower()
     return statement.changes_rows and not statement.has_rows and not reads_counters
 
 

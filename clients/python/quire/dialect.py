@@ -57,6 +57,8 @@ class QuireDialect(SQLiteDialect_pysqlite):
         for key, value in url.difference_update_query(["host"]).query.items():
             if key not in _URL_OPTIONS:
                 raise exc.ArgumentError(f"{key} is not an option: use {', '.join(_URL_OPTIONS)}, host")
+            if not isinstance(value, str):
+                raise exc.ArgumentError(f"the option {key} is given twice")
             options[key] = _URL_OPTIONS[key](value)
         hosts = url.host.split(",") if url.host else []
         addresses = [_add_port(host, url.port or DEFAULT_PORT) for host in hosts]

@@ -102,5 +102,10 @@ pub(super) async fn after_a_long_loss(cluster: &Cluster, api: &Api) -> Result<()
     let said = quire(cluster, api, &format!("restore DB --as-of {version} --replace"), 0)?;
     has(&said, &format!("resume after {kept}"))?;
     same(advice(api, &last).await?, json!([kept, null]))?;
-    same(advice(api, &early).await?, json!([null, kept]))
+    same(advice(api, &early).await?, json!([null, kept]))?;
+
+    // After a drop, the backup's head is no place to resume.
+    api.ok("DELETE logs/orders", "").await?;
+    api.ok("PUT logs/orders", "").await?;
+    same(advice(api, &early).await?, json!([null, null]))
 }

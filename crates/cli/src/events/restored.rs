@@ -28,8 +28,8 @@ pub(crate) async fn note_positions(client: &Client, database: &str) {
     for RestoredLog { kind, name, restored_head, resume_after } in listed.logs {
         let advice = match resume_after {
             Some(shared) => format!(
-                "readers of the events that are now lost resume after {shared} (a reader that had \
-                 failed before finds its own position in its error)"
+                "readers of the events that are now lost resume after {shared} (if a reader's \
+                 position is older than an earlier restore or drop, follow its own error instead)"
             ),
             None => "readers that are further resume there only if this is an earlier state of \
                      what they have read"

@@ -19,6 +19,7 @@ use crate::checkpoint::{Checkpoint, IS_NAMED, Progress};
 use crate::db::{Database, DbError, ReadLevel, Statement, Value, WriteId};
 use crate::feed::{Kind, Position, SqlFeed};
 use crate::lease::Fence;
+use crate::log::dropped;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -104,6 +105,21 @@ impl Place {
     /// Returns the refusal for a failed check of `position`.
     fn refuse(&self, error: impl Into<Refusal>, position: Position) -> Refusal {
         error.into().at(self.kind, self.log.as_deref().unwrap_or_default(), position)
+    }
+
+    /// Fails if `position` is that of a dropped log. Its number shows that, even without a mark.
+    async fn check_not_dropped(
+        &self,
+        db: &dyn Database,
+        feed: &SqlFeed,
+        position: Position,
+    ) -> Result<(), Refusal> {
+        let last_dropped =
+            dropped::last_number(db, self.log.as_deref().unwrap_or_default()).await?;
+        if self.kind != Kind::Log || !(1..=last_dropped).contains(&position.number()) {
+            return Ok(());
+        }
+        Err(self.refuse(Refusal::rewound(position.number(), feed.head().await?.number()), position))
     }
 
     /// Notes the log of a saved checkpoint, for its lag. Writes only if the log has changed.
@@ -193,6 +209,10 @@ impl Save {
         let feed = place.open(&db).await?;
         let (mut statements, mut in_log) = (Vec::new(), Vec::<Position>::new());
         if let Some(feed) = &feed {
+            // A bare number may move back from a lost event, but not on into a new log.
+            if if_marked(from).is_none() && to.number() > from.number() {
+                place.check_not_dropped(&*db, feed, from).await?;
+            }
             for position in if_marked(from).into_iter().chain([to]) {
                 let check = feed.check(position).await;
                 statements.push(check.map_err(|error| place.refuse(error, position))?);

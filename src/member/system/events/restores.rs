@@ -175,7 +175,7 @@ impl Notes {
             return Ok(Resume::Dropped);
         }
 
-        let feed = SqlFeed::open(db, lost.kind, &lost.log).await?;
+        let feed = SqlFeed::open(db.clone(), lost.kind, &lost.log).await?;
         let trails = self.trails(lost.kind, &lost.log).await?;
         let is_earlier = |position: &Position| position.number() < lost.position.number();
         for trail in &trails {
@@ -191,7 +191,12 @@ impl Notes {
         let log = imported.iter().find(|it| it.kind == lost.kind && it.name == lost.log);
         let head = log.map(|log| log.head).filter(is_earlier);
         let head = head.filter(|head| !trails.iter().any(|trail| trail.contradicts(*head)));
-        Ok(head.map_or(Resume::Unknown, Resume::RestoredHead))
+        let Some(head) = head else { return Ok(Resume::Unknown) };
+
+        // The log may have been dropped since the import.
+        let at_head = Lost { position: head, ..lost.clone() };
+        let is_gone = head != Position::START && at_head.is_dropped(&*db).await?;
+        Ok(if is_gone { Resume::Unknown } else { Resume::RestoredHead(head) })
     }
 
     /// Returns the logs that the database had when it was imported, if it was.
