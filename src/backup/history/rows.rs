@@ -49,6 +49,8 @@ pub(super) struct TableChange {
     inserted: u64,
     updated: u64,
     deleted: u64,
+    /// Its CREATE TABLE at that version.
+    definition: String,
     /// Without generated columns.
     columns: Vec<String>,
     rows: Vec<RowChange>,
@@ -137,8 +139,19 @@ fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result
     let updated = collect(&in_both, Some(&first), Some(&second))?;
     let inserted = collect(&only_in("new", &new, &old), None, Some(&first))?;
 
+    let stored_sql = "SELECT sql FROM main.sqlite_schema WHERE type = 'table' AND name = ?";
+    let definition = connection.query_row(stored_sql, [name], |row| row.get(0))?;
     let name = name.to_owned();
-    Ok(TableChange { name, is_compared: true, inserted, updated, deleted, columns, rows })
+    Ok(TableChange {
+        name,
+        is_compared: true,
+        inserted,
+        updated,
+        deleted,
+        definition,
+        columns,
+        rows,
+    })
 }
 
 fn columns_of(connection: &Connection, table: &str, schema: &str) -> Result<Vec<String>> {

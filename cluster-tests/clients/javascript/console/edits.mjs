@@ -157,6 +157,24 @@ async function undoIsExact() {
   assert.deepEqual([await sql(all), await sql("SELECT * FROM twins")], before);
 }
 
+async function undoKeepsRowidsAndTypes() {
+  await sql(`CREATE TABLE ev_charger(k TEXT PRIMARY KEY, n);
+    INSERT INTO ev_charger(rowid, k, n) VALUES(-9007199254740993, 'a', 9e999), (1, 'b', '007')`);
+  await sql("DELETE FROM ev_charger");
+  const commit = await newest();
+  await sql("INSERT INTO ev_charger VALUES('later', 0)");
+  await undo(commit);
+  await sees(`version ${commit} are as they were`);
+  const rows = await sql("SELECT rowid || ' ' || k FROM ev_charger ORDER BY k");
+  assert.deepEqual(rows.flat(), ["-9007199254740993 a", "2 b", "1 later"]);
+  await visit({ page: "Data", table: "ev_charger" });
+  assert.match(await exported("CSV"), /"a",9\.0e999/);
+
+  await sql("ALTER TABLE ev_charger DROP n; ALTER TABLE ev_charger ADD n INTEGER");
+  await visit({ page: "History", commit });
+  await sees("has another definition now");
+}
+
 async function undoKeepsLaterWrites() {
   for (const [mistake, later] of [
     ["UPDATE person SET age = 5", "UPDATE person SET age = 6"],
@@ -195,6 +213,7 @@ await play([
   lostAnswerAddsOnce,
   cascadesAreNamed,
   undoIsExact,
+  undoKeepsRowidsAndTypes,
   undoKeepsLaterWrites,
   replacedDatabaseIsLeftAlone,
 ]);

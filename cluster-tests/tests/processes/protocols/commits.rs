@@ -49,7 +49,9 @@ async fn a_commit_shows_exactly_its_rows() -> Result<()> {
     let erasure = commit(&mut http, "UPDATE ev_key SET secret = NULL").await?;
     assert_eq!(erasure["tables"][0]["updated"], 1);
     assert!(!erasure.to_string().contains("hush"));
-    assert_eq!(commit(&mut http, "DROP TABLE old").await?["sql"], "DROP TABLE old");
+    for sql in ["DROP TABLE old", "PRAGMA user_version = 2"] {
+        assert_eq!(commit(&mut http, sql).await?["sql"], sql);
+    }
     Ok(())
 }
 

@@ -66,6 +66,7 @@ async fn unexpected_changes_and_dry_runs_commit_nothing() -> Result<()> {
         }
     }
     for unclear in [
+        json!({ "statements": [{ "sql": "DELETE FROM t", "expect_changes": null }] }),
         json!({ "statements": [{ "sql": "DROP TABLE child", "expect_changes": 0 }] }),
         json!({ "statements": [insert], "sql": "DELETE FROM t" }),
         json!({ "sql": "DELETE FROM t", "expect_changes": 1 }),

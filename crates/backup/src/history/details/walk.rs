@@ -132,14 +132,7 @@ fn describe(
     let tables = tables_with(&connection, pages)?;
 
     let before = Connection::open_with_flags(earlier.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    let mut sql = None;
-    if schema_cookie(&before)? != schema_cookie(&connection)? {
-        let old = Schema::read(&before)?;
-        let new = Schema::read(&connection)?;
-        let is_same = old.statements_to(&new, pages).is_empty();
-        let of_user = old.without_reserved().statements_to(&new.without_reserved(), pages);
-        sql = (is_same || !of_user.is_empty()).then(|| schema::join(&of_user));
-    }
+    let sql = sql_between(&before, &connection, pages)?;
 
     let path = earlier.path().to_str().context("the path of TMPDIR is not UTF-8")?;
     connection.execute("ATTACH ? AS earlier", [path])?;
@@ -153,8 +146,31 @@ fn describe(
     })
 }
 
-fn schema_cookie(connection: &Connection) -> Result<i64> {
-    Ok(connection.query_row("PRAGMA schema_version", [], |row| row.get(0))?)
+/// Returns the SQL for all that a commit has changed beside rows.
+fn sql_between(
+    before: &Connection,
+    after: &Connection,
+    pages: &BTreeSet<PageNo>,
+) -> Result<Option<String>> {
+    let new_value = |pragma: &str| {
+        let read =
+            |of: &Connection| of.pragma_query_value(None, pragma, |row| row.get::<_, i64>(0));
+        let value = read(after)?;
+        anyhow::Ok((value != read(before)?).then_some(value))
+    };
+
+    let mut statements = Vec::new();
+    let mut is_rewritten = false;
+    if new_value("schema_version")?.is_some() {
+        let old = Schema::read(before)?;
+        let new = Schema::read(after)?;
+        is_rewritten = old.statements_to(&new, pages).is_empty();
+        statements = old.without_reserved().statements_to(&new.without_reserved(), pages);
+    }
+    for pragma in ["user_version", "application_id"] {
+        statements.extend(new_value(pragma)?.map(|value| format!("PRAGMA {pragma} = {value}")));
+    }
+    Ok((is_rewritten || !statements.is_empty()).then(|| schema::join(&statements)))
 }
 
 /// Brings `earlier` to the version of `rebuilt`, from which it differs in `pages`.

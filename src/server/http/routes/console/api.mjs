@@ -86,7 +86,7 @@ export function digitsOf(context) {
 function keepDigits(_, value, context) {
   if (typeof value !== "number") return value;
   if (Array.isArray(this)) return { number: digitsOf(context) };
-  return value > Number.MAX_SAFE_INTEGER ? digitsOf(context) : value;
+  return Math.abs(value) > Number.MAX_SAFE_INTEGER ? digitsOf(context) : value;
 }
 
 /** @type {(path: string, options?: RequestInit) => Promise<any>} */

@@ -13,7 +13,7 @@ import { counted, difference, time } from "./values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
 /** @typedef {{ inserted: number, updated: number, deleted: number }} Counts */
-/** @typedef {Counts & { name: string, is_compared: boolean, columns: string[], rows: RowChange[] }} TableChange */
+/** @typedef {Counts & { name: string, is_compared: boolean, definition: string, columns: string[], rows: RowChange[] }} TableChange */
 /** @typedef {{ version: number, time_ms: number, sql: string | null, tables: TableChange[] | null }} Commit */
 
 /**

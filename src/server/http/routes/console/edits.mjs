@@ -3,6 +3,7 @@
 // Invariant: an UPDATE or a DELETE finds its row only while that row has all the expected values.
 
 /** @import { Table } from "./schema.mjs" */
+/** @import { Sql } from "./sql.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { joined, quoted, sql, where } from "./sql.mjs";
@@ -58,7 +59,7 @@ const onConflict = (table) => (mentions(table, "CONFLICT") && mentions(table, "R
 
 /**
  * @param {Table} table
- * @param {Values} values
+ * @param {Map<string, Value | Sql>} values
  */
 export function insertion(table, values) {
   const start = sql`INSERT${onConflict(table)} INTO ${quoted(table.name)}`;
@@ -76,5 +77,5 @@ export function update(table, row, changed) {
   return sql`UPDATE${onConflict(table)} ${quoted(table.name)}\nSET ${joined(settings)}${whereUnchanged(table, row)}`;
 }
 
-/** @type {(table: Table, row: Expected) => import("./sql.mjs").Sql} */
+/** @type {(table: Table, row: Expected) => Sql} */
 export const deletion = (table, row) => sql`DELETE FROM ${quoted(table.name)}${whereUnchanged(table, row)}`;

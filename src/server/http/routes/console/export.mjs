@@ -33,7 +33,8 @@ export async function readWhole(page, query) {
 /** @param {Value} value */
 function csvField(value) {
   if (value === null) return "";
-  if (typeof value !== "string") return literal(value);
+  // Without its point, an import would take 1e21 for a code, and keep it as a text.
+  if (typeof value !== "string") return literal(value).replace(/^(-?\d+)e/, "$1.0e");
   // A spreadsheet would run such a text as a formula.
   const guard = /^'*[=+\-@\t\r]/.test(value) ? "'" : "";
   return `"${guard}${value.replaceAll('"', '""')}"`;

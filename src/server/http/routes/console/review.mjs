@@ -146,7 +146,8 @@ async function effects(page, edit, words) {
       : note("No other row changes.");
 
   const values = names.map((name, at) => [name, difference(before?.get(name), rehearsed.rows[0][at])]);
-  const stored = values.length > 0 ? [grid(["Column", "As SQLite will store it"], values, "rows")] : [];
+  const title = others > 0 && triggers.length > 0 ? "Before the triggers run" : "As SQLite will store it";
+  const stored = values.length > 0 ? [grid(["Column", title], values, "rows")] : [];
   const statements = [{ sql: statement, expect_changes: 1, expect_total_changes: rehearsed.total_changes }];
   const commit = { position, statements, mismatch: ROW_HAS_CHANGED, ...words };
   // The warnings stand first, so that no long value pushes them out of sight.

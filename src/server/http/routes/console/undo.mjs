@@ -7,11 +7,12 @@
 /** @import { Commit, TableChange } from "./commit.mjs" */
 /** @import { Values } from "./edits.mjs" */
 /** @import { Schema, Table } from "./schema.mjs" */
+/** @import { Sql } from "./sql.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { deletion, insertion, update } from "./edits.mjs";
 import { primaryKey } from "./schema.mjs";
-import { sql } from "./sql.mjs";
+import { quoted, sql } from "./sql.mjs";
 import { isSame } from "./values.mjs";
 
 /**
@@ -20,16 +21,16 @@ import { isSame } from "./values.mjs";
  * @param {Commit} commit
  */
 export function obstacle(schema, commit) {
-  if (commit.sql) return "it changed the schema";
+  if (commit.sql) return "it did more than change rows";
   if (!commit.tables?.length) return "it changed no rows of your tables";
-  for (const { name, is_compared: isCompared, columns, rows, inserted, updated, deleted } of commit.tables) {
+  const hasEvents = schema.tables.some((it) => it.name === "ev_log");
+  for (const { name, is_compared: isCompared, definition, rows, inserted, updated, deleted } of commit.tables) {
     const table = schema.tables.find((it) => it.name === name && it.type === "table");
     if (!table) return `${name} is gone, or is part of a virtual table`;
-    if (name.startsWith("ev_")) return `${name} belongs to the event logs, whose readers have seen it`;
+    if (hasEvents && name.startsWith("ev_")) return `${name} belongs to the event logs, whose readers have seen it`;
     if (!isCompared) return `the rows of ${name} cannot be compared`;
     if (rows.length < inserted + updated + deleted) return "it is too large";
-    const stored = table.columns.filter((it) => !it.isGenerated).map((it) => it.name);
-    if (JSON.stringify(stored) !== JSON.stringify(columns)) return `${name} has other columns now`;
+    if (!table.definition.includes(`${definition};\n`)) return `${name} has another definition now`;
   }
   return null;
 }
@@ -56,10 +57,26 @@ function childrenFirst({ tables, foreignKeys }) {
 }
 
 /**
+ * Returns the hidden rowid for a row that comes back: its old one, or a new one if a later row has that.
+ * @param {Schema} schema
+ * @param {Table} table
+ * @param {Values} values
+ * @param {Value} old
+ */
+function rowidFor(schema, table, values, old) {
+  // Without a primary key, only the old rowid makes a second undo fail. A virtual table may know rows by it.
+  const key = primaryKey(table);
+  const isUnique = key.length > 0 && key.every((name) => values.get(name) !== null);
+  if (!isUnique || schema.tables.some((it) => it.type === "virtual")) return old;
+  return sql`iif(${old} IN (SELECT ${quoted(table.key[0].name)} FROM ${quoted(table.name)}), NULL, ${old})`;
+}
+
+/**
+ * @param {Schema} schema
  * @param {Table} table
  * @param {TableChange} change
  */
-function statementsOf(table, { columns, rows }) {
+function statementsOf(schema, table, { columns, rows }) {
   const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
   /** @type {(values: Value[]) => Values} */
   const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
@@ -77,11 +94,10 @@ function statementsOf(table, { columns, rows }) {
       // In a table that refers to itself, the later row is usually the child.
       deletions.unshift(deletion(table, { values: withRowid(named(after)) }));
     } else if (before) {
-      // A second undo must fail. Without a primary key, only the old rowid makes it do so.
+      /** @type {Map<string, Value | Sql>} */
       const values = named(before);
-      const key = primaryKey(table);
-      const isUnique = key.length > 0 && key.every((name) => values.get(name) !== null);
-      insertions.push(insertion(table, isUnique ? values : withRowid(values)));
+      if (hiddenRowid) values.set(hiddenRowid, rowidFor(schema, table, named(before), { number: String(rowid) }));
+      insertions.push(insertion(table, values));
     }
   }
   return { updates, deletions, insertions };
@@ -95,7 +111,7 @@ function statementsOf(table, { columns, rows }) {
 export function undoing(schema, commit) {
   const parts = childrenFirst(schema).flatMap((table) => {
     const change = commit.tables?.find((it) => it.name === table.name);
-    return change ? [statementsOf(table, change)] : [];
+    return change ? [statementsOf(schema, table, change)] : [];
   });
   // Updates let go of the rows that are then deleted, and deletions free the unique values of the old rows.
   const all = [

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::STANDARD;
 use hyper::http::header::{ACCEPT, CONTENT_TYPE};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
 use crate::server::http::once::{self, Key};
@@ -42,8 +42,15 @@ struct ListedStatement {
     sql: String,
     #[serde(default)]
     args: Json,
+    #[serde(default, deserialize_with = "not_null")]
     expect_changes: Option<u64>,
+    #[serde(default, deserialize_with = "not_null")]
     expect_total_changes: Option<u64>,
+}
+
+/// A count that a client has failed to compute arrives as null. That must not turn its check off.
+fn not_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<u64>, D::Error> {
+    u64::deserialize(json).map(Some)
 }
 
 fn wrong(why: &str) -> Problem {
