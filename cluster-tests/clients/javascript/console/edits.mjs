@@ -112,6 +112,22 @@ async function lostAnswerAddsOnce() {
   assert.equal(await exported("CSV"), `"id","text","mood"\r\n1,"'=1+1","fine"\r\n`);
 }
 
+async function unknownOutcomeShowsFreshRows() {
+  await press("Add row");
+  await input("text").fill("in doubt");
+  await press("Review…");
+  await ready("Add");
+  await page.route("**/query", (route) => route.fetch().then(() => route.abort()));
+  await press("Add");
+  await refused("It is unknown whether this was saved");
+  await page.unroute("**/query");
+  await leave(() => page.keyboard.press("Escape"));
+  await sees("Look at the data before you repeat it");
+  await cell("in doubt");
+  assert.equal(await main.locator("dialog").count(), 0);
+  await press("Dismiss");
+}
+
 const FAMILY = "SELECT * FROM team FULL JOIN player ON team = team.id FULL JOIN goal ON player = player.id";
 
 async function cascadesAreNamed() {
@@ -211,6 +227,7 @@ await play([
   anotherWriterWins,
   onlyOneRowChanges,
   lostAnswerAddsOnce,
+  unknownOutcomeShowsFreshRows,
   cascadesAreNamed,
   undoIsExact,
   undoKeepsRowidsAndTypes,

@@ -32,6 +32,8 @@ import { Sql } from "./sql.mjs";
 const ATTEMPTS_MAX = 4;
 const ATTEMPT_MS = 40_000;
 
+export const OLD_LEADER = "The leader seems to run an earlier release. This page works once it is upgraded.";
+
 export const token = {
   get: () => sessionStorage.getItem("token") ?? "",
   /** @param {string} text */
@@ -65,7 +67,9 @@ export async function call(path, options = {}) {
   const response = await fetch(path, { ...options, headers, credentials: "omit", cache: "no-store" });
   if (response.ok) return response;
   const body = await response.json().catch(() => null);
-  throw body?.code ? new Problem(response.status, body) : new Error(`status ${response.status}`);
+  if (!body?.code) throw new Error(`status ${response.status}`);
+  const isNotUnderstood = body.code === "NO_ROUTE" || body.message.startsWith("the JSON is wrong: unknown field");
+  throw new Problem(response.status, isNotUnderstood ? { ...body, message: `${body.message}\n${OLD_LEADER}` } : body);
 }
 
 /** @typedef {(this: unknown, key: string, value: unknown, context?: { source: string }) => unknown} Reviver */

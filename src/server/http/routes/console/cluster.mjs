@@ -3,7 +3,7 @@
 /** @import { Page } from "./api.mjs" */
 
 import { sessions, slow, statements, users } from "./activity.mjs";
-import { Problem, json, pause } from "./api.mjs";
+import { OLD_LEADER, Problem, json, pause } from "./api.mjs";
 import { charts } from "./charts.mjs";
 import { bar, button, element, failure, heading, link, menuLink, note, span, table, warning } from "./dom.mjs";
 import { measure } from "./rates.mjs";
@@ -75,6 +75,7 @@ function databases(signal) {
     /** @type {{ details: { name: string, bytes: number, version: number }[], next: string | null }} */
     const { details, next } = await json(`/db?${options}`, { signal });
     if (prefix !== search.value) return;
+    if (!details) throw new Error(OLD_LEADER);
     const rows = details.map((it) => [
       link(it.name, { page: "Data", database: it.name }),
       figure(size(it.bytes)),

@@ -73,11 +73,22 @@ export function commitButton(
 ) {
   const write = new Write(database, position, statements);
   const output = element("div");
+  let isUnsettled = false;
+
+  // Behind the dialog stand the old rows and the filled form, which would tempt the user to write again.
+  const onClose = () => {
+    if (!isUnsettled) return;
+    announce("It is unknown whether your change was saved. Look at the data before you repeat it.", "bad");
+    if (!signal.aborted) reload();
+  };
   const send = async () => {
     forgetSuccess();
+    isUnsettled = true;
+    output.closest("dialog")?.addEventListener("close", onClose);
     try {
       await write.send();
     } catch (error) {
+      isUnsettled = write.isInDoubt;
       const doubt = `It is unknown whether this was saved (${messageOf(error)}).`;
       const text = write.isInDoubt ? doubt : refusal(error, mismatch);
       if (!output.isConnected) announce(text, "bad");
@@ -87,6 +98,7 @@ export function commitButton(
         ),
       ];
     }
+    isUnsettled = false;
     announce(success, "good");
     if (!signal.aborted) reload();
     return [];
