@@ -496,7 +496,7 @@ fn calls(pipes: &Arc<Pipes>) -> CallClient {
     CallClient::new(pipes.clone(), Identity::new(1, CLUSTER), 2, "pipe".to_owned())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn calls_overtake_each_other() {
     let (handler, ..) = handler(2, CLUSTER, true);
     let pipes = Pipes::to(&handler);
