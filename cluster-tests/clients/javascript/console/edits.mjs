@@ -212,6 +212,18 @@ async function undoKeepsLaterWrites() {
   assert.equal(await main.locator("button").count(), 0);
 }
 
+async function undoShowsWhoHasTheKeyNow() {
+  await sql(`CREATE TABLE buyer(id INTEGER PRIMARY KEY, name); CREATE TABLE sale(buyer REFERENCES buyer);
+    INSERT INTO buyer(name) VALUES('Ann'); INSERT INTO sale VALUES(1)`);
+  await sql("DELETE FROM sale");
+  const commit = await newest();
+  await sql("DELETE FROM buyer; INSERT INTO buyer(name) VALUES('Bob')");
+  await visit({ page: "History", commit });
+  await press("Undo this commit…");
+  await sees("Rows of sale will refer to these rows of buyer");
+  await cell("Bob");
+}
+
 async function replacedDatabaseIsLeftAlone() {
   await edit("person", { age: "70" });
   await ready("Save");
@@ -232,5 +244,6 @@ await play([
   undoIsExact,
   undoKeepsRowidsAndTypes,
   undoKeepsLaterWrites,
+  undoShowsWhoHasTheKeyNow,
   replacedDatabaseIsLeftAlone,
 ]);

@@ -45,6 +45,7 @@ const FILES: &[(&str, &str)] = &files![
     "history.mjs",
     "main.mjs",
     "paging.mjs",
+    "parents.mjs",
     "rates.mjs",
     "review.mjs",
     "row.mjs",

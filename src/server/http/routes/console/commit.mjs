@@ -5,7 +5,8 @@
 /** @import { Value } from "./values.mjs" */
 
 import { json, pathOf } from "./api.mjs";
-import { bar, button, dialog, element, heading, note, span, table, warning } from "./dom.mjs";
+import { bar, button, dialog, element, fill, heading, note, span, table, warning } from "./dom.mjs";
+import { presentParents } from "./parents.mjs";
 import { commitButton, sqlText } from "./review.mjs";
 import { readSchema } from "./schema.mjs";
 import { obstacle, undoing } from "./undo.mjs";
@@ -86,13 +87,12 @@ function askToUndo(page, schema, commit) {
   const effect = note(
     "This is one new transaction, and later commits stay. It fails if it would change any other row.",
   );
-  dialog(
-    page.main,
-    `Undo version ${commit.version} of ${page.database}?`,
-    sqlText(statements.map((it) => it.sql)),
-    effect,
-    undo,
-  );
+  const output = element("div", { className: "stack" });
+  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, output);
+  fill(output, async () => {
+    const parents = await presentParents(page, schema, commit);
+    return [...parents, sqlText(statements.map((it) => it.sql)), effect, undo];
+  });
 }
 
 /** @param {Page} page */
