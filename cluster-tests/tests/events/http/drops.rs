@@ -56,7 +56,8 @@ pub(super) async fn old_positions(cluster: &Cluster, api: &Api) -> Result<()> {
     }
     for from in [old.as_str(), "2"] {
         let step = json!({ "from": from, "to": new });
-        api.fails("PUT checkpoints/mailer?log=orders", step, "410 REWOUND").await?;
+        api.fails("PUT checkpoints/mailer?log=orders", &step, "410 REWOUND").await?;
+        api.fails("PUT checkpoints/mailer", &step, "410 REWOUND").await?;
     }
     api.ok("PUT checkpoints/mailer?log=orders", json!({ "from": 2, "to": 0 })).await?;
     has(&quire(cluster, api, "events follow DB orders --after 2", 1)?, "It was dropped")?;

@@ -104,8 +104,12 @@ pub(super) async fn after_a_long_loss(cluster: &Cluster, api: &Api) -> Result<()
     same(advice(api, &last).await?, json!([kept, null]))?;
     same(advice(api, &early).await?, json!([null, kept]))?;
 
-    // After a drop, the backup's head is no place to resume.
+    // After a drop, the backup's head is no place to resume, and no lost number is given out again.
     api.ok("DELETE logs/orders", "").await?;
     api.ok("PUT logs/orders", "").await?;
-    same(advice(api, &early).await?, json!([null, null]))
+    grow(api, 2).await?;
+    for lost in [early.as_str(), "4"] {
+        same(advice(api, lost).await?, json!(["0", null]))?;
+    }
+    same(api.numbers("").await?, [10102, 10103])
 }

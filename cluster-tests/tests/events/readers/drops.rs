@@ -12,7 +12,7 @@ use super::world::{DURABLE, Kind, Store, Trap, World, stop_all};
 use crate::engines::{Engine, TestDb};
 
 async fn drop_log(test: &TestDb, name: &str) -> Result<()> {
-    Call::drop_log(name, "")?.answer(test.db.clone(), WriteId::random()).await?;
+    Call::drop_log(name, "", 0)?.answer(test.db.clone(), WriteId::random()).await?;
     Ok(())
 }
 

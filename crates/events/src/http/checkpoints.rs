@@ -110,16 +110,34 @@ impl Place {
     /// Fails if `position` is that of a dropped log. Its number shows that, even without a mark.
     async fn check_not_dropped(
         &self,
-        db: &dyn Database,
-        feed: &SqlFeed,
+        db: &Arc<dyn Database>,
         position: Position,
     ) -> Result<(), Refusal> {
-        let last_dropped =
-            dropped::last_number(db, self.log.as_deref().unwrap_or_default()).await?;
-        if self.kind != Kind::Log || !(1..=last_dropped).contains(&position.number()) {
+        let log = match &self.log {
+            Some(named) => (self.kind == Kind::Log).then(|| named.clone()),
+            None => self.noted_log_if_dropped(&**db, position).await?,
+        };
+        let Some(log) = log else { return Ok(()) };
+        let last_dropped = dropped::last_number(&**db, &log).await?;
+        if !(1..=last_dropped).contains(&position.number()) {
             return Ok(());
         }
-        Err(self.refuse(Refusal::rewound(position.number(), feed.head().await?.number()), position))
+        let head = logs::open_feed(db.clone(), Kind::Log, &log).await?.head().await?;
+        Err(Refusal::rewound(position.number(), head.number()).at(Kind::Log, &log, position))
+    }
+
+    /// Returns the name of the log that the save of `at` has named, if that log was dropped since.
+    async fn noted_log_if_dropped(
+        &self,
+        db: &dyn Database,
+        at: Position,
+    ) -> Result<Option<String>, DbError> {
+        let noted =
+            format!("SELECT scanned_to FROM ev_checkpoint WHERE {IS_NAMED} AND position = ?3");
+        let select = format!("SELECT id, name FROM ev_log WHERE id = ({noted}) AND kind = ?4");
+        let query = self.checkpoint.bind(select).bind(at.number()).bind(dropped::KIND);
+        let Some(mut row) = db.read(ReadLevel::Local, query).await?.pop() else { return Ok(None) };
+        Ok(Some(dropped::former_name(row.take(0)?, &row.take::<String>(1)?)))
     }
 
     /// Notes the log of a saved checkpoint, for its lag. Writes only if the log has changed.
@@ -207,12 +225,15 @@ impl Save {
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
         let Save { place, from, to, state, fence, effects } = self;
         let feed = place.open(&db).await?;
-        let (mut statements, mut in_log) = (Vec::new(), Vec::<Position>::new());
+        // A checkpoint may move back from a lost event, but not on into a new log.
+        let is_checked_by_mark = feed.is_some() && if_marked(from).is_some();
+        if !is_checked_by_mark && to.number() > from.number() {
+            place.check_not_dropped(&db, from).await?;
+        }
+
+        let mut statements = Vec::new();
+        let mut in_log = Vec::new();
         if let Some(feed) = &feed {
-            // A bare number may move back from a lost event, but not on into a new log.
-            if if_marked(from).is_none() && to.number() > from.number() {
-                place.check_not_dropped(&*db, feed, from).await?;
-            }
             for position in if_marked(from).into_iter().chain([to]) {
                 let check = feed.check(position).await;
                 statements.push(check.map_err(|error| place.refuse(error, position))?);

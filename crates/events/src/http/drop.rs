@@ -20,7 +20,12 @@ const CONTINUE_NUMBERS: &str = "CREATE TRIGGER IF NOT EXISTS ev_log_continue
   BEGIN UPDATE ev_log SET head = head + coalesce((SELECT head FROM ev_log
     WHERE kind = 'dropped numbers' AND name = NEW.name), 0) WHERE id = NEW.id; END";
 
-pub(super) async fn run(db: &dyn Database, name: &str, id: &WriteId) -> Result<String, Refusal> {
+pub(super) async fn run(
+    db: &dyn Database,
+    name: &str,
+    last_lost: u64,
+    id: &WriteId,
+) -> Result<String, Refusal> {
     let missing = || Refusal {
         message: format!("there is no log {name} of the kind log, and nothing was dropped"),
         ..Refusal::no_log(name)
@@ -28,7 +33,7 @@ pub(super) async fn run(db: &dyn Database, name: &str, id: &WriteId) -> Result<S
     if schema::version(db).await? == 0 {
         return Err(missing());
     }
-    let done = match db.write(id, statements(name).into()).await {
+    let done = match db.write(id, statements(name, last_lost).into()).await {
         Err(DbError::Unmet { .. }) => return Err(missing()),
         done => done?,
     };
@@ -37,7 +42,7 @@ pub(super) async fn run(db: &dyn Database, name: &str, id: &WriteId) -> Result<S
 
 /// The first statement counts the events. None contains the log's id, so a repeat is the same batch
 /// even if the log was created again meanwhile.
-fn statements(name: &str) -> Vec<Statement> {
+fn statements(name: &str, last_lost: u64) -> Vec<Statement> {
     let of_log = |sql: String| Statement::new(sql).bind(name);
     let id = format!("(SELECT id FROM ev_log WHERE {IS_LOG})");
     let count = "SELECT count(*) FROM ev_event WHERE log_id = id";
@@ -53,9 +58,11 @@ fn statements(name: &str) -> Vec<Statement> {
              WHERE name >= 'snapshot:' || {id} || ':' AND name < 'snapshot:' || {id} || ';'"
         )),
         of_log(format!(
-            "INSERT INTO ev_log(kind, name, head) SELECT '{NUMBERS}', name, head FROM ev_log \
-             WHERE {IS_LOG} ON CONFLICT(kind, name) DO UPDATE SET head = max(head, excluded.head)"
-        )),
+            "INSERT INTO ev_log(kind, name, head) SELECT '{NUMBERS}', name, max(head, ?2) \
+             FROM ev_log WHERE {IS_LOG} \
+             ON CONFLICT(kind, name) DO UPDATE SET head = max(head, excluded.head)"
+        ))
+        .bind(last_lost),
         Statement::new(CONTINUE_NUMBERS),
         // The new name fails the appends of open handles, and the head 0 stops older projectors.
         of_log(format!(

@@ -271,7 +271,7 @@ impl LinkedLog {
                 let name: String = row.take(1)?;
                 if kind == dropped::KIND {
                     // The position's number tells whether it is of that log or of a new one.
-                    (Kind::Log.to_string(), name.replacen(&dropped::name_prefix(*id), "", 1))
+                    (Kind::Log.to_string(), dropped::former_name(*id, &name))
                 } else {
                     (kind, name)
                 }

@@ -53,7 +53,7 @@ pub struct Call(Request);
 enum Request {
     ListLogs,
     CreateLog(String),
-    DropLog(String),
+    DropLog { log: String, last_lost: u64 },
     Append(Append),
     Read(Read),
     ListCheckpoints(lags::Cursor, usize),
@@ -81,9 +81,10 @@ impl Call {
         Ok(Call(Request::CreateLog(writable_log(log, query)?)))
     }
 
-    /// `DELETE logs/NAME`.
-    pub fn drop_log(log: &str, query: &str) -> Result<Call, Refusal> {
-        Ok(Call(Request::DropLog(writable_log(log, query)?)))
+    /// `DELETE logs/NAME`. `last_lost` is the highest number that the log had before a restore, or
+    /// 0. A reader may still be there, so a new log begins after it.
+    pub fn drop_log(log: &str, query: &str, last_lost: u64) -> Result<Call, Refusal> {
+        Ok(Call(Request::DropLog { log: writable_log(log, query)?, last_lost }))
     }
 
     /// `POST logs/NAME`.
@@ -146,7 +147,7 @@ impl Call {
                 let status = if is_new { 201 } else { 200 };
                 return Ok((status, serde_json::json!({ "created": is_new }).to_string()));
             }
-            Request::DropLog(log) => drop::run(&*db, &log, &id).await?,
+            Request::DropLog { log, last_lost } => drop::run(&*db, &log, last_lost, &id).await?,
             Request::Append(append) => append.run(&*db, &id).await?,
             Request::Read(read) => read.page(db).await?,
             Request::ListCheckpoints(from, limit) => {

@@ -32,6 +32,11 @@ impl Trail {
         Ok(Trail(all))
     }
 
+    /// Returns the number of the log's last event.
+    pub fn head(&self) -> u64 {
+        self.0.last().map_or(0, |position| position.number())
+    }
+
     /// Returns true if the trail has this position, with its mark.
     pub fn contains(&self, position: Position) -> bool {
         self.0.contains(&position)

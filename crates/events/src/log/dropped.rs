@@ -25,6 +25,12 @@ pub(crate) fn name_prefix(id: i64) -> String {
     format!("dropped {id}: ")
 }
 
+/// Returns the name that a dropped log had, from the id and the name of its row.
+#[cfg(feature = "http")]
+pub(crate) fn former_name(id: i64, stored: &str) -> String {
+    stored.replacen(&name_prefix(id), "", 1)
+}
+
 /// Returns the last number of the dropped logs of this name, or 0.
 #[cfg(feature = "http")]
 pub(crate) async fn last_number(db: &dyn Database, name: &str) -> Result<u64, DbError> {

@@ -3,7 +3,8 @@
 //!
 //! Both are in the node's own database, so a restored database stays exactly as its backup was.
 //!
-//! *Invariant*: a missing note costs a reader only its advice. So no failure here stops a restore.
+//! *Invariant*: a missing note costs a reader of whole positions only its advice. So no failure
+//! here stops a restore.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -222,6 +223,12 @@ impl Notes {
         let shared = timeout(READ_TIME_MAX, compare).await??;
         // After a rename and back, the newest trail is the log's own, and has its later events.
         Ok(shared.filter(|shared| shared.number() <= log.head.number()))
+    }
+
+    /// Returns the highest number that a plain log had in earlier databases of this name, or 0.
+    pub(crate) async fn highest_earlier_number(&self, log: &str) -> Result<u64> {
+        let trails = timeout(READ_TIME_MAX, self.trails(Kind::Log, log)).await??;
+        Ok(trails.iter().map(Trail::head).max().unwrap_or(0))
     }
 
     /// Returns the trails of the log in earlier databases of this name, newest first.

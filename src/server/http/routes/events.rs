@@ -85,11 +85,21 @@ pub(super) async fn drop_log(Variables(Id { id }): Variables<Id>, call: HttpRequ
     check_no_body(call.read_body().await?)?;
     call.at_leader(|| async {
         let query = call.head.uri.query().unwrap_or_default();
-        let parsed = Call::drop_log(&id, query).map_err(|refusal| problem(&refusal))?;
+        call.catch_up().await?;
+        let last_lost = match Notes::of(call.member(), &name) {
+            Some(notes) => Box::pin(notes.highest_earlier_number(&id)).await.map_err(unread)?,
+            None => 0,
+        };
+        let parsed = Call::drop_log(&id, query, last_lost).map_err(|refusal| problem(&refusal))?;
         call.client.audit(&act);
         Box::pin(answer(&call, &name, key.as_ref(), parsed)).await
     })
     .await
+}
+
+/// The notes about restores could not be read.
+fn unread(error: anyhow::Error) -> Problem {
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE", error)
 }
 
 /// Lists the logs that the database had when it was restored or imported.
@@ -98,7 +108,6 @@ pub(super) async fn list_restored_logs(call: HttpRequest) -> Answer {
     call.client.check_admitted()?;
     call.catch_up().await?;
     let notes = Notes::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
-    let unread = |error| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE", error);
 
     let mut logs = Vec::new();
     for log in notes.imported_logs().await.map_err(unread)? {
