@@ -1,5 +1,4 @@
-//! `quire events`: lists, appends to, reads, follows and drops the event logs of a database, and
-//! lists their checkpoints.
+//! `quire events`: lists, appends to, reads, follows and drops the event logs of a database.
 //!
 //! *Invariant*: an event is one line of JSON, in the form that the HTTP API has.
 
@@ -21,11 +20,11 @@ use crate::output::table::{Mode, Output};
 use quire_client::{Options, Value};
 use quire_events::db::{Cluster, Database, Fate, WriteId};
 use quire_events::feed::{self, Feed as _, Kind, Position, SqlFeed};
-use quire_events::http::lags;
 use quire_events::limits::{PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX};
 use quire_events::log::{Error, Event, Filter, Log};
 use quire_events::{http, schema};
 
+use super::checkpoints;
 use crate::api::Api;
 use crate::data::database::ClusterArgs;
 use crate::process::{CommandError, note, say};
@@ -177,7 +176,7 @@ pub(crate) async fn run(args: &EventsArgs) -> Result<(), CommandError> {
             follow(open(&selection.database, false)?, &args.cluster.api(), selection).await
         }
         EventsCommand::Checkpoints { database, mode } => {
-            list_checkpoints(open(database, false)?, *mode).await
+            checkpoints::list(open(database, false)?, *mode).await
         }
         EventsCommand::Drop { database, log } => drop_log(&args.cluster.api(), database, log).await,
     };
@@ -190,43 +189,6 @@ async fn list(db: &dyn Database, mode: Mode) -> Result<()> {
         rows.push(vec![log.kind.to_string().into(), log.name.into(), log.head.into()]);
     }
     Output::stdout(mode).table(&["kind", "name", "head"], &rows)
-}
-
-/// Returns the checkpoints whose names begin with `prefix`.
-pub(super) async fn all_checkpoints(
-    db: Arc<dyn Database>,
-    prefix: &str,
-) -> Result<Vec<lags::Listed>> {
-    let mut all = Vec::new();
-    let mut next = Some(lags::Cursor::after(prefix));
-    while let Some(from) = next {
-        let page = lags::list(db.clone(), from, lags::PAGE_MAX).await?;
-        for checkpoint in page.checkpoints {
-            if !checkpoint.name.starts_with(prefix) {
-                return Ok(all);
-            }
-            all.push(checkpoint);
-        }
-        next = page.next;
-    }
-    Ok(all)
-}
-
-async fn list_checkpoints(db: Arc<dyn Database>, mode: Mode) -> Result<()> {
-    let mut rows: Vec<Vec<Value>> = Vec::new();
-    for checkpoint in all_checkpoints(db, "").await? {
-        let status: &str = checkpoint.status.into();
-        rows.push(vec![
-            checkpoint.name.into(),
-            checkpoint.part.into(),
-            checkpoint.log.into(),
-            checkpoint.position.into(),
-            checkpoint.head.into(),
-            checkpoint.lag.into(),
-            status.into(),
-        ]);
-    }
-    Output::stdout(mode).table(&["name", "part", "log", "position", "head", "lag", "status"], &rows)
 }
 
 /// Uses the node's route, which checks the role and writes the audit line.

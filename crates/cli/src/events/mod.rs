@@ -1,5 +1,6 @@
 //! Commands for the event logs of an application, and for what is built on them.
 
+mod checkpoints;
 pub mod erasures;
 pub(crate) mod leases;
 pub(crate) mod logs;

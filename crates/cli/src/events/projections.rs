@@ -19,7 +19,7 @@ use quire_events::poison::{Poison, State};
 use quire_events::projections::Error;
 use quire_events::projections::admin::{self, Generation, Status};
 
-use super::logs::all_checkpoints;
+use super::checkpoints::all_checkpoints;
 use crate::data::database::ClusterArgs;
 use crate::process::say;
 
