@@ -191,6 +191,7 @@ async fn a_new_install_is_complete_and_founds_no_cluster() -> Result<()> {
     machine.run(&format!("{INSTALL} quire_*.deb"))?;
     assert_eq!(machine.run("systemctl is-enabled quire || true")?, "disabled\n");
     machine.run("test ! -e /var/lib/quire; systemd-analyze verify quire.service")?;
+    machine.run("zgrep -c 'Tokio Contributors' /usr/share/doc/quire/THIRD-PARTY-LICENSES.gz")?;
     ensure!(machine.run("man quire-cert-ca")?.contains("--browser"));
     machine.run("bash -ec '. /usr/share/bash-completion/completions/quire; complete -p quire'")?;
 
