@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use hyper::http::Uri;
+use quire_events::http::OLDEST_FIRST;
 
 use super::problem::Problem;
 
@@ -14,6 +15,10 @@ use super::problem::Problem;
 type Rule = (&'static [&'static str], &'static str);
 
 const TRIAL: Rule = (&["dryrun", "readonly"], "each request is executed with the caller's role");
+const CHECKED: Rule = (
+    &["dryrun", "expectchanges", "expecttotalchanges"],
+    "send dry_run, or statements with expect_changes, as JSON in the body",
+);
 const KEPT: Rule = (
     &["keep", "retention", "seconds", "bytes"],
     "send keep_seconds and keep_bytes as JSON in the body",
@@ -98,6 +103,7 @@ pub(super) struct Options {
 pub(super) const OF_READ: Options = Options { known: &[], rules: &[PAST] };
 pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL, SWITCH] };
 pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY, PAST] };
+pub(super) const OF_QUERY: Options = Options { known: &[], rules: &[CHECKED, TRIAL, KEY, PAST] };
 pub(super) const OF_SQL_ON_MAIN: Options =
     Options { known: &[], rules: &[TRIAL, KEY, PAST, DATABASE] };
 pub(super) const OF_USER: Options = Options { known: &[], rules: &[TRIAL, USER] };
@@ -185,12 +191,15 @@ pub(super) fn check_no_body(body: &[u8]) -> Result<(), Problem> {
 impl Options {
     /// Fails if the URL has an option that the route would ignore to the client's harm.
     pub(super) fn check(&self, uri: &Uri) -> Result<(), Problem> {
-        for (name, _) in all(uri).filter(|(name, _)| !self.known.contains(&name.as_ref())) {
+        for (name, value) in all(uri).filter(|(name, _)| !self.known.contains(&name.as_ref())) {
             let mut letters = name.to_ascii_lowercase();
             letters.retain(|letter| letter.is_ascii_alphanumeric());
 
             let is_meant = |words: &[&str]| words.iter().any(|word| resembles(&letters, word));
-            if let Some((_, advice)) = self.rules.iter().find(|(words, _)| is_meant(words)) {
+            let is_granted =
+                |rule: &Rule| *rule == ORDER && asks_for_oldest_first(&letters, &value);
+            let broken = self.rules.iter().find(|rule| is_meant(rule.0) && !is_granted(rule));
+            if let Some((_, advice)) = broken {
                 let name = name.escape_debug();
                 let why =
                     format!("this request has no option {name}, and nothing was done: {advice}");
@@ -198,6 +207,20 @@ impl Options {
             }
         }
         Ok(())
+    }
+}
+
+/// True for an option that asks for the order that the answer has anyway.
+fn asks_for_oldest_first(name: &str, value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    match name {
+        "order" | "orderby" | "sort" | "sortby" | "sortorder" | "dir" | "direction" => {
+            OLDEST_FIRST.contains(&value.as_str())
+        }
+        "desc" | "descending" | "reverse" | "backward" | "backwards" => {
+            matches!(value.as_str(), "false" | "0")
+        }
+        _ => OLDEST_FIRST.contains(&name) && matches!(value.as_str(), "" | "true" | "1"),
     }
 }
 

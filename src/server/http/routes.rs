@@ -134,7 +134,7 @@ fn of_database() -> Rows {
                 delete(admin::drop_database).options(&options::OF_WHOLE_DATABASE),
             ],
         ),
-        ("/query", vec![post(query::query).runs_sql().takes_key().options(&options::OF_SQL)]),
+        ("/query", vec![post(query::query).runs_sql().takes_key().options(&options::OF_QUERY)]),
         (
             "/changes",
             vec![

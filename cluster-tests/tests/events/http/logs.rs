@@ -303,7 +303,11 @@ pub(super) async fn backward(cluster: &Cluster, api: &Api) -> Result<()> {
     let last = api.ok(&format!("{READ}&before={next}&limit=1"), "").await?;
     same((number(&last["events"][0]["position"])?, &last["next"]), (1, &Value::Null))?;
 
-    let refused = "order=newest order= Order=desc sort=desc _sort_desc=seq dir=b direction=back \
+    // These gave the right order in 0.15.
+    for options in ["order=ascending", "sort=ASC", "order_by=position", "reverse=false", "asc"] {
+        same(api.numbers(&format!("{options}&limit=2")).await?, [1, 2])?;
+    }
+    let refused = "asc=0 order=newest order= Order=desc sort=desc _sort_desc=seq dir=b direction=back \
                    reverse desc=1 backwards=true order_by=time last=1 before=2 order=desc&after=1";
     for options in refused.split(' ') {
         api.fails(&format!("GET logs/orders?{options}"), "", "400 BAD_REQUEST").await?;

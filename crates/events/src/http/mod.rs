@@ -43,7 +43,7 @@ use url::Options;
 
 pub use json::event_json;
 pub use lost::{Lost, Resume};
-pub use read::Follower;
+pub use read::{Follower, OLDEST_FIRST};
 pub use refusal::Refusal;
 pub use trail::Trail;
 

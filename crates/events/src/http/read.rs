@@ -17,6 +17,10 @@ use crate::log::{self, Event, Filter};
 /// Events of a page without the option `limit`.
 const LIMIT: usize = 100;
 
+/// Names for the usual order of events. 0.15 ignored an option with one of them, and was right.
+pub const OLDEST_FIRST: [&str; 7] =
+    ["asc", "ascending", "forward", "forwards", "oldest", "position", "seq"];
+
 pub(super) struct Read {
     kind: Kind,
     log: String,
@@ -117,7 +121,8 @@ fn page_json(events: Vec<Event>, next: Option<Position>, head: u64) -> String {
 
 fn is_backward(options: Options<'_>) -> Result<bool, Refusal> {
     match options.one("order")?.map(|order| order.to_ascii_lowercase()).as_deref() {
-        None | Some("asc") => Ok(false),
+        None => Ok(false),
+        Some(order) if OLDEST_FIRST.contains(&order) => Ok(false),
         Some("desc") => Ok(true),
         Some(_) => Err(Refusal::bad("the option order must be asc or desc")),
     }

@@ -64,6 +64,8 @@ async fn an_option_that_would_be_ignored_is_refused_unless_harmless() -> Result<
         ("GET /db/options/changes?afer=oldest", "?after="),
         ("GET /db/options/changes?since=0", "?after="),
         ("DELETE /db/options?dry_run", "is executed"),
+        ("POST /db/options/query?dry_run", "as JSON in the body"),
+        ("POST /db/options/query?expect_changes=1", "as JSON in the body"),
         ("PUT /users/ann?role=read", "roles"),
         ("POST /users/ann/tokens?valid_for=1h", "valid_for_seconds"),
         ("POST /db/options/query?idempotency_key=1", "Idempotency-Key"),
