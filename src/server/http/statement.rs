@@ -133,6 +133,8 @@ impl JsonSession {
     pub(crate) fn sink(&self, form: RowForm) -> JsonSink {
         let mut sink = JsonSink::new(form, self.session.record.account());
         sink.excerpt = self.excerpt;
+        // All rows would be stored, though the client has asked only for a part.
+        sink.needs_stored_rows = self.excerpt.is_none();
         sink
     }
 

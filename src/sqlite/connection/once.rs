@@ -42,6 +42,8 @@ pub(super) const COLUMNS: &str = "(\
     position INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE, at INTEGER NOT NULL, \
     result BLOB NOT NULL)";
 
+const UNSTORED: &str = "this request was executed, but its answer was too large to store";
+
 /// A table of request ids, with the statements for it.
 struct Table {
     name: &'static str,
@@ -263,8 +265,7 @@ impl Recording<'_> {
             }
             // The row still prevents a second execution.
             _ => {
-                let message = "this request was executed, but its answer was too large to store";
-                Stored::Failure { fingerprint, code: Request::FORGOTTEN, message: message.into() }
+                Stored::Failure { fingerprint, code: Request::FORGOTTEN, message: UNSTORED.into() }
             }
         }
     }
@@ -590,6 +591,11 @@ impl Request {
         let text = "this request is too old to know whether it was executed, and nothing was \
                     executed now: check the data before you send it with a new id";
         SqlError::new(Request::FORGOTTEN, text)
+    }
+
+    /// Returns the error for the repeat of a request whose answer was too large to store.
+    pub(crate) fn unstored() -> SqlError {
+        SqlError::new(Request::FORGOTTEN, UNSTORED)
     }
 }
 

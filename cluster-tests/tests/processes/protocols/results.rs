@@ -47,6 +47,26 @@ async fn each_statement_has_its_result_also_in_a_repeat() -> Result<()> {
     http.send(QUERY, writes_back).await?.refuses(400, "ARGS_INVALID")
 }
 
+/// The console gives a key to any script that the user pastes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_script_runs_once_though_its_results_are_too_large_to_store() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let connect = || Http::plain(cluster.address(1));
+    connect().create("shop", "CREATE TABLE t(n)").await?;
+    let many = "INSERT INTO t VALUES(1);".repeat(1000);
+    let large = "INSERT INTO t VALUES(1) RETURNING zeroblob(70000)";
+    for (key, sql) in [("many", many.as_str()), ("large", large)] {
+        let mut http = connect().with("idempotency-key", key);
+        let body = json!({ "sql": sql, "each": true });
+        assert_eq!(http.ok(QUERY, &body).await?["results"][0]["changes"], 1);
+        let repeat = http.send(QUERY, &body).await?;
+        repeat.refuses(410, "KEY_FORGOTTEN")?;
+        assert!(repeat.text().contains("was executed"), "{}", repeat.text());
+    }
+    assert_eq!(connect().rows("shop", "SELECT count(*) FROM t").await?, json!([[1001]]));
+    Ok(())
+}
+
 /// A client means to change one row. Any other outcome, and a dry run, must leave no trace.
 #[tokio::test(flavor = "multi_thread")]
 async fn unexpected_changes_and_dry_runs_commit_nothing() -> Result<()> {

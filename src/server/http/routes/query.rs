@@ -24,7 +24,7 @@ use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, changes};
 use crate::server::http::unused::unused;
-use crate::sqlite::{Ran, Retention, Value, pragma};
+use crate::sqlite::{Ran, Request, Retention, Value, pragma};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission, limits};
 
@@ -288,6 +288,9 @@ impl Query {
         match session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
                 let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;
+                if answer.is_empty() && matches!(self.layout, Layout::Each(_)) {
+                    return Err(Request::unstored().into());
+                }
                 out.bytes = answer.to_vec();
                 return Ok(());
             }
@@ -322,12 +325,16 @@ impl Query {
 
     async fn commit(&self, session: &mut JsonSession, out: &Output) -> Result<(), Problem> {
         if self.key.is_some() {
-            if out.bytes.len() + 64 > limits::REQUEST_RESULT_BYTES_MAX {
+            let mut outcome = self.outcome_head();
+            // A list of results grows with its script. Without that list, the key still holds.
+            if out.bytes.len() + 64 <= limits::REQUEST_RESULT_BYTES_MAX {
+                outcome.extend_from_slice(&out.bytes);
+            } else if !matches!(self.layout, Layout::Each(_)) {
                 let why = "an answer with an Idempotency-Key has at most 64 KiB, so nothing was \
                            done: ask for fewer rows back";
                 return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "SQLITE_TOOBIG", why));
             }
-            session.session.set_outcome(&[&self.outcome_head(), &out.bytes[..]].concat())?;
+            session.session.set_outcome(&outcome)?;
         }
         Ok(session.run("COMMIT").await?)
     }

@@ -26,7 +26,7 @@ import { Sql } from "./sql.mjs";
  */
 
 /** @typedef {{ sql: Sql, expect_changes?: number, expect_total_changes?: number }} Statement */
-/** @typedef {{ row_limit?: number, value_limit?: number, dry_run?: boolean }} Options */
+/** @typedef {{ row_limit?: number, value_limit?: number, dry_run?: boolean, key?: string }} Options */
 
 /** A write is sent this often before the user is asked. */
 const ATTEMPTS_MAX = 4;
@@ -40,7 +40,7 @@ export const token = {
   set: (text) => sessionStorage.setItem("token", text.trim()),
 };
 
-/** An error that a node has sent. Any other error of a request leaves its outcome open. */
+/** An error that a node has sent. */
 export class Problem extends Error {
   /**
    * @param {number} status
@@ -53,8 +53,14 @@ export class Problem extends Error {
   }
 }
 
-/** @param {unknown} error */
-export const mayHaveRun = (error) => !(error instanceof Problem) || error.code === "OUTCOME_UNKNOWN";
+/**
+ * A browser repeats a request by itself if its connection closes, and shows only the second answer. So
+ * each write needs a key, and the error of a node that was too busy to look that key up proves nothing.
+ * @param {unknown} error
+ */
+export const mayHaveRun = (error) => !(error instanceof Problem) || error.status >= 500 || error.status === 429;
+
+export const randomKey = () => `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
 
 /**
  * @param {string} path
@@ -123,10 +129,11 @@ const toItem = (statement) =>
  * @param {Options} options
  * @returns {Promise<{ results: Result[], position: string }>}
  */
-export async function run({ database, signal }, statements, options = {}) {
+export async function run({ database, signal }, statements, { key, ...options } = {}) {
   const work = typeof statements === "string" ? { sql: statements } : { statements: statements.map(toItem) };
   const body = JSON.stringify({ ...work, ...options, each: true });
-  const response = await call(`${pathOf(database)}/query`, { method: "POST", body, signal });
+  const headers = key ? { "Idempotency-Key": key } : undefined;
+  const response = await call(`${pathOf(database)}/query`, { method: "POST", headers, body, signal });
   const { results } = JSON.parse(await response.text(), keepDigits);
   return { results, position: response.headers.get("Quire-Position") ?? "" };
 }
@@ -154,7 +161,7 @@ export class Write {
    * @param {Statement[]} statements
    */
   constructor(database, position, statements) {
-    const key = `${position}.console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
+    const key = `${position}.${randomKey()}`;
     const body = JSON.stringify({ statements: statements.map(toItem) });
     this.#path = `${pathOf(database)}/query`;
     this.#request = { method: "POST", headers: { "Idempotency-Key": key }, body };

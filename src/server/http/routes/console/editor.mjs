@@ -3,7 +3,7 @@
 /** @import { Page, Result } from "./api.mjs" */
 /** @import { Table } from "./schema.mjs" */
 
-import { Problem, mayHaveRun, run } from "./api.mjs";
+import { Problem, mayHaveRun, randomKey, run } from "./api.mjs";
 import { insert, withCompletion, written } from "./completion.mjs";
 import {
   announce,
@@ -121,15 +121,31 @@ function showResults(page, results, query) {
 
 /**
  * @param {Page} page
+ * @param {string} text
+ */
+async function runOnce(page, text) {
+  try {
+    return await run(page, text, { ...LIMITS, key: randomKey() });
+  } catch (error) {
+    // The node takes no key for a VACUUM. A second one does no harm.
+    const isVacuum = error instanceof Problem && error.code === "KEY_INVALID" && /\bVACUUM\b/i.test(text);
+    if (!isVacuum) throw error;
+    return run(page, text, LIMITS);
+  }
+}
+
+/**
+ * @param {Page} page
  * @param {AbortSignal} signal
  * @param {string} text
  */
 async function execute(page, signal, text) {
   remember(page.database, text);
   const began = performance.now();
-  const { results } = await run({ ...page, signal }, text, LIMITS).catch((error) => {
+  const { results } = await runOnce({ ...page, signal }, text).catch((error) => {
+    if (error instanceof Problem && error.code === "KEY_FORGOTTEN") throw error;
     if (!mayHaveRun(error)) throw new Error(`${messageOf(error)}\nNothing was changed.`);
-    const cause = signal.aborted ? "The SQL was cancelled" : `The answer was lost (${messageOf(error)})`;
+    const cause = signal.aborted ? "The SQL was cancelled" : `The outcome is unknown (${messageOf(error)})`;
     const doubt = `${cause}. If it writes, look at the data: either all of it was committed, or none of it.`;
     if (page.signal.aborted) announce(doubt, "bad");
     throw new Error(doubt);
