@@ -10,6 +10,7 @@ import {
   NAME,
   call,
   cell,
+  column,
   exported,
   input,
   leave,
@@ -20,6 +21,7 @@ import {
   play,
   press,
   refused,
+  run,
   sees,
   sql,
   visit,
@@ -126,6 +128,66 @@ async function unknownOutcomeShowsFreshRows() {
   await cell("in doubt");
   assert.equal(await main.locator("dialog").count(), 0);
   await press("Dismiss");
+}
+
+/** A browser sends a request again if its connection closes, and shows only the second answer. */
+async function resentSqlRunsOnce() {
+  const resend = (second) => {
+    const handle = async (route) => {
+      if (!route.request().postData().includes("n + 100")) return route.continue();
+      await route.fetch();
+      return second(route);
+    };
+    return page.route("**/query", handle);
+  };
+  await sql("CREATE TABLE account(n); INSERT INTO account VALUES(0)");
+  await visit({ page: "SQL" });
+  await resend((route) => route.continue());
+  await run("UPDATE account SET n = n + 100");
+  await sees("1 row changed");
+  assert.deepEqual(await sql("SELECT n FROM account"), [[100]]);
+
+  await resend((route) => route.fulfill({ status: 503, json: { code: "NOT_LEADER", message: "no leader" } }));
+  await press("Run");
+  await refused("look at the data");
+  await page.unrouteAll({ behavior: "wait" });
+  await run("VACUUM");
+  await refused("Done");
+}
+
+async function searchIndexFollowsAnEdit() {
+  await sql(`CREATE TABLE post(text); INSERT INTO post VALUES('old'); CREATE VIRTUAL TABLE words USING fts5(text);
+    CREATE TRIGGER indexes AFTER UPDATE ON post BEGIN INSERT INTO words VALUES(new.text); END`);
+  await edit("post", { text: "new" });
+  await confirm("Save");
+  assert.deepEqual(await sql("SELECT * FROM words('new')"), [["new"]]);
+  await sql("DROP TABLE post; DROP TABLE words");
+}
+
+async function renamedColumnIsNoText() {
+  await sql("CREATE TABLE pair(a, b); INSERT INTO pair VALUES('a', 'b')");
+  await edit("pair", { a: "mine" });
+  await ready("Save");
+  await sql("ALTER TABLE pair RENAME b TO c; UPDATE pair SET c = 'theirs'");
+  await press("Save");
+  await refused("Nothing was saved");
+}
+
+async function rangesFindDatesAndNumbers() {
+  await sql("CREATE TABLE day(at DATETIME); INSERT INTO day VALUES('2024-12-31'), ('2025-03-01'), (300), (10000)");
+  const filter = (...test) => visit({ page: "Data", table: "day", where: JSON.stringify(["at", ...test]) });
+  for (const [operator, text, found] of [
+    ["≥", "2025", ["2025-03-01", "10000"]],
+    ["<", "2025", ["2024-12-31", "300"]],
+    ["≤", "2025-01", ["2024-12-31"]],
+    [">", "2025-01", ["2025-03-01"]],
+  ]) {
+    await filter(operator, text);
+    assert.deepEqual(await column(1), found);
+  }
+  await filter("<", "1,5");
+  await sees("1,5 is no number");
+  await page.getByLabel("Remove the filter").waitFor();
 }
 
 const FAMILY = "SELECT * FROM team FULL JOIN player ON team = team.id FULL JOIN goal ON player = player.id";
@@ -240,6 +302,10 @@ await play([
   onlyOneRowChanges,
   lostAnswerAddsOnce,
   unknownOutcomeShowsFreshRows,
+  resentSqlRunsOnce,
+  searchIndexFollowsAnEdit,
+  renamedColumnIsNoText,
+  rangesFindDatesAndNumbers,
   cascadesAreNamed,
   undoIsExact,
   undoKeepsRowidsAndTypes,

@@ -189,5 +189,6 @@ export async function data(page) {
   main.append(tableList(links), section);
   const table = schema.tables.find((it) => it.name === wanted);
   if (!table) return section.append(failure(`There is no table ${wanted} in ${database}.`));
-  await fill(section, () => browse(page, schema, table));
+  // The user must be able to remove a filter that fails.
+  await fill(section, () => browse(page, schema, table).catch((error) => [filterBar(page, table), failure(error)]));
 }

@@ -43,10 +43,12 @@ function whereUnchanged(table, { values, hashes }) {
     const isInKey = table.key.some((it) => it.name === name);
     if (value === undefined || isGenerated || (isInKey && !hasCollations)) continue;
 
+    // If the column is renamed meanwhile, SQLite reads its lone name as a text, which this value equals.
+    const column = value === name ? quoted(table.name, name) : quoted(name);
     const hash = hashes?.get(name);
-    if (hash) conditions.push(sql`sha256(${quoted(name)}) = ${hash}`);
-    else if (hasCollations) conditions.push(sql`${quoted(name)} COLLATE BINARY IS ${value}`);
-    else conditions.push(sql`${quoted(name)} IS ${value}`);
+    if (hash) conditions.push(sql`sha256(${column}) = ${hash}`);
+    else if (hasCollations) conditions.push(sql`${column} COLLATE BINARY IS ${value}`);
+    else conditions.push(sql`${column} IS ${value}`);
   }
   return where(conditions);
 }

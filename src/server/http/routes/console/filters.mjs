@@ -15,22 +15,42 @@ import { isShortened, readNumber } from "./values.mjs";
 /** The operator of a link. Its value has a type, whereas the others have what the user has typed. */
 const EXACT = "is";
 
+/** What a user may mean as a number, such as 1,5 or +3. */
+const ODD_NUMBER = /^\s*[+-]?\d[\d.,\s]*$/;
+
 /** @type {(column: Sql, text: string) => Sql} */
 const contains = (column, text) => sql`instr(lower(${column}), lower(${text})) > 0`;
 
 /**
- * `value` is the typed text, or the number that it spells. A column without a type may hold either.
- * @type {Record<string, (column: Sql, value: Value, text: string) => Sql>}
+ * `value` is the typed text, or the number that it spells. Most columns may hold either.
+ * @typedef {(column: Sql, value: Value, text: string) => Sql} Operator
  */
+
+// In SQLite, each text is above each number, so '2021-05-01' >= 2025. The next two compare a text with the typed
+// text instead. `+` keeps the column's type from making that a number, and the terms without it can use an index.
+
+/** @type {(sign: Sql) => Operator} */
+const below = (sign) => (column, value, text) =>
+  value === text
+    ? sql`(${column} >= '' AND ${column} ${sign} ${text})`
+    : sql`(${column} ${sign} ${value} OR ${column} >= '' AND +${column} ${sign} ${text})`;
+
+/** @type {(sign: Sql) => Operator} */
+const above = (sign) => (column, value, text) =>
+  value === text
+    ? sql`${column} ${sign} ${text}`
+    : sql`(${column} ${sign} ${value} AND (+${column} < '' OR +${column} ${sign} ${text}))`;
+
+/** @type {Record<string, Operator>} */
 const OPERATORS = {
   "=": (column, value, text) => (value === text ? sql`${column} = ${text}` : sql`${column} IN (${value}, ${text})`),
   "≠": (column, value, text) => sql`(${OPERATORS["="](column, value, text)}) IS NOT 1`,
   contains: (column, _, text) => contains(column, text),
   "starts with": (column, _, text) => sql`instr(lower(${column}), lower(${text})) = 1`,
-  "<": (column, value) => sql`${column} < ${value}`,
-  "≤": (column, value) => sql`${column} <= ${value}`,
-  ">": (column, value) => sql`${column} > ${value}`,
-  "≥": (column, value) => sql`${column} >= ${value}`,
+  "<": below(sql`<`),
+  "≤": below(sql`<=`),
+  ">": above(sql`>`),
+  "≥": above(sql`>=`),
   "is NULL": (column) => sql`${column} IS NULL`,
   "is not NULL": (column) => sql`${column} IS NOT NULL`,
 };
@@ -64,6 +84,8 @@ export function conditionsOf(place, table) {
     if (!Object.hasOwn(OPERATORS, operator)) throw new Error(`There is no filter ${operator}.`);
     const text = String(value);
     const number = holdsText(column) ? null : readNumber(text);
+    if (!holdsText(column) && "<≤>≥".includes(operator) && number === null && ODD_NUMBER.test(text))
+      throw new Error(`${text} is no number here. Write it like 1234.5, with at most 64 bits.`);
     return OPERATORS[operator](sql`t.${quoted(name)}`, number ?? text, text);
   });
 

@@ -122,10 +122,17 @@ export function commitButton(
  * @param {string[]} names
  */
 async function rehearse(page, { statement }, names) {
-  const returning = names.length > 0 ? sql` RETURNING ${joined(names.map((name) => quoted(name)))}` : sql``;
-  const rehearsal = { sql: sql`${statement}${returning}`, expect_changes: 1 };
-  const { results } = await run(page, [rehearsal], { dry_run: true, value_limit: 2000 });
-  return results[0];
+  /** @param {Sql} tried */
+  const dryRun = async (tried) => {
+    const { results } = await run(page, [{ sql: tried, expect_changes: 1 }], { dry_run: true, value_limit: 2000 });
+    return results[0];
+  };
+  const counts = await dryRun(statement);
+  if (names.length === 0) return counts;
+
+  // With RETURNING, FTS5 writes its index earlier, so the counts would not be those of the commit.
+  const { rows } = await dryRun(sql`${statement} RETURNING ${joined(names.map((name) => quoted(name)))}`);
+  return { ...counts, rows };
 }
 
 /**
