@@ -42,7 +42,7 @@ _PLAIN_TYPES = (int, float, str, bytes, types.NoneType)
 _SCHEMA_FACTS = """
     SELECT max(name = '_quire_concurrent'),
            max(lower(sql) LIKE '%initially%deferred%'),
-           max(lower(sql) REGEXP 'last_insert_rowid|changes[^a-z0-9_,]*[(][^a-z0-9_,]*[)]')
+           max(lower(sql) REGEXP 'last_insert_rowid|changes[^a-z0-9_,]*([(][^a-z0-9_,]*[)]|/[*]|--)')
     FROM sqlite_schema"""
 
 

@@ -89,8 +89,9 @@ class LikeSqlite3(BatchTest):
         self.compare("INSERT INTO t(n) VALUES (?)", with_row((3,)), schema)
 
     def test_a_failed_batch_leaves_no_count_in_a_row(self):
-        schema = "CREATE TABLE t(n UNIQUE, count DEFAULT (Changes ( )))"
-        self.compare("INSERT INTO t(n) VALUES (?)", with_row((3,)), schema)
+        for call in ("Changes ( )", "changes/*x*/()", "changes(--x\n)"):
+            schema = f"CREATE TABLE t(n UNIQUE, count DEFAULT ({call}))"
+            self.compare("INSERT INTO t(n) VALUES (?)", with_row((3,)), schema)
         self.compare("INSERT INTO t VALUES (?, total_changes())", with_row((3,)), "CREATE TABLE t(n UNIQUE, count)")
 
     def test_autocommit_checks_a_deferred_foreign_key_after_each_row(self):
