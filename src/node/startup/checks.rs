@@ -244,6 +244,14 @@ pub(crate) async fn identify(
                 now = config.address,
                 "this node has a new address"
             );
+            if is_local(&config.address) && !is_local(&known.address) {
+                tracing::warn!(
+                    "members on other machines cannot reach {}: if the configuration was lost, \
+                     set address to {} again",
+                    config.address,
+                    known.address
+                );
+            }
             Ok(StoredIdentity { address: config.address.clone(), ..known })
         }
     }

@@ -224,6 +224,18 @@ fn an_upgrade_restarts_a_running_node_and_a_removal_stops_it() -> Result<()> {
     Ok(())
 }
 
+/// The node would go on with the old program, though the upgrade has succeeded.
+#[test]
+#[ignore = "long"]
+fn the_package_warns_of_a_tarball_that_hides_it() -> Result<()> {
+    let dir = download()?;
+    let said = Machine::new(dir.path())?.run(&format!("{UNPACK}; {INSTALL} quire_*.deb 2>&1"))?;
+    for file in ["/usr/local/bin/quire", "/usr/local/lib/systemd/system/quire.service"] {
+        ensure!(said.contains(&format!("warning: {file} hides")), "{said}");
+    }
+    Ok(())
+}
+
 /// A host with dqlite's data would not start again if the package replaced its library.
 #[test]
 #[ignore = "long"]
