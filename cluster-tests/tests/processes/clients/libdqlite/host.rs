@@ -52,6 +52,9 @@ impl Host {
         command.args(&self.flags).args(["-address", &self.address, "-dir"]).arg(&self.dir);
         // Cargo has set this variable.
         command.env_remove("LD_LIBRARY_PATH");
+        // With TLS, go-dqlite names an abstract socket after this and the node's id. The first nodes
+        // of all tests have the same id.
+        command.env("SNAP_INSTANCE_NAME", &self.address);
         command.envs(self.variables.iter().cloned());
         if library == Library::Quire {
             command.env("LD_LIBRARY_PATH", libdqlite()?.join("lib"));
