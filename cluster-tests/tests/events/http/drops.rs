@@ -17,6 +17,8 @@ pub(super) async fn old_positions(cluster: &Cluster, api: &Api) -> Result<()> {
     api.ok("PUT logs/orders", "").await?;
     let old = text(&api.ok("POST logs/orders", &events).await?["position"])?;
     api.ok("PUT checkpoints/mailer?log=orders", json!({ "from": 0, "to": old })).await?;
+    let to_start = json!({ "from": 0, "to": 0 });
+    api.ok("PUT checkpoints/idle?log=orders", &to_start).await?;
     let mut stream = api.follow("orders?after=now").await?;
 
     has(&quire(cluster, api, "events drop DB orders", 0)?, "orders: dropped, with 2 events")?;
@@ -60,6 +62,14 @@ pub(super) async fn old_positions(cluster: &Cluster, api: &Api) -> Result<()> {
         api.fails("PUT checkpoints/mailer", &step, "410 REWOUND").await?;
     }
     api.ok("PUT checkpoints/mailer?log=orders", json!({ "from": 2, "to": 0 })).await?;
+
+    // This consumer has missed all dropped events.
+    let first_step = json!({ "from": 0, "to": new });
+    same(&api.ok("GET checkpoints", "").await?["checkpoints"][0]["status"], "dropped")?;
+    api.fails("PUT checkpoints/idle?log=orders", &first_step, "410 REWOUND").await?;
+    api.ok("PUT checkpoints/idle?log=orders", &to_start).await?;
+    api.ok("PUT checkpoints/idle?log=orders", &first_step).await?;
+
     has(&quire(cluster, api, "events follow DB orders --after 2", 1)?, "It was dropped")?;
     same(api.numbers("tag=trial").await?, [3, 4])
 }

@@ -108,22 +108,28 @@ impl Place {
     }
 
     /// Fails if `position` is that of a dropped log. Its number shows that, even without a mark.
+    /// For position 0, which each log has, only the note of its save does.
     async fn check_not_dropped(
         &self,
         db: &Arc<dyn Database>,
         position: Position,
     ) -> Result<(), Refusal> {
+        let number = position.number();
         let log = match &self.log {
-            Some(named) => (self.kind == Kind::Log).then(|| named.clone()),
-            None => self.noted_log_if_dropped(&**db, position).await?,
+            Some(named) if number > 0 => (self.kind == Kind::Log).then(|| named.clone()),
+            _ => self.noted_log_if_dropped(&**db, position).await?,
         };
         let Some(log) = log else { return Ok(()) };
-        let last_dropped = dropped::last_number(&**db, &log).await?;
-        if !(1..=last_dropped).contains(&position.number()) {
+        if dropped::last_number(&**db, &log).await? < number.max(1) {
             return Ok(());
         }
+
         let head = logs::open_feed(db.clone(), Kind::Log, &log).await?.head().await?;
-        Err(Refusal::rewound(position.number(), head.number()).at(Kind::Log, &log, position))
+        let message = format!(
+            "the checkpoint belongs to an earlier log {log}: move it from {number} to 0, or delete it."
+        );
+        let refusal = Refusal { message, ..Refusal::rewound(number, head.number()) };
+        Err(refusal.at(Kind::Log, &log, position))
     }
 
     /// Returns the name of the log that the save of `at` has named, if that log was dropped since.

@@ -222,7 +222,7 @@ impl Stored {
         };
 
         let number = self.position.number();
-        let is_dropped = (1..=log.last_dropped).contains(&number);
+        let is_dropped = number.max(1) <= log.last_dropped && (number > 0 || log.is_link_dropped);
         let Some(feed) = log.feed.as_ref().filter(|_| !is_dropped) else {
             return Ok(Listed { status: Status::Dropped, ..known });
         };
@@ -255,10 +255,13 @@ struct LinkedLog {
     /// `None` if the log was dropped.
     feed: Option<SqlFeed>,
     last_dropped: u64,
+    /// True if the link names a dropped log, and not the present one of that name.
+    is_link_dropped: bool,
 }
 
 impl LinkedLog {
     async fn find(db: &Arc<dyn Database>, link: &Link) -> Result<Option<LinkedLog>, log::Error> {
+        let mut is_link_dropped = false;
         let (kind, name) = match link {
             Link::Feed(feed) => {
                 let (kind, name) = feed.split_once(':').unwrap_or_default();
@@ -269,7 +272,8 @@ impl LinkedLog {
                 let Some(mut row) = db.read_one(query).await? else { return Ok(None) };
                 let kind: String = row.take(0)?;
                 let name: String = row.take(1)?;
-                if kind == dropped::KIND {
+                is_link_dropped = kind == dropped::KIND;
+                if is_link_dropped {
                     // The position's number tells whether it is of that log or of a new one.
                     (Kind::Log.to_string(), dropped::former_name(*id, &name))
                 } else {
@@ -287,6 +291,6 @@ impl LinkedLog {
             Err(_) if last_dropped > 0 => None,
             Err(_) => return Ok(None),
         };
-        Ok(Some(LinkedLog { kind, name, feed, last_dropped }))
+        Ok(Some(LinkedLog { kind, name, feed, last_dropped, is_link_dropped }))
     }
 }
