@@ -73,14 +73,17 @@ async fn each_failure_reaches_the_driver_and_changes_nothing() -> Result<()> {
     secure.as_admin().await?.create("shop", SCHEMA).await?;
     let reader = secure.user("ann", json!({ "shop": "read" })).await?;
     let admin = secure.admin.trim();
-    let bytes = json!([{ "q": "INSERT INTO item(name) VALUES(?)", "params": ["[B@1b6d3586"] }]);
+    let insert =
+        |text: &str| json!([{ "q": "INSERT INTO item(name) VALUES(?)", "params": [text] }]);
 
     for (token, path, statements, words) in [
         (admin, "/db/shop", json!([INSERT, INSERT]), "statement 2: UNIQUE"),
         (admin, "/db/shop", json!([format!("{INSERT}; SELECT 1")]), "more than one statement"),
         (admin, "/db/shop", json!(["BEGIN"]), "a request is one transaction"),
         (admin, "/db/shop", json!([{ "sql": INSERT }]), "q and params"),
-        (admin, "/db/shop", bytes, "unhex(?)"),
+        (admin, "/db/shop", insert("[B@1b6d3586"), "unhex(?)"),
+        (admin, "/db/shop", insert("[F@971d0d8"), "address"),
+        (admin, "/db/shop", insert("javax.sql.rowset.serial.SerialClob@3f5ce1"), "address"),
         (admin, "/db/shop?dry_run", json!([INSERT]), "no option dry_run"),
         (admin, "/db/shpo", json!([INSERT]), "NO_DATABASE"),
         (admin, "/", json!([INSERT]), "no such table"),

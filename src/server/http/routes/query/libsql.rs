@@ -71,9 +71,9 @@ async fn read(call: &HttpRequest) -> Result<Query, Problem> {
         }
     }
     let statements = statements.finish()?;
-    if statements.iter().flat_map(|statement| &statement.values).any(is_address_of_java_bytes) {
-        let why = "the JDBC driver has sent the address of a blob instead of its bytes: write \
-                   unhex(?), and pass the bytes as a string of hexadecimal digits";
+    if statements.iter().flat_map(|statement| &statement.values).any(is_java_address) {
+        let why = "the JDBC driver has sent the address of an object instead of its content: pass \
+                   a string, or for a blob write unhex(?) and pass hexadecimal digits";
         return Err(Problem::bad("ARGS_INVALID", why));
     }
 
@@ -81,12 +81,18 @@ async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     Ok(Query { statements, key, layout: Layout::Libsql, is_dry_run: false, fingerprint })
 }
 
-/// For `setBytes` and `setBlob`, the driver sends the object's `toString()`, such as `[B@1b6d3586`.
-fn is_address_of_java_bytes(value: &Value) -> bool {
+/// For an array, a blob, a clob or a stream, the driver sends the object's `toString()`, such as
+/// `[B@1b6d3586`.
+fn is_java_address(value: &Value) -> bool {
+    const CLASS_PREFIXES: [&str; 3] = ["[L", "java.io.", "javax.sql.rowset.serial."];
     let Value::Text(text) = value else { return false };
-    let classes: [&[u8]; 2] = [b"[B@", b"javax.sql.rowset.serial.SerialBlob@"];
-    let hash = classes.iter().find_map(|class| text.as_bytes().strip_prefix(*class));
-    hash.is_some_and(|hash| (1..=8).contains(&hash.len()) && hash.iter().all(u8::is_ascii_hexdigit))
+    let parts = str::from_utf8(text.as_bytes()).ok().and_then(|text| text.split_once('@'));
+    let Some((class, hash)) = parts else { return false };
+
+    let is_array = matches!(class.as_bytes(), [b'[', element] if b"BCDFIJSZ".contains(element));
+    let is_class = CLASS_PREFIXES.iter().any(|it| class.starts_with(it)) && !class.contains(' ');
+    let is_hash = (1..=8).contains(&hash.len()) && hash.bytes().all(|it| it.is_ascii_hexdigit());
+    (is_array || is_class) && is_hash
 }
 
 /// Repeats a failure's code and message as `error`. The failure may come from the leader, and so
