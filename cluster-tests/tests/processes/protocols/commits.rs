@@ -28,6 +28,7 @@ async fn a_commit_shows_exactly_its_rows() -> Result<()> {
         INSERT INTO t VALUES('a'), (1), (NULL);
         CREATE TABLE old(k COLLATE NOCASE, PRIMARY KEY(k COLLATE BINARY)) WITHOUT ROWID;
         INSERT INTO old VALUES('a'), ('A');
+        CREATE TABLE counted(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO counted VALUES(50);
         CREATE TABLE ev_key(secret); INSERT INTO ev_key VALUES('hush')";
     let mut http = archived(&cluster, schema).await?;
 
@@ -49,7 +50,12 @@ async fn a_commit_shows_exactly_its_rows() -> Result<()> {
     let erasure = commit(&mut http, "UPDATE ev_key SET secret = NULL").await?;
     assert_eq!(erasure["tables"][0]["updated"], 1);
     assert!(!erasure.to_string().contains("hush"));
-    for sql in ["DROP TABLE old", "PRAGMA user_version = 2"] {
+    for sql in [
+        "DROP TABLE old",
+        "PRAGMA user_version = 2",
+        "UPDATE sqlite_sequence SET seq = 1 WHERE name = 'counted'",
+        "DELETE FROM sqlite_sequence WHERE name = 'counted'",
+    ] {
         assert_eq!(commit(&mut http, sql).await?["sql"], sql);
     }
     Ok(())

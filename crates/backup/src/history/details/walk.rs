@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: between two commits, both temporary files hold the same version.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
@@ -167,10 +167,45 @@ fn sql_between(
         is_rewritten = old.statements_to(&new, pages).is_empty();
         statements = old.without_reserved().statements_to(&new.without_reserved(), pages);
     }
+    // A table that is dropped or renamed loses its counter too.
+    if statements.is_empty() {
+        statements = lowered_counters(before, after)?;
+    }
     for pragma in ["user_version", "application_id"] {
         statements.extend(new_value(pragma)?.map(|value| format!("PRAGMA {pragma} = {value}")));
     }
     Ok((is_rewritten || !statements.is_empty()).then(|| schema::join(&statements)))
+}
+
+/// Returns the SQL for each AUTOINCREMENT counter that was set back. No row shows that.
+fn lowered_counters(before: &Connection, after: &Connection) -> Result<Vec<String>> {
+    let new_counters = counters(after)?;
+    let mut statements = Vec::new();
+    for (name, old) in counters(before)? {
+        match new_counters.get(&name) {
+            None => statements.push(format!("DELETE FROM sqlite_sequence WHERE name = {name}")),
+            Some(new) if *new < old => {
+                statements
+                    .push(format!("UPDATE sqlite_sequence SET seq = {new} WHERE name = {name}"));
+            }
+            Some(_) => {}
+        }
+    }
+    Ok(statements)
+}
+
+/// Returns the AUTOINCREMENT counters, by the quoted names of their tables.
+fn counters(connection: &Connection) -> Result<BTreeMap<String, i64>> {
+    if !connection
+        .prepare("SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_sequence'")?
+        .exists([])?
+    {
+        return Ok(BTreeMap::new());
+    }
+    let mut all = connection.prepare(
+        "SELECT quote(name), CAST(seq AS INTEGER) FROM sqlite_sequence WHERE seq NOT NULL",
+    )?;
+    Ok(all.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?.collect::<Result<_, _>>()?)
 }
 
 /// Brings `earlier` to the version of `rebuilt`, from which it differs in `pages`.
