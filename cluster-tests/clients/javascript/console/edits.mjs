@@ -164,6 +164,20 @@ async function searchIndexFollowsAnEdit() {
   await sql("DROP TABLE post; DROP TABLE words");
 }
 
+async function triggersAndCascadesAreTold() {
+  await sql(`CREATE TABLE stock(id INTEGER PRIMARY KEY, n); INSERT INTO stock VALUES(1, 1);
+    CREATE TABLE copy(id UNIQUE REFERENCES stock ON DELETE CASCADE, n); INSERT INTO copy VALUES(1, 1);
+    CREATE TRIGGER copies AFTER UPDATE ON stock BEGIN INSERT OR REPLACE INTO copy VALUES(1, new.n);
+      INSERT INTO copy VALUES(1, 0) ON CONFLICT DO NOTHING; END`);
+  await edit("stock", { n: "2" });
+  await confirm("Save");
+  await sees("Its triggers may have changed it again");
+  assert.deepEqual(await sql("SELECT n FROM copy"), [[2]]);
+  await visit({ page: "SQL" });
+  await run("DROP TABLE stock");
+  await sees("written or deleted indirectly");
+}
+
 async function renamedColumnIsNoText() {
   await sql("CREATE TABLE pair(a, b); INSERT INTO pair VALUES('a', 'b')");
   await edit("pair", { a: "mine" });
@@ -304,6 +318,7 @@ await play([
   unknownOutcomeShowsFreshRows,
   resentSqlRunsOnce,
   searchIndexFollowsAnEdit,
+  triggersAndCascadesAreTold,
   renamedColumnIsNoText,
   rangesFindDatesAndNumbers,
   cascadesAreNamed,

@@ -57,6 +57,14 @@ async function cluster() {
   assert.match(await main.locator("path.series1").first().getAttribute("d"), /^M.*L/);
 }
 
+async function frozenNode() {
+  await page.route("**/cluster", () => {});
+  await sees("This node does not answer");
+  assert.equal(await page.getByRole("cell", { name: "up", exact: true }).count(), 0);
+  await page.unroute("**/cluster");
+  await cell("up");
+}
+
 const ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n";
 const isEndlessRunning = async () => JSON.stringify(await call("GET", "/sessions?leader")).includes("RECURSIVE");
 
@@ -67,6 +75,12 @@ async function sessions() {
   await sees(ENDLESS);
   await look("sessions");
   await page.getByRole("row", { name: "RECURSIVE" }).getByRole("button").click();
+  const restarted = await call("GET", "/sessions?leader");
+  for (const session of restarted.sessions) session.client = "another";
+  await page.route("**/sessions?leader", (route) => route.fulfill({ json: restarted }), { times: 1 });
+  await press("End");
+  await sees("Nothing was ended");
+  assert.ok(await isEndlessRunning());
   await press("End");
   await sees(/The statement of session \d+ has ended/);
   await ended;
@@ -303,6 +317,7 @@ async function manyDatabases() {
 
 await play([
   cluster,
+  frozenNode,
   sessions,
   data,
   editor,

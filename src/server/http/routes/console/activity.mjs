@@ -23,6 +23,9 @@ import { counted, duration, figure, size, time } from "./values.mjs";
 /** @param {string} text */
 const title = (text) => bar(heading(text), button("Refresh", reload, { id: "refresh" }));
 
+/** @type {(signal?: AbortSignal) => Promise<{ node: number, total: number, sessions: Session[] }>} */
+const listSessions = (signal) => json("/sessions?leader", { signal });
+
 /** @param {Session} session */
 function stateOf({ is_running: isRunning, seconds, holds_slot_seconds: holds, waits_for_slot_seconds: waits }) {
   if (waits !== null) return `waits to write for ${duration(waits)}`;
@@ -35,9 +38,14 @@ function stateOf({ is_running: isRunning, seconds, holds_slot_seconds: holds, wa
  * @param {number} node
  * @param {Session} session
  */
-function askToEnd(main, node, { id, statement }) {
+function askToEnd(main, node, { id, client, database, statement }) {
   const output = element("div");
   const end = async () => {
+    // After a restart, a node gives the same numbers to other sessions.
+    const now = await listSessions();
+    const isListed = now.sessions.some((it) => it.id === id && it.client === client && it.database === database);
+    if (now.node !== node || !isListed) throw new Error("Nothing was ended: this session is no longer in the list.");
+
     const { ended } = await json(`/members/${node}/sessions/${id}`, { method: "DELETE" });
     if (ended === "nothing yet") announce(`The statement of session ${id} has not stopped yet.`, "bad");
     else announce(`The ${ended} of session ${id} has ended.`, "good");
@@ -57,8 +65,7 @@ function askToEnd(main, node, { id, statement }) {
 
 /** @param {Page} page */
 export async function sessions({ main, signal }) {
-  /** @type {{ node: number, total: number, sessions: Session[] }} */
-  const { node, total, sessions } = await json("/sessions?leader", { signal });
+  const { node, total, sessions } = await listSessions(signal);
   const rows = sessions.map((it) => [
     button("End…", () => askToEnd(main, node, it), { className: "quiet" }),
     String(it.id),

@@ -28,6 +28,9 @@ const SILENT_SECONDS = 2;
 /** The members are asked for their versions and disks in each of this many rounds. */
 const FACTS_EVERY = 5;
 
+/** A frozen node never answers. Its last answer must not stay on the page. */
+const ROUND_MAX_MS = 8000;
+
 const DATABASES_LISTED = 20;
 
 /**
@@ -95,7 +98,20 @@ function databases(signal) {
   const show = (after) => list(after).catch((error) => output.replaceChildren(failure(error)));
   search.oninput = () => show("");
   show("");
-  return [bar(heading("Databases"), search), output];
+  return [
+    bar(
+      heading("Databases"),
+      search,
+      button("Refresh", () => show("")),
+    ),
+    output,
+  ];
+}
+
+/** @param {Cluster} cluster */
+function headline({ leader, term, trouble }) {
+  if (leader === null) return `There is no leader in term ${term}`;
+  return trouble ? `Node ${leader} was elected in term ${term}` : `Node ${leader} leads in term ${term}`;
 }
 
 /** @param {Page} page */
@@ -108,19 +124,22 @@ async function overview({ main, signal }) {
   /** @type {Facts[]} */
   let facts = [];
   for (let round = 0; !signal.aborted; round++) {
+    const deadline = AbortSignal.timeout(ROUND_MAX_MS);
+    const limited = { signal: AbortSignal.any([signal, deadline]) };
     try {
-      const view = await measure(signal);
+      const view = await measure(limited.signal);
       if (view.node !== view.leader || view.trouble) facts = [];
       // A leader of an earlier release has no such route.
-      else if (round % FACTS_EVERY === 0) facts = (await json("/members", { signal }).catch(() => null))?.members ?? [];
+      else if (round % FACTS_EVERY === 0) facts = (await json("/members", limited).catch(() => null))?.members ?? [];
 
-      const leader = view.leader === null ? "There is no leader" : `Node ${view.leader} leads`;
-      state.replaceChildren(heading(`${leader} in term ${view.term}`), ...view.warnings.map(warning));
+      state.replaceChildren(heading(headline(view)), ...view.warnings.map(warning));
       // The frame stays, and with it the focus and the place to which a phone has scrolled.
       list.replaceChildren(...members(view, facts).children);
     } catch (error) {
       if (error instanceof Problem && error.status === 401) throw error;
-      state.replaceChildren(failure(error));
+      state.replaceChildren(
+        failure(deadline.aborted ? "This node does not answer. Open the console of another member." : error),
+      );
       list.replaceChildren();
     }
     plots.replaceChildren(...charts());

@@ -71,6 +71,7 @@ function summary({ columns, rows, rows_left_out: leftOut, changes, total_changes
   const parts = [];
   if (changes !== null) parts.push(`${counted(changes, "row")} changed`);
   if (changes !== null && total > changes) parts.push(`${(total - changes).toLocaleString()} more written indirectly`);
+  if (changes === null && total > 0) parts.push(`Done, and ${counted(total, "row")} written or deleted indirectly`);
   if (columns.length > 0) parts.push(counted(rows.length + leftOut, "row"));
   if (leftOut > 0) parts.push(`the first ${rows.length.toLocaleString()} are shown`);
   return parts.join(", ") || "Done";

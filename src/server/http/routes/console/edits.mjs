@@ -29,7 +29,7 @@ export function hasKey(table, values, alias = sql``) {
  * A word in a name or a comment counts too. That only makes a statement stricter than it has to be.
  * @type {(table: Table, word: string) => boolean}
  */
-const mentions = (table, word) => table.definition.toUpperCase().includes(word);
+const mentions = (table, word) => table.creation.toUpperCase().includes(word);
 
 /**
  * @param {Table} table

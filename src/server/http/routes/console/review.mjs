@@ -169,6 +169,7 @@ async function effects(page, edit, words) {
   const stored = values.length > 0 ? [grid(["Column", title], values, "rows")] : [];
   const statements = [{ sql: statement, expect_changes: 1, expect_total_changes: rehearsed.total_changes }];
   const commit = { position, statements, mismatch: ROW_HAS_CHANGED, ...words };
+  if (others > 0 && table.triggers.length > 0) commit.success += " Its triggers may have changed it again.";
   // The warnings stand first, so that no long value pushes them out of sight.
   return [
     ...warnings,

@@ -20,7 +20,8 @@ import { sql } from "./sql.mjs";
  * @typedef {object} Table
  * @property {string} name
  * @property {"table" | "view" | "virtual"} type
- * @property {string} definition With its indexes and triggers.
+ * @property {string} creation Its CREATE statement.
+ * @property {string} definition That statement, with its indexes and triggers.
  * @property {Column[]} columns For a view or a virtual table, only after `readColumns`.
  * @property {KeyPart[]} key Tells rows apart, in their stored order. Empty if nothing does.
  * @property {string[]} triggers
@@ -104,6 +105,7 @@ export async function readSchema(page) {
     const table = byName.get(folded(String(owner)));
     if (!table) continue;
     table.definition += `${definition};\n`;
+    if (type === "table" || type === "view") table.creation = definition;
     if (type === "trigger") table.triggers.push(name);
   }
   return { tables, foreignKeys: tables.flatMap((table) => foreignKeysOf(table, byName)), position };

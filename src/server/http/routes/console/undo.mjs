@@ -30,7 +30,7 @@ export function obstacle(schema, commit) {
     if (hasEvents && name.startsWith("ev_")) return `${name} belongs to the event logs, whose readers have seen it`;
     if (!isCompared) return `the rows of ${name} cannot be compared`;
     if (rows.length < inserted + updated + deleted) return "it is too large";
-    if (!table.definition.includes(`${definition};\n`)) return `${name} has another definition now`;
+    if (table.creation !== definition) return `${name} has another definition now`;
   }
   return null;
 }
