@@ -21,9 +21,9 @@ use crate::trio::{Net, Trio, address, shop, until};
 use bytes::BytesMut;
 use futures::FutureExt;
 use quire::member::{Failure, Member, Session};
-use quire::raft::{Outcome, WriteFailure, command};
+use quire::raft::{ChangeTurn, Outcome, WriteFailure, command};
 use quire::sqlite::{Cancel, Connection, ConnectionOptions, Ran, TempSpace, View};
-use quire_base::{NodeId, ReadLevel, RequestId};
+use quire_base::{NodeId, ReadLevel, RequestId, Role};
 use quire_client::wire::{FrameDecoder, Handshake, Header, Request, Response, Text, Value};
 use quire_client::{Client, DriverError};
 use quire_fake_disk::FakeDisk;
@@ -79,6 +79,22 @@ async fn a_cluster_lives_on_one_thread() {
     trio.agree().await;
     assert_eq!(integers(&client, "SELECT count(*) FROM t").await, [23]);
     trio.stop_all().await;
+}
+
+/// A member can be elected while it loses its vote, and then finishes that change itself. If it led
+/// on, the cluster would stay one voter short.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_has_lost_its_vote_hands_over() {
+    let trio = Trio::start().await;
+    trio.client().database("shop").execute("CREATE TABLE t(x)", vec![]).await.unwrap();
+    let old = trio.leader().await;
+    trio.member(old).core().assign(old, Role::Spare, ChangeTurn::Wait).await.unwrap();
+
+    let leads = |id: &NodeId| *id != old && trio.member(*id).leading_term().is_ok();
+    let new = trio.member(until("another leader", || (1..=3).find(leads)).await);
+    let all_vote = || new.leadership().members.iter().all(|it| it.votes()).then_some(());
+    until("three voters", all_vote).await;
+    trio.client().database("shop").execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
 }
 
 /// Past bug: a new node could reach only an old leader, which had been cut off before the node

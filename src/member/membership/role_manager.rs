@@ -101,6 +101,14 @@ impl RoleManager {
         if let Err(failure) = shared.core.finish_change().await {
             return self.log_failure(&failure);
         }
+        // That change may have taken this node's own vote. Raft lets it lead on, but nobody would
+        // give the vote back.
+        if !shared.voters().contains(&shared.id) {
+            match leader.transfer_to(0).await {
+                Ok(()) => return,
+                Err(failure) => self.log_failure(&failure),
+            }
+        }
         if membership.hand_over_to_serving_voter().await {
             return;
         }
