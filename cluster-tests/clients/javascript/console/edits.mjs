@@ -155,6 +155,15 @@ async function resentSqlRunsOnce() {
   await refused("Done");
 }
 
+async function doubleClickAndHeldKeyRunOnce() {
+  await run("UPDATE account SET n = n + 1 RETURNING n");
+  await cell("201");
+  await page.getByRole("button", { name: "Run", exact: true }).dispatchEvent("click", { detail: 2 });
+  await input("SQL").dispatchEvent("keydown", { key: "Enter", ctrlKey: true, repeat: true });
+  await run("SELECT -n FROM account");
+  await cell("-201");
+}
+
 async function searchIndexFollowsAnEdit() {
   await sql(`CREATE TABLE post(text); INSERT INTO post VALUES('old'); CREATE VIRTUAL TABLE words USING fts5(text);
     CREATE TRIGGER indexes AFTER UPDATE ON post BEGIN INSERT INTO words VALUES(new.text); END`);
@@ -317,6 +326,7 @@ await play([
   lostAnswerAddsOnce,
   unknownOutcomeShowsFreshRows,
   resentSqlRunsOnce,
+  doubleClickAndHeldKeyRunOnce,
   searchIndexFollowsAnEdit,
   triggersAndCascadesAreTold,
   renamedColumnIsNoText,

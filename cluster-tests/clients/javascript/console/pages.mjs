@@ -171,6 +171,11 @@ async function events() {
   await look("log");
   await follow("Older");
   await cell("First");
+
+  await follow("Data");
+  await follow("ev_log");
+  await cell("orders");
+  assert.equal(await main.locator("button", { hasText: "Add row" }).count(), 0);
 }
 
 async function backups() {

@@ -242,11 +242,16 @@ export async function editor(page) {
     await followSchema();
   };
   input.onkeydown = (event) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) start(execute);
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) start(execute);
   };
 
+  // A quick write has ended before the second click of a double click.
+  const runButton = element("button", { className: "primary" }, "Run");
+  runButton.onclick = ({ detail: clicks }) => {
+    if (clicks <= 1) start(execute);
+  };
   const buttons = bar(
-    button("Run", () => start(execute), { className: "primary" }),
+    runButton,
     button("Explain", () => start(explain)),
     cancel,
     button("Earlier", () => showHistory(page, input)),

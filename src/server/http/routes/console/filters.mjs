@@ -15,8 +15,8 @@ import { isShortened, readNumber } from "./values.mjs";
 /** The operator of a link. Its value has a type, whereas the others have what the user has typed. */
 const EXACT = "is";
 
-/** What a user may mean as a number, such as 1,5 or +3. */
-const ODD_NUMBER = /^\s*[+-]?\d[\d.,\s]*$/;
+/** What a user may mean as a number, such as 1,5 or $3. */
+const ODD_NUMBER = /^\s*[-+\p{Sc}]*\d[\d.,\s\p{Sc}%]*$/u;
 
 /** @type {(column: Sql, text: string) => Sql} */
 const contains = (column, text) => sql`instr(lower(${column}), lower(${text})) > 0`;

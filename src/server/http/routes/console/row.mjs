@@ -21,7 +21,7 @@ const COMPARED_BYTES_MAX = 200;
 
 /** @type {(page: Page, table: Table) => boolean} */
 export const mayEdit = ({ caller, database }, table) =>
-  caller.roles[database] !== "read" && table.type === "table" && table.key.length > 0;
+  caller.roles[database] !== "read" && table.type === "table" && table.key.length > 0 && !table.isOfEvents;
 
 /** @param {string} position */
 const historyOf = (position) => position.split("-")[0];

@@ -25,6 +25,7 @@ import { sql } from "./sql.mjs";
  * @property {Column[]} columns For a view or a virtual table, only after `readColumns`.
  * @property {KeyPart[]} key Tells rows apart, in their stored order. Empty if nothing does.
  * @property {string[]} triggers
+ * @property {boolean} isOfEvents True for the tables of event logs, whose rows depend on each other.
  */
 
 /** @typedef {{ child: Table, from: string[], parent: Table, to: string[], onDelete: string, onUpdate: string }} ForeignKey */
@@ -99,6 +100,7 @@ export async function readSchema(page) {
   const tables = results[0].rows.map(([json]) => ({ ...JSON.parse(String(json)), definition: "", triggers: [] }));
   const byName = new Map(tables.map((table) => [folded(table.name), table]));
   for (const table of tables) {
+    table.isOfEvents = byName.has("ev_log") && table.name.startsWith("ev_");
     if (table.hasRowid) table.key = rowidKey(table);
   }
   for (const [owner, type, name, definition] of results[1].rows) {

@@ -23,11 +23,10 @@ import { isSame } from "./values.mjs";
 export function obstacle(schema, commit) {
   if (commit.sql) return "it did more than change rows";
   if (!commit.tables?.length) return "it changed no rows of your tables";
-  const hasEvents = schema.tables.some((it) => it.name === "ev_log");
   for (const { name, is_compared: isCompared, definition, rows, inserted, updated, deleted } of commit.tables) {
     const table = schema.tables.find((it) => it.name === name && it.type === "table");
     if (!table) return `${name} is gone, or is part of a virtual table`;
-    if (hasEvents && name.startsWith("ev_")) return `${name} belongs to the event logs, whose readers have seen it`;
+    if (table.isOfEvents) return `${name} belongs to the event logs, whose readers have seen it`;
     if (!isCompared) return `the rows of ${name} cannot be compared`;
     if (rows.length < inserted + updated + deleted) return "it is too large";
     if (table.creation !== definition) return `${name} has another definition now`;
