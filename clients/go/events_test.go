@@ -264,3 +264,20 @@ func TestAConsumerHasALagAndNoticesTheDropOfItsLog(t *testing.T) {
 	expectEqual(t, listed[0].Status, "dropped")
 	expectTypes(ctx, t, orders, "ABC")
 }
+
+func TestAFollowerWithoutAnEventNoticesADrop(t *testing.T) {
+	ctx, orders, dsn := newLog(t)
+	events := openEvents(t, dsn)
+	dropTwice := func(_ Position, caughtUp bool) error {
+		for round := 0; caughtUp && round < 2; round++ {
+			check(t, events.DropLog(ctx, orders.name))
+			_, err := events.CreateLog(ctx, orders.name)
+			check(t, err)
+			_, err = orders.Append(ctx, NewEvent{Type: "A"})
+			check(t, err)
+		}
+		return nil
+	}
+	err := orders.FollowWithProgress(ctx, Selection{}, func(Event) error { return nil }, dropTwice)
+	expectError(t, err, ErrRewound)
+}

@@ -118,6 +118,11 @@ func (f *Feed) FollowWithProgress(
 			err, caughtUp = progress(m.id, !caughtUp), true
 		}
 		c.options.Set("after", string(m.id))
+		// Each log has the position Start. There, only this number lets the node notice a drop.
+		var ready struct{ Dropped uint64 }
+		if m.name == "ready" && m.id == Start && json.Unmarshal(m.data, &ready) == nil {
+			c.options.Set("dropped", strconv.FormatUint(ready.Dropped, 10))
+		}
 		return err
 	}
 	c.follows, c.read = true, func(body io.Reader) error { return readStream(ctx, body, deliver) }

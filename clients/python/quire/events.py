@@ -354,6 +354,8 @@ class Subscription:
         self.position = after
         self._log = log
         self._query = query
+        # Each log has the position `START`. There, only this number lets the node notice a drop.
+        self._dropped: int | None = None
         self._channel: Channel | None = None
         self._is_closed = False
         self._retries = Retries(log._members.failover_timeout)
@@ -402,6 +404,8 @@ class Subscription:
             return None
         is_event = b"event" not in fields
         event = _decode_event(json.loads(b"\n".join(fields[b"data"]))) if is_event else None
+        if fields.get(b"event") == [b"ready"]:
+            self._dropped = json.loads(fields[b"data"][0]).get("dropped", 0)
         self.position = fields[b"id"][-1].decode()
         return event
 
@@ -410,7 +414,8 @@ class Subscription:
         members = self._log._members
         try:
             if self._channel is None:
-                path = self._log._locate(self._query, after=self.position)
+                dropped = self._dropped if self.position == START else None
+                path = self._log._locate(self._query, after=self.position, dropped=dropped)
                 self._channel = members.open_stream(path, self._retries)
             channel = self._channel
             try:

@@ -102,6 +102,19 @@ class OnANode(NodeTest):
         done.seek(raised.exception.resume_after)
         self.assertEqual(lags(), [("mailer", 3, "ok")])
 
+    def test_a_follower_without_an_event_notices_a_drop(self):
+        def renew():
+            self.shop.drop_log(self.log.name)
+            return self.shop.create_log(self.log.name)
+
+        with self.log.follow() as follower:
+            renew().append([NewEvent("Missed")])
+            renew()
+            self.assertRaises(events.Rewound, follower.poll, WAIT_SECONDS_MAX)
+        with self.log.follow() as follower:
+            renew().append([NewEvent("First")])
+            self.assertEqual(follower.poll(WAIT_SECONDS_MAX).type, "First")
+
     def test_effects_are_committed_with_their_checkpoint_or_not_at_all(self):
         self.connect().execute("CREATE TABLE t(v)")
         first, second = (self.log.append([NewEvent("Placed")]).position for _ in range(2))

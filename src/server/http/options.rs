@@ -128,6 +128,7 @@ pub(super) const OF_LOG_READ: Options = Options {
         "before",
         "order",
         "lastEventId",
+        "dropped",
         "limit",
         "query",
         "type",

@@ -67,8 +67,11 @@ pub(super) async fn old_positions(cluster: &Cluster, api: &Api) -> Result<()> {
     let first_step = json!({ "from": 0, "to": new });
     same(&api.ok("GET checkpoints", "").await?["checkpoints"][0]["status"], "dropped")?;
     api.fails("PUT checkpoints/idle?log=orders", &first_step, "410 REWOUND").await?;
-    api.ok("PUT checkpoints/idle?log=orders", &to_start).await?;
+    api.fails("PUT checkpoints/idle?log=orders", &to_start, "410 REWOUND").await?;
+    api.ok("DELETE checkpoints/idle", "").await?;
     api.ok("PUT checkpoints/idle?log=orders", &first_step).await?;
+    api.fails("GET logs/orders?dropped=0", "", "410 REWOUND").await?;
+    same(api.numbers("dropped=2").await?, [3, 4])?;
 
     has(&quire(cluster, api, "events follow DB orders --after 2", 1)?, "It was dropped")?;
     same(api.numbers("tag=trial").await?, [3, 4])

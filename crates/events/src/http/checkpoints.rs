@@ -125,9 +125,8 @@ impl Place {
         }
 
         let head = logs::open_feed(db.clone(), Kind::Log, &log).await?.head().await?;
-        let message = format!(
-            "the checkpoint belongs to an earlier log {log}: move it from {number} to 0, or delete it."
-        );
+        let cure = if number == 0 { "delete it" } else { "move it to 0, or delete it" };
+        let message = format!("the checkpoint belongs to an earlier log {log}: {cure}.");
         let refusal = Refusal { message, ..Refusal::rewound(number, head.number()) };
         Err(refusal.at(Kind::Log, &log, position))
     }
@@ -231,9 +230,11 @@ impl Save {
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
         let Save { place, from, to, state, fence, effects } = self;
         let feed = place.open(&db).await?;
-        // A checkpoint may move back from a lost event, but not on into a new log.
+        // A checkpoint may move back from a lost event, but not on into a new log. Staying in
+        // place counts as going on: an idle consumer does that, and it would note the new log.
+        let goes_on = to.number() >= from.number();
         let is_checked_by_mark = feed.is_some() && if_marked(from).is_some();
-        if !is_checked_by_mark && to.number() > from.number() {
+        if !is_checked_by_mark && goes_on {
             place.check_not_dropped(&db, from).await?;
         }
 

@@ -12,7 +12,7 @@ use super::url::Options;
 use crate::db::Database;
 use crate::feed::{Feed as _, Kind, Position, SqlFeed};
 use crate::limits::PAGE_EVENTS_MAX;
-use crate::log::{self, Event, Filter};
+use crate::log::{self, Event, Filter, dropped};
 
 /// Events of a page without the option `limit`.
 const LIMIT: usize = 100;
@@ -26,6 +26,8 @@ pub(super) struct Read {
     log: String,
     /// The option `after` or `before`. `None` means the end of the log.
     start: Option<Position>,
+    /// The option `dropped`: what an earlier stream at position 0 has reported.
+    known_dropped: Option<u64>,
     is_backward: bool,
     limit: usize,
     any_of: Vec<Filter>,
@@ -55,11 +57,16 @@ impl Read {
         };
         let start = if start == "now" { None } else { Some(start.parse::<Position>()?) };
 
+        let known_dropped = options.one("dropped")?.map(|number| number.parse()).transpose();
+        let known_dropped =
+            known_dropped.map_err(|_| Refusal::bad("the option dropped must be a number"))?;
+
         let limit = options.limit()?.unwrap_or(LIMIT);
         Ok(Read {
             kind: options.kind()?,
             log,
             start,
+            known_dropped,
             is_backward,
             limit,
             any_of: filters(options)?,
@@ -74,6 +81,21 @@ impl Read {
             None => feed.head().await?,
         };
         Ok((feed, after))
+    }
+
+    /// For a reader at position 0, which each log has: returns the last dropped number, and fails if
+    /// it is above the one that the reader knows. Returns 0 for other readers.
+    async fn check_dropped(&self, feed: &SqlFeed, after: Position) -> Result<u64, Refusal> {
+        if self.kind != Kind::Log || after.number() > 0 {
+            return Ok(0);
+        }
+        let last_dropped = dropped::last_number(&*feed.db, &self.log).await?;
+        if self.known_dropped.is_some_and(|known| known < last_dropped) {
+            let message = format!("the log has lost its events up to {last_dropped}.");
+            let refusal = Refusal { message, ..Refusal::rewound(0, feed.head().await?.number()) };
+            return Err(refusal.at(self.kind, &self.log, after));
+        }
+        Ok(last_dropped)
     }
 
     /// Returns the refusal for a failed read from the reader's position.
@@ -92,6 +114,9 @@ impl Read {
             return Ok(page_json(page.events, page.next, page.head));
         }
         let (feed, after) = self.open(db).await?;
+        if self.known_dropped.is_some() {
+            self.check_dropped(&feed, after).await?;
+        }
         let page = feed.read(after, &self.any_of, self.limit).await;
         let page = page.map_err(|error| self.refuse(error))?;
         Ok(page_json(page.events, Some(page.next), page.head))
@@ -105,7 +130,8 @@ impl Read {
         if sent.number() > 0 && sent == Position::unmarked(sent.number()) {
             sent = feed.position(sent.number()).await.map_err(|error| self.refuse(error))?;
         }
-        Ok(Follower { feed, request: self, sent, head: None, has_caught_up: false })
+        let last_dropped = self.check_dropped(&feed, sent).await?;
+        Ok(Follower { feed, request: self, last_dropped, sent, head: None, has_caught_up: false })
     }
 }
 
@@ -147,6 +173,8 @@ fn filters(options: Options<'_>) -> Result<Vec<Filter>, Refusal> {
 pub struct Follower {
     feed: SqlFeed,
     request: Read,
+    /// See [`Read::check_dropped`].
+    last_dropped: u64,
     /// The last id that was written.
     sent: Position,
     /// The head at the last read.
@@ -162,7 +190,10 @@ impl Follower {
         let mut text = String::new();
         if self.head.replace(page.head).is_none() {
             text += "retry: 500\n";
-            text += &self.named("ready");
+            text += &match self.last_dropped {
+                0 => self.named("ready", json::EMPTY),
+                number => self.named("ready", &format!(r#"{{"dropped":{number}}}"#)),
+            };
         }
         for event in page.events {
             self.sent = Position::of(&event);
@@ -170,11 +201,11 @@ impl Follower {
         }
         if page.next.number() > self.sent.number() {
             self.sent = page.next;
-            text += &self.named("progress");
+            text += &self.named("progress", json::EMPTY);
         }
         if self.is_at_head() && !self.has_caught_up {
             self.has_caught_up = true;
-            text += &self.named("caught-up");
+            text += &self.named("caught-up", json::EMPTY);
         }
         Ok(text)
     }
@@ -184,7 +215,7 @@ impl Follower {
         self.head.is_some_and(|head| head <= self.sent.number())
     }
 
-    fn named(&self, name: &str) -> String {
-        format!("event: {name}\nid: {}\ndata: {{}}\n\n", self.sent)
+    fn named(&self, name: &str, data: &str) -> String {
+        format!("event: {name}\nid: {}\ndata: {data}\n\n", self.sent)
     }
 }
