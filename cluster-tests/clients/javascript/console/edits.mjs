@@ -156,8 +156,12 @@ async function resentSqlRunsOnce() {
 }
 
 async function doubleClickAndHeldKeyRunOnce() {
-  await run("UPDATE account SET n = n + 1 RETURNING n");
+  await input("SQL").fill("UPDATE account SET n = n + 1 RETURNING n");
+  await page.getByRole("button", { name: "Run", exact: true }).focus();
+  await page.keyboard.down("Enter");
   await cell("201");
+  await page.keyboard.down("Enter");
+  await page.keyboard.up("Enter");
   await page.getByRole("button", { name: "Run", exact: true }).dispatchEvent("click", { detail: 2 });
   await input("SQL").dispatchEvent("keydown", { key: "Enter", ctrlKey: true, repeat: true });
   await run("SELECT -n FROM account");

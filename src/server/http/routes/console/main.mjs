@@ -231,3 +231,8 @@ document.documentElement.style.colorScheme = localStorage.getItem("theme") ?? ""
 addEventListener("hashchange", show);
 setInterval(measureInBackground, MEASURE_EVERY_MS);
 show();
+
+// A held Enter would press a button again and again, and so repeat its write.
+document.addEventListener("keydown", (event) => {
+  if (event.repeat && event.key === "Enter" && event.target instanceof HTMLButtonElement) event.preventDefault();
+});
