@@ -470,7 +470,7 @@ class Checkpoint:
     ) -> None:
         """Moves from `position` to `to` and runs the effects, in one transaction, once.
 
-        `state` is any value that `json` can write. `None` keeps the state.
+        `state` is any value that `json` can write. `None` saves `self.state` again.
         """
         statements = [_encode_effect(effect) for effect in effects]
         state = self.state if state is None else state
