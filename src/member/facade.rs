@@ -379,11 +379,18 @@ impl Member {
             -> Result<Bytes, PeerRefusal>;
         /// Refuses new clients from now on, for the reason `why`.
         pub fn shut(&self, why: &str);
+        pub(crate) fn shut_while_waiting(&self, why: &str);
         pub fn admit_clients(&self);
         pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: quire_base::DatabaseId);
         pub fn admits_clients(&self) -> bool;
         pub fn refusal_reason(&self) -> Option<String>;
         pub fn note_joined(&self, id: NodeId);
+    }
+
+    /// Returns the reason why a rollout must not go on to the next member yet.
+    #[doc(hidden)]
+    pub async fn why_not_rolled_out(&self) -> Option<String> {
+        self.diagnosis.why_not_rolled_out(&self.reads).await
     }
 
     delegate! { diagnosis:

@@ -1,5 +1,5 @@
-//! Schema gate of the node (`schema.dir`): no client is let in until all nodes of the cluster have
-//! this node's schema level. The last node to reach that level migrates the database.
+//! Schema gate of the node (`schema.dir`): no client is let in to the gate's database until it has a
+//! schema that this node's build can use.
 //!
 //! [`quire_schema`] implements the gate, and this module runs it on a node. The *table of nodes*
 //! (`quire_nodes`) has a row for each node, with its level and its *heartbeat*: the time when the
@@ -8,12 +8,14 @@
 //! The gate uses that table through a database client. A member with a closed gate refuses ordinary
 //! clients, so the gate's client connects as a peer, on `Channel::Client`.
 //!
-//! *Invariant*: a node with a gate never serves a client before the gate is open.
+//! *Invariant*: a node never opens the gate's database for a client before the gate is open. Only
+//! the gate's first verdict can end the node, so no other node's build costs the cluster a vote.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -22,6 +24,7 @@ use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::NodeError;
 use super::in_process::KnownServers;
@@ -33,22 +36,21 @@ use quire_base::{DatabaseId, DatabaseName, MemberInfo, NodeId, address};
 use quire_client::{Client, Dial, Options, ReadLevel};
 use quire_config::{Config, WhenBehind};
 use quire_disk::Disk;
-use quire_schema::nodes::{self, NodeRow};
+use quire_schema::nodes::{self, HEARTBEAT_EVERY, NodeRow, OFFLINE_MIN, name_of_member};
 use quire_schema::{
     self, Cluster, EXTENSIONS, Error, Extensions, FileSystem, Gate, MODULE, Module, Notify,
-    Registration, Replicated, Signal, WaitOptions, read_extensions, stray_extensions,
+    Registration, Replicated, Signal, Status, Watch, read_extensions, stray_extensions,
 };
 use quire_store::pages::Store;
-
-/// Interval of the heartbeats that the leader writes to the table of nodes.
-const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
 
 /// A member gets a heartbeat only if it answered the leader within this time.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// Shortest time without a heartbeat after which a node counts as offline. It overrides a shorter
-/// time in the table `quire_config`, because a change of leader can delay a heartbeat this long.
-const OFFLINE_MIN: Duration = Duration::from_secs(10);
+/// Pause after which a closed gate checks again, although no row has changed.
+const RECHECK: Duration = Duration::from_secs(30);
+
+/// A failing update blocks all writers. So the pause after it is at least this many times as long.
+const PAUSE_PER_FAILURE: u32 = 100;
 
 /// Shortest pause between two reads of this replica's table of nodes.
 const LOOK_MIN: Duration = Duration::from_millis(250);
@@ -88,6 +90,8 @@ pub(crate) struct NodeGate {
     /// Wakes the waiting gate, so that it checks the levels again. `follow` and `note_upgraded`
     /// send this signal.
     signal: Arc<Signal>,
+    /// True once the node has served, or has stayed up behind its closed gate.
+    has_started: AtomicBool,
     failed: watch::Sender<Option<String>>,
 }
 
@@ -107,7 +111,8 @@ impl NodeGate {
         let client = Client::with_store(Arc::new(known), options);
         let database = config.schema.database.clone();
         let address = config.address.clone();
-        let registration = Registration { id: member.id(), name: name_of(member.id()), address };
+        let registration =
+            Registration { id: member.id(), name: name_of_member(member.id()), address };
         let cluster = Cluster::builder()
             .module(program.module)
             .api_extensions(Arc::new(program.extensions))
@@ -115,6 +120,7 @@ impl NodeGate {
             .database_name(&database)
             .database(Arc::new(Replicated::new(client.clone(), &database)))
             .registration(registration)
+            .of_member()
             .notify(Arc::new(Tell(member.network().clone())))
             .build();
         // `level` fails if a module has an invalid name. So the start reports that error before the
@@ -136,6 +142,7 @@ impl NodeGate {
             client,
             database,
             signal: Arc::default(),
+            has_started: AtomicBool::new(false),
             failed: watch::Sender::new(None),
         };
         gate.member.shut(&Gate::Starting.to_string());
@@ -223,91 +230,129 @@ impl NodeGate {
         }
     }
 
-    /// Waits until the gate opens, and lets clients in. Sets `failed` if the gate cannot open, or
-    /// if this node later loses its row in the table of nodes.
+    /// Lets clients in whenever the gate is open. Returns only if the node must exit, and has then
+    /// set `failed`.
     async fn pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
         let node = self.member.id();
+        loop {
+            if let Err(error) = self.wait_open(was_replaced, judged).await {
+                tracing::error!(node, %error, "the schema gate stays closed");
+                self.failed.send_replace(Some(error.to_string()));
+                return;
+            }
+            match DatabaseName::new(&self.database).ok().zip(judged.get()) {
+                Some((name, id)) => self.member.admit_clients_to(name, *id),
+                None => self.member.admit_clients(),
+            }
+            tracing::info!(node, "the schema gate is open: clients are accepted");
+
+            self.wait_row_lost().await;
+            self.member.shut(&Gate::Starting.to_string());
+            tracing::warn!(
+                node,
+                "this node has lost its row in quire_nodes: passing the gate again"
+            );
+        }
+    }
+
+    async fn wait_open(
+        &self,
+        was_replaced: bool,
+        judged: &OnceLock<DatabaseId>,
+    ) -> Result<(), Error> {
+        let node = self.member.id();
         let is_listed = |now: &Leadership| now.members.iter().any(|member| member.id == node);
-        let passed = loop {
+        loop {
             // Every query of the gate fails until this node belongs to a cluster with a leader.
             self.wait_for_leadership(|now| now.leader.is_some() && is_listed(now)).await;
             let leader = self.member.leadership().leader;
             let is_other = |now: &Leadership| now.leader.is_some() && now.leader != leader;
             tokio::select! {
                 biased;
-                passed = self.try_to_pass(judged) => break passed,
+                passed = self.try_to_pass(was_replaced, judged) => return passed,
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
                 () = self.wait_for_leadership(is_other) => {}
                 never = self.follow() => match never {},
-                never = self.tell() => match never {},
-            }
-        };
-        match passed {
-            Ok(()) => {
-                match DatabaseName::new(&self.database).ok().zip(judged.get()) {
-                    Some((name, id)) => self.member.admit_clients_to(name, *id),
-                    None => self.member.admit_clients(),
-                }
-                tracing::info!(node, "the schema gate is open: clients are accepted");
-                let why = self.wait_row_lost().await;
-                tracing::error!(node, "{why}");
-                self.failed.send_replace(Some(why));
-            }
-            // The node stays up, so that the operator can restore another backup.
-            Err(error) if was_replaced => {
-                let why = format!("the restored database does not fit: {error}");
-                tracing::error!(node, "{why}; restore another backup");
-                self.member.shut(&why);
-                std::future::pending().await
-            }
-            Err(error) => {
-                tracing::error!(node, %error, "the schema gate stays closed");
-                self.failed.send_replace(Some(error.to_string()));
+                never = self.tell_of_migration() => match never {},
             }
         }
     }
 
-    async fn try_to_pass(&self, judged: &OnceLock<DatabaseId>) -> Result<(), Error> {
+    async fn try_to_pass(
+        &self,
+        was_replaced: bool,
+        judged: &OnceLock<DatabaseId>,
+    ) -> Result<(), Error> {
         self.note_database(judged).await;
 
         // An operator may put a patch file into the data directory: SQL that the gate runs once.
-        let Config { address, data_dir, schema, .. } = self.member.config();
-        let when_behind = match schema.when_behind {
-            WhenBehind::Wait => quire_schema::WhenBehind::Wait,
-            WhenBehind::Exit => quire_schema::WhenBehind::Exit,
-        };
-        let options = WaitOptions { when_behind, ..WaitOptions::default() };
+        let Config { address, data_dir, .. } = self.member.config();
+        let mut last_error = None;
         loop {
-            let passed = self.cluster.wait_ready(address, data_dir, &*self.signal, &options).await;
-            match passed {
-                Ok(()) => break,
-                // Another row in the table of nodes has this node's address or name. That row may
-                // belong to a member that was removed or has a new address. The leader then deletes
-                // or corrects the row (`keep_rows`), so the loop retries.
-                Err(error)
-                    if matches!(error.root(), Error::AddressTaken(_) | Error::NameTaken(_)) =>
-                {
-                    let node = self.member.id();
-                    tracing::info!(node, %error, "the schema gate waits until the leader removes \
-                                                  or corrects that row");
-                    tokio::time::sleep(HEARTBEAT_EVERY).await;
+            // This is read first, so that a change during the check ends the pause.
+            let seen = self.signal.version();
+            let began = Instant::now();
+            let checked = self.cluster.ensure_schema(address, data_dir).await;
+            let is_news = checked.as_ref().err() != last_error.as_ref();
+            last_error = checked.clone().err();
+
+            let mut why = self.cluster.gate().borrow().to_string();
+            let pause = match checked {
+                Ok(Status::Ready) => break,
+                Ok(Status::Waiting(_)) => {
+                    self.has_started.store(true, Ordering::Relaxed);
+                    RECHECK
                 }
-                Err(error) => return Err(error),
+                Err(error) if let Some(remark) = passing_trouble(&error) => {
+                    if is_news {
+                        tracing::warn!(node = self.member.id(), %error, "{remark}");
+                    }
+                    HEARTBEAT_EVERY
+                }
+                Err(error) if !was_replaced && self.exits_for(&error) => return Err(error),
+                Err(error) => {
+                    self.has_started.store(true, Ordering::Relaxed);
+                    why = explain(&error, was_replaced).unwrap_or(why);
+                    if is_news {
+                        let node = self.member.id();
+                        tracing::error!(
+                            node,
+                            why,
+                            "the schema gate is closed; this node still votes"
+                        );
+                    }
+                    RECHECK.max(began.elapsed() * PAUSE_PER_FAILURE)
+                }
+            };
+            if self.cluster.waits_for_others() {
+                self.member.shut_while_waiting(&why);
+            } else {
+                self.member.shut(&why);
             }
+
+            tokio::time::sleep(LOOK_MIN).await;
+            let _ = tokio::time::timeout(pause, self.signal.changed(seen)).await;
         }
-        // The leader has the new schema. Waits until this replica has applied the new schema too.
-        let level = self.cluster.level()?;
-        while self.version_here().await != Some(level.schema) {
+        self.has_started.store(true, Ordering::Relaxed);
+
+        // The leader has the schema. Waits until this replica has applied it too.
+        while self.version_here(ReadLevel::Linearizable).await.is_none() {
             tokio::time::sleep(LOOK_MIN).await;
         }
         Ok(())
     }
 
-    /// Reads the schema's version on this replica, after it has caught up with the leader.
-    async fn version_here(&self) -> Option<u64> {
-        const SQL: &str = "SELECT coalesce(max(version), 0) FROM quire_schema";
-        self.read_here(ReadLevel::Linearizable, SQL).await?.pop()
+    fn exits_for(&self, error: &Error) -> bool {
+        let schema = &self.member.config().schema;
+        let is_behind = matches!(error.root(), Error::NodeBehind);
+        let waits = schema.when_gate_fails == WhenBehind::Wait
+            || is_behind && schema.when_behind == WhenBehind::Wait;
+        !waits && !self.has_started.load(Ordering::Relaxed)
+    }
+
+    async fn version_here(&self, level: ReadLevel) -> Option<u64> {
+        self.read_here(level, "SELECT coalesce(max(version), 0) FROM quire_schema").await?.pop()
     }
 
     /// Reads a table of the gate on this replica.
@@ -320,20 +365,16 @@ impl NodeGate {
         database.query_as(&sql, ()).await.ok()
     }
 
-    /// Waits until this member's row is gone from the table of nodes, and returns an error message.
-    /// Without the row, other nodes could migrate the schema without waiting for this member.
-    async fn wait_row_lost(&self) -> String {
-        let id = self.member.id();
+    /// Waits until this member's row is gone from the table of nodes. Without the row, other nodes
+    /// could migrate the schema without waiting for this member.
+    async fn wait_row_lost(&self) {
+        let id = self.member.id().cast_signed();
         loop {
             tokio::time::sleep(LOOK_MAX).await;
-            let belongs = self.member.check_belongs().is_ok();
-            let rows = self.nodes_here().await.filter(|_| belongs).unwrap_or_default();
-            if !rows.is_empty() && rows.iter().all(|(node, ..)| node.cast_unsigned() != id) {
-                return format!(
-                    "node {id} has lost its row in the table quire_nodes of database {}, so other \
-                     nodes do not wait for it: start it again to restore the row",
-                    self.database
-                );
+            let rows = self.nodes_here().await;
+            let is_lost = rows.is_some_and(|rows| rows.iter().all(|(node, ..)| *node != id));
+            if is_lost && self.member.check_belongs().is_ok() {
+                return;
             }
         }
     }
@@ -343,13 +384,12 @@ impl NodeGate {
         let _ = self.member.watch_leadership().wait_for(is_wanted).await;
     }
 
-    /// Updates the reason that clients get while the gate is closed.
-    async fn tell(&self) -> Infallible {
+    /// Tells refused clients when this node migrates.
+    async fn tell_of_migration(&self) -> Infallible {
         let mut state = self.cluster.gate();
         loop {
             let gate = state.borrow_and_update().clone();
-            // `pass` lets clients in, once this replica has the new schema.
-            if gate != Gate::Ready {
+            if matches!(gate, Gate::Migrating(_)) {
                 self.member.shut(&gate.to_string());
             }
             // This cannot fail: `self.cluster` owns the channel's sender.
@@ -357,18 +397,21 @@ impl NodeGate {
         }
     }
 
-    /// Wakes the gate whenever the result of `nodes_here` changes. That result has each node's id,
-    /// level and `pending` flag, but no heartbeats.
+    /// Wakes the gate whenever something changes that it decides by. Heartbeats do not count.
     async fn follow(&self) -> Infallible {
+        const PUBLISHED: &str = "SELECT node_id, database_id FROM quire_publications ORDER BY 1";
         let mut last = None;
         loop {
             let applied = self.store();
             let seen = applied.as_ref().map(|store| (store.applied().version, store.epoch()));
-            if let Some(found) = self.nodes_here().await
-                && last.as_ref() != Some(&found)
-            {
-                last = Some(found);
-                self.signal.notify();
+            if let Some(nodes) = self.nodes_here().await {
+                let version = self.version_here(ReadLevel::Local).await;
+                let published = self.read_here::<(i64, i64)>(ReadLevel::Local, PUBLISHED).await;
+                let found = Some((nodes, version, published));
+                if last != found {
+                    last = found;
+                    self.signal.notify();
+                }
             }
             tokio::time::sleep(LOOK_MIN).await;
             let next = async {
@@ -437,8 +480,33 @@ impl NodeGate {
     }
 }
 
-fn name_of(id: NodeId) -> String {
-    format!("node-{id}")
+/// Returns a remark for the log, if the cause of an error ends without an operator.
+fn passing_trouble(error: &Error) -> Option<&'static str> {
+    match error.root() {
+        // That row may belong to a member that was removed or has a new address: see `keep_rows`.
+        Error::AddressTaken(_) | Error::NameTaken(_) => {
+            Some("the schema gate waits until the leader removes or corrects that row")
+        }
+        _ if error.is_transient() || error.is_outcome_unknown() => {
+            Some("the schema check failed; retrying")
+        }
+        _ => None,
+    }
+}
+
+/// Says what a node behind its closed gate needs, where the error alone would mislead.
+fn explain(error: &Error, was_replaced: bool) -> Option<String> {
+    match error.root() {
+        Error::UpdateEdited { update, .. } => Some(format!(
+            "Database is not ready yet: it was migrated with another text of {update}: restart \
+             this node with the build that has that text"
+        )),
+        _ if was_replaced => Some(format!(
+            "the restored database does not fit: {error}; restore another backup, or restart this \
+             node with another build"
+        )),
+        _ => None,
+    }
 }
 
 /// Updates the rows of nodes that registered themselves: corrects addresses, writes heartbeats, and
@@ -449,10 +517,9 @@ async fn keep_rows(
     members: &BTreeMap<NodeId, String>,
     now: i64,
 ) -> Result<Vec<NodeId>, Error> {
-    let mut rows = nodes::all(tx).await?;
-    rows.extend(nodes::pending(tx).await?);
+    let mut rows = nodes::with_pending(tx).await?;
     // A node that registers itself is named `node-ID`. The application manages all other rows.
-    rows.retain(|row| row.name == name_of(row.id));
+    rows.retain(|row| row.name == name_of_member(row.id));
     let (rows, gone): (Vec<NodeRow>, Vec<NodeRow>) =
         rows.into_iter().partition(|row| members.contains_key(&row.id));
     for row in &gone {

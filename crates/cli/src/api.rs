@@ -161,6 +161,15 @@ impl Api {
     }
 }
 
+/// Asks one member a probe, such as `/readyz`. The error has the member's address and its reason.
+pub(crate) async fn probe(address: &str, path: &str, within: Duration) -> Result<()> {
+    let request = build(Method::GET, path, String::new())?;
+    match exchange(address, &request, Instant::now() + within).await {
+        Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
+        Err(Miss::NotSent(why) | Miss::Unavailable(why) | Miss::Lost(why)) => bail!("{why}"),
+    }
+}
+
 fn build(method: Method, path: &str, body: String) -> Result<Outgoing> {
     let mut request = Request::builder().method(method).uri(path).header(HOST, "localhost");
     if let Some(token) = credentials::apply(Options::default()).token {
@@ -245,7 +254,8 @@ fn describe(misses: &[Miss]) -> Unanswered {
 impl Answer {
     fn message(&self) -> String {
         let problem: Value = serde_json::from_slice(&self.body).unwrap_or_default();
-        problem["message"].as_str().unwrap_or(self.status.as_str()).to_owned()
+        let of_probe = || str::from_utf8(&self.body).ok()?.trim_end().strip_prefix("unavailable: ");
+        problem["message"].as_str().or_else(of_probe).unwrap_or(self.status.as_str()).to_owned()
     }
 
     fn into_body(self) -> Result<Bytes> {

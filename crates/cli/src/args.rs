@@ -129,6 +129,9 @@ pub struct NodeArgs {
     /// Number of updates that an existing database already contains [default: 0]
     #[arg(long, value_name = "N")]
     pub schema_baseline: Option<u32>,
+    /// Action if the schema gate fails at the start; `wait` keeps the node voting [default: exit]
+    #[arg(long, value_name = "POLICY")]
+    pub when_gate_fails: Option<Policy>,
     /// Action if another member has a later schema [default: exit]
     #[arg(long, value_name = "POLICY")]
     pub when_behind: Option<Policy>,
@@ -201,6 +204,7 @@ impl NodeArgs {
             ("--schema", "schema.dir", text(&self.schema)),
             ("--schema-baseline", "schema.baseline", self.schema_baseline.map(Value::from)),
             ("--schema-database", "schema.database", text(&self.schema_database)),
+            ("--when-gate-fails", "schema.when_gate_fails", text(&name_of(self.when_gate_fails))),
             ("--when-behind", "schema.when_behind", text(&name_of(self.when_behind))),
             ("--insecure", "insecure", switch(self.insecure)),
             ("--secret-file", "secret_file", text(&self.secret_file)),

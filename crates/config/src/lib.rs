@@ -16,6 +16,8 @@ pub mod local;
 #[cfg(test)]
 mod tests;
 mod text;
+#[doc(hidden)]
+pub mod variables;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -64,6 +66,11 @@ pub struct Config {
     /// if the node is the only voter. Only the flag `--accept-loss` sets this field.
     #[serde(skip)]
     pub accept_loss: bool,
+    /// True when `quire serve` runs in the image. Unless `listen` is set, the node then also
+    /// listens where published and forwarded ports arrive.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub in_container: bool,
     /// Set by Quire's `libdqlite.so.0`, and by no file or flag.
     #[serde(skip)]
     pub hosted: Option<Hosted>,
@@ -181,14 +188,17 @@ pub struct Schema {
     pub baseline: u32,
     /// Reaction when this node's schema is older than another node's. Default `exit`.
     pub when_behind: WhenBehind,
+    /// Reaction when the gate fails at this node's start for any reason, such as a failed update.
+    /// `wait` includes `when_behind`. Default `exit`.
+    pub when_gate_fails: WhenBehind,
 }
 
-/// Reaction of a node that has an older schema than another node. The setting does not apply if one
-/// node has more updates and the other has more API extensions. Then the node always exits.
+/// Reaction of a node whose schema gate refuses it at its start. A node that has already waited or
+/// served always waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenBehind {
-    /// The node lets no clients in, and checks again when the members' levels change.
+    /// The node votes, lets no clients in, and checks again when the members' levels change.
     Wait,
     /// The node stops, with exit code 1.
     Exit,
@@ -377,6 +387,7 @@ impl Default for Config {
             bootstrap: false,
             wait: false,
             accept_loss: false,
+            in_container: false,
             hosted: None,
             insecure: false,
             secret_file: None,
@@ -414,6 +425,7 @@ impl Default for Schema {
             database: "main".to_owned(),
             baseline: 0,
             when_behind: WhenBehind::Exit,
+            when_gate_fails: WhenBehind::Exit,
         }
     }
 }

@@ -14,7 +14,12 @@ pub(crate) const FILE: &str = "run-as-written";
 
 /// Returns the listed names. A folder without the file lists none.
 pub(crate) fn read(dir: &Path) -> Result<BTreeSet<String>, Error> {
-    let path = dir.join(FILE);
+    read_list(dir, FILE)
+}
+
+/// Reads the file `list`, which names one file of its folder on each line.
+pub(crate) fn read_list(dir: &Path, list: &str) -> Result<BTreeSet<String>, Error> {
+    let path = dir.join(list);
     let text = match quire_text::read_lines(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),

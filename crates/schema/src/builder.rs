@@ -20,7 +20,9 @@ use quire_base::DatabaseName;
 use quire_client::{Client, Options, ServerStore};
 use quire_disk::{Disk, RealDisk};
 
-const DATABASE: &str = "db.bin";
+/// Name of the shared database, unless [`Builder::database_name`] sets another.
+#[doc(hidden)]
+pub const DATABASE: &str = "db.bin";
 
 /// Access to the directory that is given to `Cluster::ensure_schema`. The directory may hold two
 /// files. `patch.global.sql` is an operator's SQL, which runs once before the schema updates.
@@ -55,6 +57,7 @@ impl<D: Disk + Clone> FileSystem for D {
 /// Source of the schema. Each attempt to check or migrate the database calls the provider again.
 pub trait SchemaProvider: Send + Sync + 'static {
     /// Returns the schema: its updates, and optionally the flattened schema ([`Schema::fresh`]).
+    /// Its check, hook and finish run after those of the gate, in the same transaction.
     ///
     /// # Errors
     ///
@@ -143,6 +146,7 @@ impl Default for Builder {
             opener: Arc::new(ReplicatedOpener),
             name: DATABASE.to_owned(),
             registration: None,
+            is_member: false,
             notify: None,
             timeout: CALL_TIMEOUT,
         };
@@ -199,12 +203,23 @@ impl Builder {
         self
     }
 
-    /// Sets this node's id, name and address. The gate then adds this node's row to `quire_nodes`.
+    /// Sets this node's id, name and address, which no other running node may have. The gate then
+    /// adds this node's row to `quire_nodes`. On a cluster it also writes the row's heartbeats,
+    /// until the handle is closed or dropped. [`Cluster::leave`] removes the row.
     ///
     /// Without a registration, the caller must add the rows of a cluster's nodes. If the table is
     /// still empty, the gate adds one row that marks this node as the only user of the database.
+    /// **Instances that share that row do not wait for each other.**
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
+        self
+    }
+
+    /// Says that this is the gate of a Quire node, which watches its row and its database by
+    /// itself, and gets its heartbeats from the leader.
+    #[doc(hidden)]
+    pub fn of_member(mut self) -> Builder {
+        self.parts.is_member = true;
         self
     }
 

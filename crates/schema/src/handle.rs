@@ -3,26 +3,30 @@
 //! *Invariant*: a failed `open` keeps the previous database. A transaction with an unknown outcome
 //! is never retried, except by [`Cluster::ensure_schema`], which first checks what was committed.
 
+mod instance;
+
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::{OwnedRwLockWriteGuard, watch};
 use tokio::time::{Instant, timeout};
 
 use super::builder::{Builder, FileSystem, Opener, SchemaProvider};
-use super::database::Database;
 use super::database::retry::{Deadline, Retries, Sleeper};
-use super::database::transaction::{Work, run, run_with_retries};
+use super::database::transaction::{Work, run};
+use super::database::{Database, id_of};
 use super::error::{Context, DatabaseErrorKind, Error};
 use super::gate::join::Registration;
 use super::gate::level::{ApiExtensions, Level};
 use super::gate::status::Gate;
 use super::gate::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
-use super::gate::{Own, Tried, UNCLUSTERED, attempt, initial_row};
+use super::gate::{Own, Tried, UNCLUSTERED, attempt, initial_row, lower_own_row};
 use super::nodes;
 use super::schema::{Module, Schema};
+use instance::Instance;
 use quire_client::{Options, ServerStore};
 use quire_disk::Disk;
 
@@ -52,6 +56,7 @@ pub(super) struct Parts {
     pub(super) opener: Arc<dyn Opener>,
     pub(super) name: String,
     pub(super) registration: Option<Registration>,
+    pub(super) is_member: bool,
     pub(super) notify: Option<Arc<dyn Notify>>,
     pub(super) timeout: Duration,
 }
@@ -71,6 +76,13 @@ struct Inner {
     /// [`Cluster::transaction`] holds this lock for reading; [`Exclusive`] holds it for writing.
     /// [`Cluster::ensure_schema`] does not take the lock.
     exclusive: Arc<tokio::sync::RwLock<()>>,
+    /// A check of the gate holds this lock for reading, and a heartbeat for writing.
+    passing: tokio::sync::RwLock<()>,
+    /// Nodes that the last check had to wait for, so that the log does not repeat them.
+    awaited: Mutex<Vec<String>>,
+    /// True when the last refusal was only for the levels of other nodes.
+    fits_database: AtomicBool,
+    instance: Mutex<Instance>,
 }
 
 impl Cluster {
@@ -88,6 +100,10 @@ impl Cluster {
                 node: RwLock::new(node),
                 gate: watch::Sender::new(Gate::Starting),
                 exclusive: Arc::default(),
+                passing: tokio::sync::RwLock::default(),
+                awaited: Mutex::default(),
+                fits_database: AtomicBool::new(false),
+                instance: Mutex::default(),
             }),
         }
     }
@@ -102,17 +118,20 @@ impl Cluster {
         let opened = opener.open(store, options, name);
         let opened = opened.within("cannot open cluster database")?;
         *self.inner.database.write() = Some(opened);
+        *self.inner.instance.lock() = Instance::default();
         Ok(())
     }
 
     /// Closes the database, and waits for the running transactions of this handle. Later calls fail
-    /// with [`Error::NotOpen`] until the next [`Cluster::open`].
+    /// with [`Error::NotOpen`] until the next [`Cluster::open`]. This node keeps its row, so
+    /// upgrades wait for its return: see [`Cluster::leave`].
     pub async fn close(&self) {
         *self.inner.database.write() = None;
         // The write lock is free once all transactions have ended, which takes at most
         // `parts.timeout`. The wait has that limit, because an `Exclusive` can hold the lock
         // longer.
         drop(timeout(self.inner.parts.timeout, self.inner.exclusive.write()).await);
+        *self.inner.instance.lock() = Instance::default();
     }
 
     fn deadline(&self) -> Deadline {
@@ -165,12 +184,27 @@ impl Cluster {
     }
 
     /// Returns a receiver for the state of the gate and its later changes.
+    ///
+    /// With a [`Registration`], an open gate becomes [`Gate::Failed`] if this node's row is removed,
+    /// or the database is replaced by one that this build cannot use. Stop working then, and exit
+    /// or call [`Cluster::wait_ready`] again.
     pub fn gate(&self) -> watch::Receiver<Gate> {
         self.inner.gate.subscribe()
     }
 
+    /// True when the gate is closed, but will open once the other nodes have this build.
+    #[doc(hidden)]
+    pub fn waits_for_others(&self) -> bool {
+        match *self.inner.gate.borrow() {
+            Gate::Waiting(_) => true,
+            Gate::Behind => self.inner.fits_database.load(Ordering::Relaxed),
+            _ => false,
+        }
+    }
+
     /// Writes this node's level into `quire_nodes`. Then updates the schema, unless other nodes
-    /// must be upgraded first.
+    /// must be upgraded first. They need not be for [compatible](Module::with_compatible) updates.
+    /// A registered node whose build can use the database may start beside newer nodes.
     ///
     /// `address` is where this node listens, and identifies the node's row. The address is ignored
     /// if the node has a [`Registration`], or uses its database alone (is *unclustered*). `dir` is
@@ -180,9 +214,10 @@ impl Cluster {
     /// # Errors
     ///
     /// [`Error::NodeBehind`], [`Error::Inconsistent`], a refusal to add this node's row, and errors
-    /// of the updates. The database is unchanged then, with two exceptions. A commit with an
-    /// unknown outcome may have taken effect. And an unclustered node inserts its row into
-    /// `quire_nodes` after the updates are committed, so the updates stay if that insert fails.
+    /// of the updates. The database is unchanged then, with three exceptions. A commit with an
+    /// unknown outcome may have taken effect. A registered node may have lowered the level in its
+    /// row. And an unclustered node inserts its row into `quire_nodes` after the updates are
+    /// committed, so the updates stay if that insert fails.
     pub async fn ensure_schema(&self, address: &str, dir: &Path) -> Result<Status, Error> {
         self.pass_gate(address, dir, &mut self.deadline()).await
     }
@@ -195,6 +230,8 @@ impl Cluster {
         dir: &Path,
         deadline: &mut Deadline,
     ) -> Result<Status, Error> {
+        let passing = async { Ok(self.inner.passing.read().await) };
+        let _passing = deadline.limit(DatabaseErrorKind::Busy, passing).await?;
         let done = self.ensure(address, dir, deadline).await;
         let (done, migrated) = match done {
             Ok((status, own)) => (Ok(status), own),
@@ -230,30 +267,40 @@ impl Cluster {
         let Parts { files, sleeper, registration, .. } = &self.inner.parts;
         let failed = |error| Error::File(format!("{}: {error}", dir.display()));
         let disk = files.open(dir).map_err(failed)?;
-        let level = self.level()?;
-        let (address, registration) = (address.to_owned(), registration.clone());
-        let own = Arc::new(Own { level, address, dir: dir.to_owned(), registration });
+        let mut own = Arc::new(Own {
+            level: self.level()?,
+            address: address.to_owned(),
+            dir: dir.to_owned(),
+            registration: registration.clone(),
+            database_id: 0,
+        });
         // True once a commit got no answer: this node may then have migrated. A retry is still
         // safe, because each attempt applies only the updates that the database lacks.
         let mut in_doubt = false;
         let mut retries = Retries::default();
         let tried = loop {
-            let error = match self.attempt(&own, &database, &disk, deadline).await {
+            let error = match self.attempt(&mut own, &database, &disk, deadline).await {
                 Ok(tried) => break tried,
-                Err(Error::GracefulAbort { behind }) => return Ok((Status::Waiting(behind), None)),
                 Err(error) => error,
             };
             in_doubt |= error.is_outcome_unknown();
             retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
+        self.log_awaited(&tried.awaited);
+        let status = tried.behind.map_or(Status::Ready, Status::Waiting);
+        self.attend(&own, status);
+        if status != Status::Ready {
+            return Ok((status, None));
+        }
+
         if own.registration.is_none() && (tried.initial == 0 || tried.no_nodes || in_doubt) {
             // A retry is safe, because `initial_row` inserts only if `quire_nodes` is empty.
             let mut retries = Retries::default();
-            while let Err(error) = initial_row(&*database, *deadline, &own.level).await {
+            while let Err(error) = initial_row(&*database, *deadline, &own).await {
                 retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
             }
         }
-        if tried.initial < own.level.schema || in_doubt {
+        if tried.has_migrated || in_doubt {
             let (from, to) = (tried.initial, own.level.schema);
             tracing::info!(from, to, "the schema was brought up to date");
             return Ok((Status::Ready, Some(own)));
@@ -261,15 +308,27 @@ impl Cluster {
         Ok((Status::Ready, None))
     }
 
+    fn log_awaited(&self, awaited: &[String]) {
+        let before = std::mem::replace(&mut *self.inner.awaited.lock(), awaited.to_vec());
+        if !awaited.is_empty() && before != awaited {
+            let nodes = awaited.join(", ");
+            tracing::info!(behind = awaited.len(), nodes, "waiting for other nodes to be upgraded");
+        }
+    }
+
     /// Makes one attempt to pass the gate. The deadline no longer applies once the attempt changes
     /// the schema.
     async fn attempt(
         &self,
-        own: &Arc<Own>,
+        own: &mut Arc<Own>,
         database: &Arc<dyn Database>,
         disk: &Arc<dyn Disk>,
         deadline: &mut Deadline,
     ) -> Result<Tried, Error> {
+        let id = deadline.limit(DatabaseErrorKind::Busy, id_of(&**database)).await;
+        Arc::make_mut(own).database_id = id.within("failed to begin")?;
+        let own = &*own;
+
         let migrating = Arc::new(OnceLock::new());
         let (since, gate) = (migrating.clone(), self.inner.gate.clone());
         let on_change = move || {
@@ -282,6 +341,16 @@ impl Cluster {
             Err(_) => Err(deadline.error(DatabaseErrorKind::Busy)),
         };
         deadline.extend(migrating.get().map(Instant::elapsed).unwrap_or_default());
+
+        if let Err(Error::NodeBehind | Error::Inconsistent) = tried
+            && let Some(registration) = &own.registration
+        {
+            let lower = |mut tx: Work| async move {
+                lower_own_row(&mut *tx, &self.schema()?, registration, &own.level).await
+            };
+            let fits = run(&**database, *deadline, lower).await?;
+            self.inner.fits_database.store(fits, Ordering::Relaxed);
+        }
         tried
     }
 
@@ -341,12 +410,7 @@ impl Cluster {
             };
             match done {
                 Ok(Status::Ready) => return Ok(()),
-                Ok(Status::Waiting(behind)) => {
-                    if said != behind.to_string() {
-                        tracing::info!(behind, "waiting for other nodes to be upgraded");
-                        said = behind.to_string();
-                    }
-                }
+                Ok(Status::Waiting(_)) => said.clear(),
                 Err(error) if self.worth_waiting(&error, options) => {
                     if said != error.to_string() {
                         tracing::warn!(%error, "the schema check failed; retrying");
@@ -440,7 +504,8 @@ impl Cluster {
     /// # Errors
     ///
     /// Errors of the closure and the database. After an unknown outcome
-    /// ([`Error::is_outcome_unknown`]) the closure does not run again.
+    /// ([`Error::is_outcome_unknown`]) the closure does not run again. With a [`Registration`], it
+    /// does not run at all if the gate was open, and this build can no longer use the schema.
     pub async fn transaction<T, F>(&self, work: impl FnMut(Work) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -458,9 +523,34 @@ impl Cluster {
     {
         let shared = async { Ok(self.inner.exclusive.read().await) };
         let _shared = deadline.limit(DatabaseErrorKind::Busy, shared).await?;
+        self.run_checked(deadline, &mut work).await
+    }
+
+    /// Runs a closure in a transaction that has checked the schema. Retries after transient errors.
+    async fn run_checked<T, F>(
+        &self,
+        deadline: Deadline,
+        mut work: impl FnMut(Work) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
         let database = self.database()?;
         let sleeper = &*self.inner.parts.sleeper;
-        run_with_retries(&*database, sleeper, deadline, &mut work).await
+        let mut retries = Retries::default();
+        loop {
+            let work = &mut work;
+            let checked = move |mut tx: Work| async move {
+                self.check_still_usable(&mut *tx).await?;
+                work(tx).await
+            };
+            match run(&*database, deadline, checked).await {
+                Err(error) if error.is_transient() => {
+                    retries.wait(sleeper, deadline, error).await?
+                }
+                done => return done,
+            }
+        }
     }
 
     /// Waits for the running transactions of this handle, and keeps new ones out.
@@ -492,9 +582,7 @@ impl Exclusive {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let database = self.cluster.database()?;
-        let sleeper = &*self.cluster.inner.parts.sleeper;
-        let done = run_with_retries(&*database, sleeper, self.cluster.deadline(), &mut work).await;
+        let done = self.cluster.run_checked(self.cluster.deadline(), &mut work).await;
         drop(self.guard);
         done
     }

@@ -1,5 +1,5 @@
 //! Schema gate of an application: all nodes share one database and are upgraded one at a time. No
-//! node ever sees a schema that its program was not built for.
+//! node ever sees a schema that its program cannot use.
 //!
 //! Each node has a row in the table `quire_nodes`. The row holds the node's *level*: the schema
 //! updates and the API extensions of its program. A starting node *publishes* its level: it writes
@@ -7,6 +7,9 @@
 //! node has published the same level; until then it waits. So the last node to be upgraded
 //! migrates for all, once, in one transaction. A node that is too old for the database gets an
 //! error.
+//!
+//! Until the migration, nodes can go back to the old program. Updates that old programs can live
+//! with need no wait, and can be left in place: see [`Module::with_compatible`].
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), quire_schema::Error> {
@@ -45,9 +48,9 @@
 //! | `statement` | the PRAGMA or the tables in one statement |
 //! | `backup` | the copy of the database that is made before a migration |
 //!
-//! *Invariant*: a migration is committed only in a transaction that has read the same level in
-//! every node's row. If several nodes try to migrate, the database's write lock lets one run at a
-//! time. After one has committed, the others find no missing update.
+//! *Invariant*: a migration is committed only in a transaction that has read in every node's row
+//! that its program can use the result. If several nodes try to migrate, the database's write lock
+//! lets one run at a time. After one has committed, the others find no missing update.
 
 #![warn(missing_docs, unreachable_pub)]
 
@@ -72,8 +75,8 @@ mod tables;
 
 pub use backup::FILE as BACKUP_FILE;
 pub use builder::{
-    Builder, FileSystem, LocalFileSystem, Opener, ReplicatedOpener, SchemaProvider, StandardSchema,
-    fresh_schema, standard_module,
+    Builder, DATABASE, FileSystem, LocalFileSystem, Opener, ReplicatedOpener, SchemaProvider,
+    StandardSchema, fresh_schema, standard_module,
 };
 #[cfg(feature = "local")]
 pub use database::local::Local;

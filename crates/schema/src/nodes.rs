@@ -14,8 +14,10 @@ use super::database::Tx;
 use super::database::query::{config, count_own, execute, has_table, rows, update_one};
 use super::error::Error;
 use super::gate::level::Level;
+use super::gate::status::NodeStatus;
 use super::gate::{LEVEL_COLUMNS, level_of};
-use quire_client::{Value, params};
+use super::schema::Applied;
+use quire_client::{SchemaNode, Value, params};
 
 /// Time without a heartbeat after which a node is offline; the key `cluster.offline_threshold` in
 /// the table `quire_config` overrides this default.
@@ -24,6 +26,15 @@ pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
 /// Time without a heartbeat after which a row of Quire 0.1's table `services` is offline.
 #[deprecated(note = "the gate does not use the table `services`")]
 pub const SERVICES_OFFLINE_THRESHOLD: Duration = Duration::from_secs(120);
+
+/// Interval of the heartbeats that Quire writes.
+#[doc(hidden)]
+pub const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);
+
+/// Shortest time without a heartbeat after which a node counts as offline. It overrides a shorter
+/// time in the table `quire_config`, because a change of leader can delay a heartbeat this long.
+#[doc(hidden)]
+pub const OFFLINE_MIN: Duration = Duration::from_secs(10);
 
 const OFFLINE_KEY: &str = "cluster.offline_threshold";
 
@@ -101,12 +112,19 @@ fn single(mut found: Vec<NodeRow>) -> Result<NodeRow, Error> {
 
 /// Returns all nodes that are not pending (still joining), sorted by id.
 pub async fn all(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
-    select(tx, "pending = 0", params![]).await
+    select(tx, "quire_nodes.pending = 0", params![]).await
 }
 
 /// Returns the pending nodes.
 pub async fn pending(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
     select(tx, "pending <> 0", params![]).await
+}
+
+/// Returns [`all`] nodes, and after them the [`pending`] ones.
+pub async fn with_pending(tx: &mut dyn Tx) -> Result<Vec<NodeRow>, Error> {
+    let mut nodes = all(tx).await?;
+    nodes.extend(pending(tx).await?);
+    Ok(nodes)
 }
 
 /// Adds a node and returns its id. An existing node with this name gets the new address and level.
@@ -207,6 +225,53 @@ pub async fn heartbeat(tx: &mut dyn Tx, address: &str, at: i64) -> Result<(), Er
         1 => Ok(()),
         n => Err(Error::HeartbeatRows(n)),
     }
+}
+
+/// Returns each node with its status, pending ones too. Unlike [`NodeStatus::of`], this knows that
+/// builds serve side by side if they differ only by applied compatible updates.
+pub async fn statuses(
+    tx: &mut dyn Tx,
+    now: i64,
+    offline_after: Duration,
+) -> Result<Vec<(NodeRow, NodeStatus)>, Error> {
+    let applied = Applied::read(tx).await?;
+    let nodes = with_pending(tx).await?;
+    // A node that has died before it passed the gate is no reason to upgrade the others.
+    let compared =
+        nodes.iter().filter(|node| !(node.pending && node.is_offline(now, offline_after)));
+    let levels: Vec<Level> = compared.map(|node| node.level.usable_on(&applied)).collect();
+
+    let with_status = |node: NodeRow| {
+        let status = NodeStatus::offline(&node, now, offline_after)
+            .unwrap_or_else(|| NodeStatus::among(&node.level.usable_on(&applied), &levels));
+        (node, status)
+    };
+    Ok(nodes.into_iter().map(with_status).collect())
+}
+
+/// Returns a node and its status as a line of a report for operators.
+#[doc(hidden)]
+pub fn report(node: NodeRow, status: &NodeStatus) -> SchemaNode {
+    let (status, message) = if node.pending && *status == NodeStatus::Online {
+        ("Pending".to_owned(), "has not passed its gate yet".to_owned())
+    } else {
+        (status.to_string(), status.message())
+    };
+    SchemaNode {
+        id: node.id,
+        name: node.name.into(),
+        address: node.address.into(),
+        schema: node.level.schema,
+        api_extensions: node.level.api_extensions,
+        status: status.into(),
+        message: message.into(),
+    }
+}
+
+/// Returns the name of the row that a member of a Quire cluster has in its own gate.
+#[doc(hidden)]
+pub fn name_of_member(id: u64) -> String {
+    format!("node-{id}")
 }
 
 /// Returns the time without a heartbeat after which a node is offline.

@@ -12,14 +12,18 @@ use quire_client::{params, sql};
 
 /// Tables that the schema engine and the gate create directly, not through a schema update. The
 /// flattened schema omits them.
-pub(super) const BOOKKEEPING: [&str; 6] = [
+pub(super) const BOOKKEEPING: [&str; 7] = [
     "quire_schema",
     "quire_schema_modules",
     "quire_schema_patches",
     "quire_schema_digests",
     "quire_node_levels",
+    "quire_publications",
     "quire_renaming",
 ];
+
+/// Trigger on `quire_nodes` that belongs to the table `quire_publications`.
+pub(super) const PUBLICATIONS_TRIGGER: &str = "quire_publication_outdated";
 
 /// Tables that Quire's own schema updates create.
 const STANDARD: [&str; 2] = ["quire_nodes", "quire_config"];

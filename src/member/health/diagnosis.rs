@@ -14,9 +14,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use crate::member::membership::Membership;
+use crate::member::reads::Reads;
 use crate::member::{DiskSpace, Shared};
 use crate::raft::CoreView;
 use crate::raft::calls::CallError;
@@ -24,7 +25,7 @@ use crate::raft::connection::ConnectError;
 use crate::raft::messages::Inquiry;
 use crate::raft::trust::Certainty;
 use quire_base::quorum::Reachability;
-use quire_base::{MemberInfo, NodeId, Role, quorum};
+use quire_base::{Freshness, MemberInfo, NodeId, Role, quorum};
 
 /// Shortest time without a leader or a quorum before the diagnosis starts.
 const SILENCE_MIN: Duration = Duration::from_secs(1);
@@ -37,6 +38,9 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 
 /// A follower is not healthy if its copy is older than this: see [`CopyAge`].
 const BEHIND_MAX: Duration = Duration::from_secs(5);
+
+/// Longest wait of a rollout's probe for the leader's last commit.
+const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 /// Age of this node's copy of the data: how far it lags behind the cluster's commits. The lag is
 /// measured in time and not in log entries, because entries differ in size.
@@ -254,20 +258,41 @@ impl Diagnosis {
         }
     }
 
-    /// Returns the reason why this node does not serve, other than a missing leader.
-    fn what_is_wrong(&self) -> Option<String> {
+    /// Returns the reason why the cluster cannot count on this node while the next one restarts. A
+    /// gate that only waits for the others is none, because they must restart for it to open.
+    pub(crate) async fn why_not_rolled_out(&self, reads: &Reads) -> Option<String> {
+        let known = (self.status().why)
+            .or_else(|| self.why_no_vote())
+            .or_else(|| self.why_no_clients().filter(|_| !self.membership.waits_for_others()))
+            .or_else(|| self.what_is_damaged())
+            .or_else(|| self.what_is_missing());
+        if known.is_some() {
+            return known;
+        }
+
+        // Those reasons allow for short delays. The check of a linearizable read allows for none.
+        match timeout(CATCH_UP_MAX, reads.check_level(Freshness::default())).await {
+            Ok(Ok(())) => None,
+            _ => Some("no leader has confirmed that it has caught up".to_owned()),
+        }
+    }
+
+    fn why_no_vote(&self) -> Option<String> {
         let promises = self.shared.network.promises();
         let advice = "If all members run and none leads, see `quire cluster recover`";
         let silent = || promises.check(self.shared.id).err().map(|why| format!("{why}. {advice}"));
         let removed = self.membership.check_belongs().err().map(|failure| failure.to_string());
-        removed
-            .or_else(silent)
-            .or_else(|| promises.trust().waits_for())
-            .or_else(|| {
-                self.membership
-                    .refusal_reason()
-                    .map(|why| format!("it accepts no clients yet: {why}"))
-            })
+        removed.or_else(silent).or_else(|| promises.trust().waits_for())
+    }
+
+    fn why_no_clients(&self) -> Option<String> {
+        self.membership.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
+    }
+
+    /// Returns the reason why this node does not serve, other than a missing leader.
+    fn what_is_wrong(&self) -> Option<String> {
+        self.why_no_vote()
+            .or_else(|| self.why_no_clients())
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.what_is_full())
             // A full disk also makes checkpoints fail, and is the more useful reason.

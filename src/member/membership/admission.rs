@@ -2,7 +2,8 @@
 //! is open. While its gate is shut, the node:
 //!
 //! - replicates and votes;
-//! - opens databases only for other members, which need the databases for their own gates;
+//! - opens the gate's database only for other members, which need it for their own gates;
+//! - serves all other databases, and copies of any;
 //! - if it leads, hands leadership to a voter that admits clients, if there is one.
 //!
 //! *Invariant*: only the node's schema gate shuts a member. Clients that are connected stay.
@@ -22,12 +23,23 @@ pub(super) enum Admission {
     OpenFor(DatabaseName, DatabaseId),
     /// With the reason.
     Shut(String),
+    /// Shut, but only until the other members have this member's build.
+    Waiting(String),
 }
 
 impl Membership {
     /// Refuses new clients from now on, for the reason `why`. Later calls replace the reason.
     pub(crate) fn shut(&self, why: &str) {
         *self.admission.write() = Admission::Shut(why.to_owned());
+    }
+
+    /// Like [`Membership::shut`], for a gate that only waits for other members.
+    pub(crate) fn shut_while_waiting(&self, why: &str) {
+        *self.admission.write() = Admission::Waiting(why.to_owned());
+    }
+
+    pub(crate) fn waits_for_others(&self) -> bool {
+        matches!(*self.admission.read(), Admission::Waiting(_))
     }
 
     pub(crate) fn admit_clients(&self) {
@@ -50,7 +62,7 @@ impl Membership {
                 let store = self.shared.catalog.by_name(name)?;
                 (store.id() != *id).then(|| REPLACED.to_owned())
             }
-            Admission::Shut(why) => Some(why.clone()),
+            Admission::Shut(why) | Admission::Waiting(why) => Some(why.clone()),
         }
     }
 

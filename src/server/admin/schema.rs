@@ -14,9 +14,6 @@ use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
 /// Time limit for reading the table of nodes.
 const READ_MAX: Duration = Duration::from_secs(5);
 
-/// Status and message for a node that is still joining: it has never passed the schema gate.
-const PENDING: (&str, &str) = ("Pending", "has not passed its gate yet");
-
 /// Source of reports about the schema gate.
 pub struct SchemaReporter {
     pub member: Arc<Member>,
@@ -34,8 +31,7 @@ impl SchemaReporter {
     pub async fn report(&self) -> SchemaStatus {
         let gate = self.cluster.gate().borrow().clone();
         // After the gate has opened, clients are refused until this replica has the new schema.
-        let refusal =
-            if gate == Gate::Ready { self.member.refusal_reason() } else { Some(gate.to_string()) };
+        let refusal = self.member.refusal_reason();
         let level = self.cluster.level().unwrap_or_default();
         let (nodes, trouble) = match tokio::time::timeout(READ_MAX, self.nodes(&gate)).await {
             Ok(Ok(nodes)) => (nodes, String::new()),
@@ -59,34 +55,18 @@ impl SchemaReporter {
         let begun = database.begin_with(Begin::Deferred).await;
         let tx = begun.map_err(|error| Error::Database(error.into()))?;
         let mut tx = with_present_names(Box::new(tx)).await?;
-        let all = nodes::all(&mut *tx).await?;
-        let pending = nodes::pending(&mut *tx).await?;
         let threshold = nodes::offline_threshold(&mut *tx).await?.max(self.offline_min);
         let now = i64::try_from(self.member.env().clock.unix().as_secs()).unwrap_or(i64::MAX);
         let migrating =
             if let Gate::Migrating(since) = gate { Some(since.elapsed()) } else { None };
         // A migration holds the write lock, so no heartbeats can be written while it runs. Its
         // duration is added to the threshold, so that nodes do not wrongly count as offline.
-        let statuses =
-            NodeStatus::of(&all, now, threshold.saturating_add(migrating.unwrap_or_default()));
-        let reply = all.into_iter().zip(statuses).map(|(node, status)| {
+        let offline_after = threshold.saturating_add(migrating.unwrap_or_default());
+        let statuses = nodes::statuses(&mut *tx, now, offline_after).await?;
+        let lines = statuses.into_iter().map(|(node, status)| {
             let own = migrating.filter(|_| node.id == self.member.id());
-            let status = own.map_or(status, NodeStatus::Migrating);
-            line(node, &status.to_string(), &status.message())
+            nodes::report(node, &own.map_or(status, NodeStatus::Migrating))
         });
-        let pending = pending.into_iter().map(|node| line(node, PENDING.0, PENDING.1));
-        Ok(reply.chain(pending).collect())
-    }
-}
-
-fn line(node: nodes::NodeRow, status: &str, message: &str) -> SchemaNode {
-    SchemaNode {
-        id: node.id,
-        name: Text::from(node.name),
-        address: Text::from(node.address),
-        schema: node.level.schema,
-        api_extensions: node.level.api_extensions,
-        status: Text::from(status),
-        message: Text::from(message),
+        Ok(lines.collect())
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::access::{Caller, Denied, Need};
 use crate::member::{Failure, Member};
+use crate::server::SchemaReporter;
 use crate::server::admin::Operation;
 use crate::server::context::ConnectionContext;
 use crate::server::net::accepted::Origin;
@@ -72,17 +73,17 @@ impl Client {
         self.member().check_belongs().map_err(|why| ClientError::NotServing(why.to_string()))
     }
 
-    /// Fails while this node lets only members in, as it does before its schema gate opens.
-    pub(crate) fn check_gate(&self) -> Result<(), ClientError> {
-        let why = self.member().refusal_reason().filter(|_| self.origin != Origin::Member);
-        let text = |why| format!("node {} {}: {why}", self.member().id(), code::NO_CLIENTS);
-        why.map_or(Ok(()), |why| Err(ClientError::NotServing(text(why))))
-    }
-
-    /// Fails unless this node serves its databases to the client now.
-    pub(crate) fn check_admitted(&self) -> Result<(), ClientError> {
+    /// Fails unless this node serves the database to the client now. Before a schema gate opens,
+    /// only members may use its database.
+    pub(crate) fn check_admitted(&self, database: &str) -> Result<(), ClientError> {
         self.check_belongs()?;
-        self.check_gate()
+        let Some(why) = self.member().refusal_reason() else { return Ok(()) };
+        let is_other = |gate: &Arc<SchemaReporter>| !gate.database.eq_ignore_ascii_case(database);
+        if self.origin == Origin::Member || self.context.schema.as_ref().is_some_and(is_other) {
+            return Ok(());
+        }
+        let node = self.member().id();
+        Err(ClientError::NotServing(format!("node {node} {}: {why}", code::NO_CLIENTS)))
     }
 
     /// Counts the client for `limits.connections`, until the result is dropped. Members and the

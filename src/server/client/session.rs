@@ -108,7 +108,7 @@ impl ClientSession {
         options: SessionOptions,
     ) -> Result<ClientSession, ClientError> {
         let SessionOptions { replica, level, creates, is_single_request, role_max } = options;
-        client.check_admitted()?;
+        client.check_admitted(name.as_str())?;
         let member = client.member();
         let term = match replica {
             Replica::Leader => Some(member.leading_term()?),

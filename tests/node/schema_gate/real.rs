@@ -182,10 +182,9 @@ async fn a_rolling_upgrade() {
         let version = async || select(&*database, "SELECT max(version) FROM quire_schema").await;
         assert_eq!(join(&database, registered(3), 1).await, Ok(Status::Waiting(2)));
         assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Waiting(1)));
-        // Upgraded node 2 cannot return to the old level. Node 1 was not upgraded, and may restart.
-        // Past bug: node 1 could not restart, although it was the only node that still served
-        // clients.
-        assert_eq!(join(&database, registered(2), 0).await, Err(BEHIND.to_owned()));
+        // Node 2 may go back, and forwards again. Node 1 was not upgraded, and may restart.
+        assert_eq!(join(&database, registered(2), 0).await, Ok(Status::Ready));
+        assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Waiting(1)));
         assert_eq!(join(&database, registered(1), 0).await, Ok(Status::Ready));
         assert_eq!(version().await, ["2"]);
         assert_eq!(rows(&database).await, [all[0], "2|n2|a2|3|1|0", "3|n3|a3|3|1|0"]);
@@ -218,9 +217,9 @@ async fn the_join_gate() {
         (like(2, "n2", ""), 1, "node address must not be empty"),
         (
             registered(2),
-            2,
+            0,
             "schema version mismatch: cluster has 3 (app 1, quire 2), \
-             expects 4 (app 2, quire 2)",
+             expects 2 (app 0, quire 2)",
         ),
     ] {
         assert_eq!(join(&database, own, app).await, Err(expected.to_owned()));
@@ -232,8 +231,7 @@ async fn the_join_gate() {
         .registration(registered(2))
         .database(database.clone())
         .build();
-    let error = api.ensure_schema("", dir()).await.unwrap_err().to_string();
-    assert_eq!(error, "api version mismatch: cluster has 1, expects 2");
+    assert_eq!(api.ensure_schema("", dir()).await, Ok(Status::Waiting(1)));
     assert_eq!(join(&database, registered(2), 1).await, Ok(Status::Ready));
     // A node may change its address and name, but not to those of another node.
     assert_eq!(join(&database, like(2, "n2", "moved"), 1).await, Ok(Status::Ready));

@@ -5,6 +5,7 @@
 
 mod fleet;
 mod killed;
+mod rollout;
 mod sections;
 mod tools;
 mod waiting;
@@ -17,7 +18,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::run;
 use cluster_tests::raw::{self, Raw};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
-use quire_client::{NodeInfo, Value};
+use quire_client::NodeInfo;
 
 use fleet::{BEHIND, Builds, DATABASE, Fleet, OPEN, WORDS, Writer, seen, waits_for};
 
@@ -137,28 +138,23 @@ async fn an_old_build_gives_up() -> Result<()> {
     Ok(())
 }
 
-/// With `--when-behind wait`, a node with an outdated build does not exit, but refuses clients. The
-/// upgrade continues when the node is restarted with the new build.
+/// With `--when-behind wait`, a node with an outdated build does not exit, but refuses clients
+/// until it is restarted with the new build.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_build_waits_where_it_is_told_to() -> Result<()> {
     let mut fleet = Fleet::old().await?;
     let (old, new) = (fleet.old.clone(), fleet.new.clone());
     fleet.cluster.flag(2, &["--when-behind", "wait"]);
-    fleet.upgrade(3, &new)?;
-    fleet.wait_gate(3, &waits_for(2)).await?;
-    fleet.upgrade(2, &new)?;
-    fleet.wait_gate(2, &waits_for(1)).await?;
+    fleet.upgrade_all(&new).await?;
     fleet.upgrade(2, &old)?;
     fleet.wait_gate(2, BEHIND).await?;
     let refused = fleet.local(2)?.query("SELECT 1", vec![]).await.unwrap_err();
     ensure!(refused.to_string().contains(BEHIND), "{refused}");
     ensure!(fleet.last_life(2).contains("this node's version is behind, please upgrade"));
-    // Node 1 serves all the time.
+    ensure!(!fleet.cluster.quire_at(2, &["health", "--rollout"])?.status.success());
     fleet.database()?.execute("CREATE TABLE t(a)", vec![]).await?;
 
     fleet.upgrade(2, &new)?;
-    fleet.wait_gate(2, &waits_for(1)).await?;
-    fleet.upgrade(1, &new)?;
     fleet.wait_open(&[1, 2, 3]).await?;
     fleet.check_migrated(&[2, 3]).await
 }
@@ -242,9 +238,7 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     Ok(())
 }
 
-/// An update fails, and there is no patch. The operator reverts the upgrade, as docs/upgrades.md
-/// describes. Nodes 2 and 3 have already written the new level into their rows of `quire_nodes`.
-/// The operator must reset these rows, or the two nodes would refuse the old build as outdated.
+/// An update fails, and there is no patch. The operator restarts the nodes with the old build.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -265,11 +259,7 @@ async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
     fleet.cluster.restart(1)?;
     fleet.wait_open(&[1]).await?;
     for id in [2, 3] {
-        fleet.cluster.stop(id)?;
-        let row = "UPDATE quire_nodes SET schema = 2, api_extensions = 1 WHERE id = ?";
-        fleet.database()?.execute(row, vec![Value::from(i64::try_from(id)?)]).await?;
-        fleet.install(id, &old);
-        fleet.cluster.restart(id)?;
+        fleet.upgrade(id, &old)?;
         fleet.wait_gate(id, OPEN).await?;
     }
     fleet.wait_open(&[1, 2, 3]).await?;
@@ -403,30 +393,25 @@ async fn a_database_that_is_replaced_at_the_first_start_passes_the_gate() -> Res
     Ok(())
 }
 
-/// A joining node must have the level of the cluster. A node with another level exits, and gets no
-/// row in `quire_nodes`.
+/// A new member with the next build waits for the others. With a build that is too old, it exits
+/// and gets no row in `quire_nodes`.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_joins_has_the_level_of_the_others() -> Result<()> {
+async fn a_node_joins_with_any_build_that_fits() -> Result<()> {
     let mut fleet = Fleet::old().await?;
     let (old, new) = (fleet.old.clone(), fleet.new.clone());
-    let other = fleet.builds.make("other", &["base", "words"], &[])?;
-    let id = fleet.cluster.prepare()?;
-    for (build, why) in [
-        (
-            &new,
-            "schema version mismatch: cluster has 2 (app 0, quire 2), expects 3 (app 1, quire 2)",
-        ),
-        (&other, "api version mismatch: cluster has 1, expects 2"),
-    ] {
-        fleet.install(id, build);
-        fleet.cluster.restart(id)?;
-        let said = fleet.gives_up(id).await?;
-        assert_eq!(said, format!("quire: {why}"));
-        fleet.wait_all_online((2, 1)).await?;
-    }
-    fleet.install(id, &old);
-    fleet.cluster.restart(id)?;
-    fleet.wait_open(&[id]).await
+    let early = fleet.cluster.prepare()?;
+    fleet.install(early, &new);
+    fleet.cluster.restart(early)?;
+    fleet.wait_gate(early, &waits_for(3)).await?;
+    fleet.upgrade_all(&new).await?;
+    fleet.wait_open(&[early]).await?;
+
+    let late = fleet.cluster.prepare()?;
+    fleet.install(late, &old);
+    fleet.cluster.restart(late)?;
+    let why = "schema version mismatch: cluster has 3 (app 1, quire 2), expects 2 (app 0, quire 2)";
+    assert_eq!(fleet.gives_up(late).await?, format!("quire: {why}"));
+    fleet.wait_seen(&[1, 2, 3, 4].map(|id| seen(id, "Online", (3, 2)))).await
 }
 
 /// A waiting node accepts no clients, not even for local reads. It still answers requests for

@@ -1,5 +1,6 @@
 //! `quire health`: checks that nodes can serve clients. With `--live` it checks only that they
-//! answer. The command is meant for the health probes of containers.
+//! answer, and with `--rollout` that the next member may be restarted. The command is meant
+//! for the health probes of containers.
 //!
 //! A node that serves may still have warnings, such as a failing backup. The command prints them.
 //! It fails for them only with `--strict`, because all members may have the same warning at once.
@@ -16,8 +17,8 @@ use futures::future::{join, join_all};
 
 use crate::output::escape::one_line;
 
-use crate::api::Api;
 use crate::api::answers::ClusterState;
+use crate::api::{self, Api};
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask;
 use crate::process::say;
@@ -29,6 +30,9 @@ pub struct HealthArgs {
     /// Check only that the process answers, even without a leader (for liveness probes)
     #[arg(long)]
     live: bool,
+    /// Check that the next member may be restarted; passes also while the schema gate waits for others
+    #[arg(long, conflicts_with = "live")]
+    rollout: bool,
     /// Fail for warnings too, such as a failing backup (for monitoring, not for probes)
     #[arg(long, conflicts_with = "live")]
     strict: bool,
@@ -38,11 +42,11 @@ pub struct HealthArgs {
 }
 
 pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
-    let (addresses, within) = (args.server.addresses(), args.timeout);
+    let addresses = args.server.addresses();
     let answers = addresses.iter().map(|address| {
         let warnings =
             async move { if args.live { Ok(Vec::new()) } else { warnings(address, args).await } };
-        join(check_one(address, args.live, within), warnings)
+        join(check_one(address, args), warnings)
     });
     let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
     for (address, (answer, warnings)) in addresses.iter().zip(join_all(answers).await) {
@@ -75,14 +79,18 @@ pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
 
 /// Checks one node, and returns the text to print if the node is healthy. Nodes that know the same
 /// leader get the same text, so `run` finds different leaders by comparing the texts.
-async fn check_one(address: &str, live: bool, within: Duration) -> anyhow::Result<String> {
-    if live {
+async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
+    let within = args.timeout;
+    if args.live {
         ask::leader(address, within).await?;
         return Ok("it answers".to_owned());
     }
+    if args.rollout {
+        api::probe(address, "/readyz?rollout", within).await?;
+    }
     let status = ask::status(address, within).await?;
     for trouble in [&status.why, &status.wrong] {
-        ensure!(trouble.as_bytes().is_empty(), "{address}: {trouble}");
+        ensure!(args.rollout || trouble.as_bytes().is_empty(), "{address}: {trouble}");
     }
     let leader = status.members.iter().find(|member| member.id == status.leader);
     let Some(leader) = leader else { bail!("{address}: it knows no leader") };

@@ -3,16 +3,20 @@
 //! *Invariant*: `schema check` uses only a temporary database in memory. So does `schema dump`
 //! without `--database`. `schema new` never overwrites a file.
 
+mod instances;
+
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
+use crate::output::escape::one_line;
 use crate::output::table::with_header;
 use quire_client::{Client, Options, SchemaNode, SchemaStatus};
+use quire_schema::nodes::name_of_member;
 use quire_schema::{
     self, Database as _, Local, Module, NodeStatus, Replicated, Schema, Update, standard_module,
     stray_files,
@@ -33,12 +37,17 @@ const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
 pub enum SchemaCommand {
     /// Show each node's schema level, and whether its gate is open
     Status {
+        /// Database whose gate runs in an application [default: the nodes' own, or else db.bin]
+        #[arg(long, value_name = "NAME")]
+        database: Option<String>,
         #[command(flatten)]
         server: ServerArgs,
         /// Print JSON, one object on a line
         #[arg(long)]
         json: bool,
     },
+    /// Remove a dead instance of an application from its gate, so that no upgrade waits for it
+    Remove(instances::RemoveArgs),
     /// Try the updates of a directory on an empty database in memory
     Check(Dir),
     /// Print the flattened schema: of a directory's updates, or of a cluster's database
@@ -69,7 +78,10 @@ pub struct Dir {
 
 pub(crate) async fn run(command: &SchemaCommand) -> Result<()> {
     match command {
-        SchemaCommand::Status { server, json } => status(server, *json).await,
+        SchemaCommand::Status { database, server, json } => {
+            status(database.as_deref(), server, *json).await
+        }
+        SchemaCommand::Remove(args) => instances::remove(args).await,
         SchemaCommand::Check(Dir { dir }) => check(dir).await,
         SchemaCommand::Dump { dir: Dir { dir }, database: None, .. } => {
             let schema = read(dir)?;
@@ -128,7 +140,8 @@ async fn check(dir: &Path) -> Result<()> {
     schema.strict();
     let extensions = read_extensions(&dir.join(EXTENSIONS))?;
     schema.ensure(&Local::in_memory()?).await?;
-    note_down_sections(&Module::read(MODULE, dir)?);
+    let module = Module::read(MODULE, dir)?;
+    note_down_sections(&module);
     let own = standard_module()?.len();
     say(format_args!(
         "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
@@ -138,6 +151,11 @@ async fn check(dir: &Path) -> Result<()> {
         schema.len(),
         quire_schema::ApiExtensions::count(&extensions),
     ));
+    // Builds that lack only these can run beside this one.
+    let last = module.updates().iter().rev().take_while(|update| update.is_compatible());
+    if let Some(first) = last.last() {
+        say(format_args!("compatible with old builds: all updates from {}", first.name()));
+    }
     Ok(())
 }
 
@@ -193,25 +211,44 @@ struct LevelLine {
     gate: Option<String>,
 }
 
-async fn status(server: &ServerArgs, json: bool) -> Result<()> {
-    let client = &server.client(Options::default())?;
-    let reply = ask(client)
-        .await?
-        .ok_or_else(|| anyhow!("no node has a schema gate: start the nodes with --schema DIR"))?;
-    let mut lines = Vec::new();
-    for node in &reply.nodes {
-        let address = node.address.to_string();
-        let own = ask_at(client, &address, ASK_MAX).await;
-        lines.push(LevelLine {
+impl LevelLine {
+    fn of(node: &SchemaNode) -> LevelLine {
+        LevelLine {
             id: node.id,
             name: node.name.to_string(),
-            address,
+            address: node.address.to_string(),
             schema: node.schema,
             api_extensions: node.api_extensions,
             status: node.status.to_string(),
             message: node.message.to_string(),
-            gate: own.map(|own| own.gate.to_string()),
-        });
+            gate: None,
+        }
+    }
+}
+
+async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Result<()> {
+    let client = &server.client(Options { create: false, ..Options::default() })?;
+    let is_meant =
+        |gate: &SchemaStatus| database.is_none_or(|name| gate.database.to_string() == name);
+    let Some(reply) = ask(client).await?.filter(is_meant) else {
+        return instances::list(client, database, json).await;
+    };
+
+    let mut lines = Vec::new();
+    for node in &reply.nodes {
+        let mut line = LevelLine::of(node);
+        // The address of an application's instance is no member's, and must not get our token.
+        if line.name == name_of_member(line.id)
+            && let Some(own) = ask_at(client, &line.address, ASK_MAX).await
+        {
+            line.gate = Some(own.gate.to_string());
+            // An open gate stays open when another node takes API extensions back.
+            if own.open != 0 && line.status == NodeStatus::Blocked.to_string() {
+                line.status = NodeStatus::Online.to_string();
+                line.message = NodeStatus::Online.message();
+            }
+        }
+        lines.push(line);
     }
     if json {
         say_json(&lines)?;
@@ -248,7 +285,8 @@ async fn ask_at(client: &Client, node: &impl ToString, within: Duration) -> Opti
 async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
     let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
     let absent = known.nodes.iter().filter(|node| !has(node, NodeStatus::Online));
-    let asked = absent.map(|node| ask_at(client, &node.address, ASK_MIGRATING_MAX));
+    let members = absent.filter(|node| node.name.to_string() == name_of_member(node.id));
+    let asked = members.map(|node| ask_at(client, &node.address, ASK_MIGRATING_MAX));
     let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
     let reports = futures::future::join_all(asked).await;
     reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))
@@ -258,13 +296,14 @@ fn table(lines: &[LevelLine]) -> String {
     let mut table =
         with_header(["node", "address", "schema", "API extensions", "status", "its gate"]);
     for line in lines {
+        let unasked = if line.name == name_of_member(line.id) { "does not answer" } else { "" };
         table.add_row([
-            line.name.clone(),
-            line.address.clone(),
+            one_line(&line.name),
+            one_line(&line.address),
             line.schema.to_string(),
             line.api_extensions.to_string(),
             format!("{}: {}", line.status, line.message),
-            line.gate.clone().unwrap_or_else(|| "does not answer".to_owned()),
+            line.gate.clone().unwrap_or_else(|| unasked.to_owned()),
         ]);
     }
     table.to_string()

@@ -18,8 +18,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use super::error::{DatabaseError, Error};
-use quire_client::{Begin, Client, Dump, Rows, Transaction, Value};
+use super::error::{DatabaseError, DatabaseErrorKind, Error};
+use quire_client::wire::{DatabaseVersion, code};
+use quire_client::{Begin, Client, DriverError, Dump, Rows, Transaction, Value};
 
 /// Future result of a database call.
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, DatabaseError>>;
@@ -35,6 +36,23 @@ pub trait Database: Send + Sync + 'static {
     /// Copies the committed state of the database, without the changes of an open transaction. For
     /// an in-memory database, which has no file, the copy has no bytes.
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>>;
+
+    /// Returns this database, if it is that of a cluster.
+    #[doc(hidden)]
+    fn replicated(&self) -> Option<&Replicated> {
+        None
+    }
+}
+
+/// Returns the id of a database, which an import or a restore changes. A local file has the id 0,
+/// and so has a database whose server cannot tell.
+pub(crate) async fn id_of(database: &dyn Database) -> Result<u64, Error> {
+    let Some(driver) = database.replicated().map(Replicated::driver) else { return Ok(0) };
+    match driver.changed(DatabaseVersion::default()).await.map_err(DatabaseError::from) {
+        Ok(version) => Ok(version.database),
+        Err(error) if error.kind == DatabaseErrorKind::Refused => Ok(0),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Transaction in which foreign keys are enforced. Only an update or a [`script`](super::script)
@@ -95,6 +113,24 @@ impl Replicated {
     pub fn new(client: Client, name: &str) -> Replicated {
         Replicated { client, name: name.to_owned() }
     }
+
+    pub(crate) fn driver(&self) -> quire_client::Database {
+        self.client.database(&self.name)
+    }
+
+    /// Returns the database's id. Unlike [`id_of`], this does not create a missing database.
+    pub(crate) async fn existing_id(&self) -> Result<Option<u64>, DatabaseError> {
+        match self.client.digest(&self.name, false).await {
+            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => Ok(None),
+            digest => Ok(Some(digest?.database)),
+        }
+    }
+
+    /// False when the caller's role does not allow [`Database::copy`].
+    pub(crate) async fn may_copy(&self) -> bool {
+        let begun = self.client.dump(&self.name).await;
+        !matches!(begun, Err(DriverError::Sqlite { code: code::AUTH, .. }))
+    }
 }
 
 impl Database for Replicated {
@@ -112,6 +148,10 @@ impl Database for Replicated {
 
     fn copy(&self) -> Answer<'_, Box<dyn Pieces>> {
         Box::pin(async { Ok(Box::new(self.client.dump(&self.name).await?) as Box<dyn Pieces>) })
+    }
+
+    fn replicated(&self) -> Option<&Replicated> {
+        Some(self)
     }
 }
 

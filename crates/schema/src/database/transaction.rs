@@ -1,4 +1,4 @@
-//! Closures that run in a transaction, with retries and one deadline.
+//! Closures that run in a transaction, with one deadline.
 //!
 //! *Invariant*: if a commit gets no answer, the transaction may have been committed. This module
 //! then returns an error and does not retry.
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::retry::{Deadline, Retries, Sleeper};
+use super::retry::Deadline;
 use super::{Answer, Database, Tx, end};
 use crate::{DatabaseError, DatabaseErrorKind, Error, with_present_names};
 use quire_client::{Rows, Value};
@@ -95,23 +95,4 @@ where
     let late =
         if done.is_ok() { DatabaseErrorKind::OutcomeUnknown } else { DatabaseErrorKind::Lost };
     deadline.limit(late, end(tx, done)).await
-}
-
-/// Runs a closure in a transaction, and retries after transient errors.
-pub(crate) async fn run_with_retries<T, F>(
-    database: &dyn Database,
-    sleeper: &dyn Sleeper,
-    deadline: Deadline,
-    mut work: impl FnMut(Work) -> F,
-) -> Result<T, Error>
-where
-    F: Future<Output = Result<T, Error>>,
-{
-    let mut retries = Retries::default();
-    loop {
-        match run(database, deadline, &mut work).await {
-            Err(error) if error.is_transient() => retries.wait(sleeper, deadline, error).await?,
-            done => return done,
-        }
-    }
 }

@@ -1,8 +1,7 @@
-//! Writes a node's row in `quire_nodes`, and updates its name and address. The *join gate* is the
-//! check that a new node must pass to get a row.
+//! Writes a node's row in `quire_nodes`, and updates its name and address.
 //!
-//! *Invariant*: each name and each address belongs to one node. A node joins only with the level
-//! that all other nodes have. Nodes that are still joining do not count.
+//! *Invariant*: each name and each address belongs to one node. The row of a new node is `pending`
+//! until that node has passed the gate, so nobody waits for a node that never served.
 
 use std::cmp::Ordering;
 
@@ -10,7 +9,8 @@ use serde::Deserialize;
 
 use super::level::Level;
 use super::{
-    LEVEL_COLUMNS, LevelRow, UNCLUSTERED, ensure_levels, level_of, numbers, publish, write_detail,
+    LEVEL_COLUMNS, LevelRow, Own, UNCLUSTERED, ensure_levels, level_of, numbers, publications,
+    publish, write_detail,
 };
 use crate::database::Tx;
 use crate::database::query::{count_own, execute, rows, update_one};
@@ -40,20 +40,16 @@ struct Row {
     address: String,
 }
 
-/// Writes this node's level, name and address into its row. A node without a row must pass the join
-/// gate ([`accept`]), which adds the row.
-pub(super) async fn register(
+/// Writes this node's level, name and address into its row. A new node gets a pending row.
+pub(crate) async fn register(
     tx: &mut dyn Tx,
     own: &Registration,
     level: &Level,
-    unclustered: bool,
 ) -> Result<(), Error> {
     let sql = "SELECT name, address FROM quire_nodes WHERE id = ?";
     let Some(row) = rows::<Row>(tx, sql, params![own.id()]).await?.pop() else {
-        if unclustered {
-            return Err(Error::NotClustered);
-        }
-        return accept(tx, own, level).await;
+        check_new(tx, own).await?;
+        return insert(tx, own, level, true).await;
     };
     if row.name != own.name || row.address != own.address {
         check_names(tx, own).await?;
@@ -62,17 +58,28 @@ pub(super) async fn register(
         update_one(tx, sql, params).await.within("failed to update node")?;
     }
     let published = publish(tx, "id", Value::from(own.id()), level).await;
-    published.within("failed to update node version info")
+    published.map(drop).within("failed to update node version info")
 }
 
-/// Checks that a new node may join, and adds a row for it. The row's column `pending` marks the
-/// node as still joining, until the node passes the schema gate.
+/// Checks that a new node has the level of all others, and adds a row for it. The row's column
+/// `pending` marks the node as still joining, until the node passes the schema gate.
 ///
 /// # Errors
 ///
 /// [`Error::NotClustered`], [`Error::NameTaken`], [`Error::AddressTaken`],
 /// [`Error::SchemaMismatch`], [`Error::ApiMismatch`], or an empty name or address.
 pub async fn accept(tx: &mut dyn Tx, own: &Registration, level: &Level) -> Result<(), Error> {
+    check_new(tx, own).await?;
+    ensure_levels(tx).await?;
+    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.pending = 0");
+    for row in rows::<LevelRow>(tx, &sql, params![]).await? {
+        check_equal(&level_of(row), level)?;
+    }
+    insert(tx, own, level, true).await
+}
+
+/// Checks that a node with this identity can get a row, whatever its level.
+async fn check_new(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
     if own.name.is_empty() || own.address.is_empty() {
         let what = if own.name.is_empty() { "name" } else { "address" };
         return Err(Error::other(format!("node {what} must not be empty")));
@@ -81,13 +88,7 @@ pub async fn accept(tx: &mut dyn Tx, own: &Registration, level: &Level) -> Resul
     if count_own(tx, sql, params![UNCLUSTERED]).await? > 0 {
         return Err(Error::NotClustered);
     }
-    check_names(tx, own).await?;
-    ensure_levels(tx).await?;
-    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.pending = 0");
-    for row in rows::<LevelRow>(tx, &sql, params![]).await? {
-        check_equal(&level_of(row), level)?;
-    }
-    insert(tx, own, level, true).await
+    check_names(tx, own).await
 }
 
 /// Checks that no other node has this name or address.
@@ -104,7 +105,7 @@ async fn check_names(tx: &mut dyn Tx, own: &Registration) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_equal(cluster: &Level, own: &Level) -> Result<(), Error> {
+pub(super) fn check_equal(cluster: &Level, own: &Level) -> Result<(), Error> {
     if cluster.compare(own) == Some(Ordering::Equal) {
         return Ok(());
     }
@@ -138,18 +139,16 @@ async fn insert(
 /// Completes this node's row in the gate's transaction, after the levels were compared and any
 /// updates ran. Inserts a missing row, or clears the column `pending`. If a new node fails before
 /// this point, its row is missing or still `pending`, so other nodes do not wait for the node.
-pub(super) async fn complete_own_row(
+pub(crate) async fn complete_own_row(
     tx: &mut dyn Tx,
-    own: &Registration,
-    level: &Level,
+    registration: &Registration,
+    own: &Own,
 ) -> Result<(), Error> {
-    let sql = "SELECT count(*) FROM quire_nodes WHERE id = ?";
-    if count_own(tx, sql, params![own.id()]).await? == 0 {
-        ensure_levels(tx).await?;
-        return insert(tx, own, level, false).await;
-    }
     // With this heartbeat other nodes see at once that the node is online.
     let sql = "UPDATE quire_nodes SET pending = 0, heartbeat = CURRENT_TIMESTAMP WHERE id = ?";
-    execute(tx, sql, params![own.id()]).await?;
-    Ok(())
+    if execute(tx, sql, params![registration.id()]).await? == 0 {
+        ensure_levels(tx).await?;
+        insert(tx, registration, &own.level, false).await?;
+    }
+    publications::record(tx, registration.id, own).await
 }

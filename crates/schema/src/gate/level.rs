@@ -15,6 +15,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashSet};
 
 use crate::error::Error;
+use crate::schema::Applied;
 
 const INTERNAL: &str = "internal:";
 
@@ -180,6 +181,37 @@ impl Level {
             }
         };
         merge(schema, api)
+    }
+
+    /// Returns this level with the applied updates that its build lacks, but can live with.
+    pub(crate) fn usable_on(&self, applied: &Applied) -> Level {
+        let mut usable = self.clone();
+        if let Some(detail) = &mut usable.detail {
+            detail.modules = applied.usable_by(&detail.modules);
+            usable.schema = detail.modules.values().copied().fold(0, u64::saturating_add);
+        }
+        usable
+    }
+
+    /// Returns the highest level that is no higher than this one, and no higher than `other`.
+    pub(super) fn common(&self, other: &Level) -> Level {
+        let mut api_extensions = self.api_extensions.min(other.api_extensions);
+        let (Some(own), Some(theirs)) = (&self.detail, &other.detail) else {
+            return Level::pair(self.schema.min(other.schema), api_extensions);
+        };
+
+        let mut modules = own.modules.clone();
+        for (name, updates) in &mut modules {
+            *updates = theirs.modules.get(name).copied().unwrap_or(0).min(*updates);
+        }
+        let mut extensions = None;
+        if let (Some(own), Some(theirs)) = (&own.extensions, &theirs.extensions) {
+            let shared = own.iter().zip(theirs).take_while(|(own, theirs)| own == theirs).count();
+            api_extensions = shared as u64;
+            extensions = Some(own[..shared].to_vec());
+        }
+        let schema = modules.values().sum();
+        Level { schema, api_extensions, detail: Some(Detail { modules, extensions }) }
     }
 
     /// Formats the number of updates for a message. Lists each module if there are several.

@@ -1,14 +1,8 @@
-//! Schema gate: publishes this node's level, and migrates when all nodes have the same level.
+//! Schema gate: publishes this node's level, and migrates when all nodes can use the result.
 //!
-//! The gate first reads the levels of all nodes from `quire_nodes`. It ignores nodes that are still
-//! joining (column `pending`). It compares each level with this node's level:
-//!
-//! - If a level cannot be compared, the gate fails. An example is a level with more updates but
-//!   fewer API extensions.
-//! - If a level is higher, the gate fails, unless this node has only restarted without an upgrade.
-//!   The gate recognizes such a restart by two facts: this node's row already holds this node's
-//!   level, and the database already has exactly this node's number of updates.
-//! - If a level is lower and there is no failure, this node waits.
+//! An attempt is one transaction of the schema engine. Its check writes this node's row, reads all
+//! rows, and asks [`verdict`] whether the node passes, waits or fails. The application's own check,
+//! hook and finish each run after the gate's.
 //!
 //! *Invariant*: one transaction writes this node's level and decides if the node must wait. That
 //! transaction is committed even if the node must wait. The level is written only if it differs
@@ -16,14 +10,17 @@
 
 pub(crate) mod join;
 pub(crate) mod level;
+mod publications;
 pub(crate) mod status;
+mod verdict;
 pub(crate) mod wait;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering as Atomic};
+
+use parking_lot::Mutex;
 
 use super::database::query::{count_own, execute, has_table, rows};
 use super::database::retry::Deadline;
@@ -31,12 +28,12 @@ use super::database::transaction::run;
 use super::database::{Database, Tx};
 use super::error::{Context, DatabaseErrorKind, Error};
 use super::schema::{Change, Schema};
-use super::{backup, old_names, tables};
+use super::{backup, nodes, old_names, tables};
 use join::Registration;
 use level::{Detail, Level};
-use quire_base::planted::{Bug, planted};
 use quire_client::{Value, params};
 use quire_disk::Disk;
+use verdict::{Arrival, Facts};
 
 /// Address of an unclustered node: a node that uses its database alone. At most one row of
 /// `quire_nodes` has this address.
@@ -46,20 +43,44 @@ pub const UNCLUSTERED: &str = "0.0.0.0";
 /// directory given to [`ensure_schema`](super::Cluster::ensure_schema).
 pub const PATCH_FILE: &str = "patch.global.sql";
 
+#[derive(Clone)]
 pub(super) struct Own {
     pub(super) level: Level,
-    /// Address where the node listens; unused in an unclustered database.
+    /// Address where the node listens.
     pub(super) address: String,
     /// Directory of the patch file and the database's backup.
     pub(super) dir: PathBuf,
     pub(super) registration: Option<Registration>,
+    /// Id of the database before the attempt: see [`id_of`](crate::database::id_of).
+    pub(super) database_id: u64,
 }
 
+/// What an attempt has found and done.
+#[derive(Clone, Default)]
 pub(super) struct Tried {
     /// Number of updates that the database had before the attempt.
     pub(super) initial: u64,
     /// True when `quire_nodes` is empty: a node crashed after migrating, before writing its row.
     pub(super) no_nodes: bool,
+    /// Number of nodes that this node must wait for, if it must.
+    pub(super) behind: Option<usize>,
+    /// Those nodes, for the log.
+    pub(super) awaited: Vec<String>,
+    /// True when an update or the flattened schema has run.
+    pub(super) has_migrated: bool,
+    /// True when one of these or the patch file has run.
+    has_changed: bool,
+}
+
+/// What the gate's callbacks share during one attempt.
+struct Attempt {
+    /// The schema with the application's callbacks.
+    schema: Schema,
+    own: Arc<Own>,
+    database: Arc<dyn Database>,
+    disk: Arc<dyn Disk>,
+    on_change: Box<dyn Fn() + Send + Sync>,
+    tried: Mutex<Tried>,
 }
 
 /// Makes one attempt to pass the gate. No state of an earlier attempt is used. Calls `on_change`
@@ -71,57 +92,98 @@ pub(super) async fn attempt(
     disk: &Arc<dyn Disk>,
     on_change: impl Fn() + Send + Sync + 'static,
 ) -> Result<Tried, Error> {
+    let attempt = Arc::new(Attempt {
+        schema: schema.clone(),
+        own: own.clone(),
+        database: database.clone(),
+        disk: disk.clone(),
+        on_change: Box::new(on_change),
+        tried: Mutex::default(),
+    });
+    let [checks, hooks, finishes] = [(); 3].map(|()| attempt.clone());
     schema.file(disk.clone(), PATCH_FILE, own.dir.join(PATCH_FILE).display().to_string());
-    let (no_nodes, changed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-    let (by, empty) = (own.clone(), no_nodes.clone());
-    schema.check(Arc::new(move |current, tx| {
-        let (own, empty) = (by.clone(), empty.clone());
-        Box::pin(async move {
-            empty.store(check(&own, current, tx).await?, Atomic::Relaxed);
-            Ok(())
-        })
-    }));
-    let (from, has_changed) = ((database.clone(), disk.clone()), changed.clone());
-    schema.hook(Arc::new(move |change, tx| {
-        // The hook runs before every change. Only its first call makes the backup, because the
-        // backup is for the content before all changes.
-        let first = !has_changed.swap(true, Atomic::Relaxed);
-        if first {
-            on_change();
-        }
-        let from = from.clone();
-        Box::pin(async move {
-            if first {
-                back_up(change, tx, &from).await?;
-            }
-            if change == Change::Patch { Ok(()) } else { tables::drop_nodes_view(tx).await }
-        })
-    }));
-    let by = own.clone();
-    schema.finish(Arc::new(move |initial, tx| {
-        let own = by.clone();
-        Box::pin(async move {
-            if initial < own.level.schema {
-                tables::create_nodes_view(tx).await?;
-            }
-            match &own.registration {
-                Some(registration) => join::complete_own_row(tx, registration, &own.level).await,
-                None => Ok(()),
-            }
-        })
-    }));
+    schema.check(Arc::new(move |current, tx| Box::pin(checks.clone().check(current, tx))));
+    schema.hook(Arc::new(move |change, tx| Box::pin(hooks.clone().hook(change, tx))));
+    schema.finish(Arc::new(move |initial, tx| Box::pin(finishes.clone().finish(initial, tx))));
+
     let mut tx = Schema::begin(&**database).await?;
     rename_old_tables(&mut *tx, &schema, own).await?;
     tables::make_nodes_view_writable(&mut *tx).await?;
-    let initial = match schema.ensure_in(tx).await {
-        Ok(initial) => initial,
-        Err(error) => {
-            // Clients may write before the second transaction, so it makes its own backup.
-            changed.store(false, Atomic::Relaxed);
-            schema.retry_with_old_tables(&**database, error).await?
+    let mut done = schema.ensure_in(tx).await;
+    if let Err(error) = done {
+        // Clients may write before the second transaction, so it makes its own backup.
+        attempt.tried.lock().has_changed = false;
+        done = schema.retry_with_old_tables(&**database, error).await;
+    }
+
+    let tried = attempt.tried.lock().clone();
+    match done {
+        Ok(initial) => Ok(Tried { initial, ..tried }),
+        Err(Error::GracefulAbort { behind }) => Ok(Tried { behind: Some(behind), ..tried }),
+        Err(error) => Err(error),
+    }
+}
+
+impl Attempt {
+    async fn check(self: Arc<Self>, current: u64, tx: &mut dyn Tx) -> Result<(), Error> {
+        // A new database has no nodes to compare with.
+        if current > 0 {
+            match publish_own(&self.own, tx).await? {
+                Some(arrival) => self.compare_levels(arrival, tx).await?,
+                None => self.tried.lock().no_nodes = true,
+            }
         }
-    };
-    Ok(Tried { initial, no_nodes: no_nodes.load(Atomic::Relaxed) })
+        let Some(check) = &self.schema.check else { return Ok(()) };
+        check(current, tx).await
+    }
+
+    /// `Ok` means that this node may migrate, and [`Error::GracefulAbort`] that it must wait.
+    async fn compare_levels(&self, arrival: Arrival, tx: &mut dyn Tx) -> Result<(), Error> {
+        let level = &self.own.level;
+        let facts = Facts {
+            rows: nodes::with_pending(tx).await.within("failed to fetch current nodes versions")?,
+            applied: self.schema.applied(tx).await?,
+            published: publications::in_database(tx, self.own.database_id).await?,
+            arrival,
+        };
+        let awaited = facts.awaited(level, &self.schema);
+        if awaited.is_err() && matches!(facts.arrival, Arrival::Joins) {
+            // A new node is told both levels.
+            facts.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
+        }
+
+        let names: Vec<String> =
+            awaited?.iter().map(|row| format!("{} (id {})", row.name, row.id)).collect();
+        let behind = names.len();
+        self.tried.lock().awaited = names;
+        if behind > 0 { Err(Error::GracefulAbort { behind }) } else { Ok(()) }
+    }
+
+    async fn hook(self: Arc<Self>, change: Change, tx: &mut dyn Tx) -> Result<(), Error> {
+        // The backup is for the content before all changes.
+        let is_first = !std::mem::replace(&mut self.tried.lock().has_changed, true);
+        if is_first {
+            (self.on_change)();
+            back_up(change, tx, &*self.database, &self.disk).await?;
+        }
+        if change != Change::Patch {
+            self.tried.lock().has_migrated = true;
+            tables::drop_nodes_view(tx).await?;
+        }
+        let Some(hook) = &self.schema.hook else { return Ok(()) };
+        hook(change, tx).await
+    }
+
+    async fn finish(self: Arc<Self>, initial: u64, tx: &mut dyn Tx) -> Result<(), Error> {
+        if self.tried.lock().has_migrated {
+            tables::create_nodes_view(tx).await?;
+        }
+        if let Some(registration) = &self.own.registration {
+            join::complete_own_row(tx, registration, &self.own).await?;
+        }
+        let Some(finish) = &self.schema.finish else { return Ok(()) };
+        finish(initial, tx).await
+    }
 }
 
 /// In a database of Quire 0.1, gives the gate's tables the prefix `quire_`. Does so only when all
@@ -163,46 +225,56 @@ async fn keep_old_names(tx: &mut dyn Tx, cause: &str) -> Result<(), Error> {
     old_names::keep(tx).await
 }
 
-/// Writes this node's level into its row, and compares it with the levels of all nodes. Does
-/// nothing in a new database, where `current`, the number of applied updates, is 0. Returns true
-/// when `quire_nodes` is empty and this node has no [`Registration`].
-async fn check(own: &Own, current: u64, tx: &mut dyn Tx) -> Result<bool, Error> {
-    if current == 0 {
-        return Ok(false);
-    }
+/// Writes this node's level into its row. Returns `None` when `quire_nodes` is empty and this node
+/// has no [`Registration`].
+async fn publish_own(own: &Own, tx: &mut dyn Tx) -> Result<Option<Arrival>, Error> {
     let unclustered = unclustered(tx).await?;
     ensure_levels(tx).await?;
-    let restarts = current == own.level.schema && has_published(tx, own).await?;
-    match &own.registration {
-        Some(registration) => join::register(tx, registration, &own.level, unclustered).await?,
-        None => {
-            if !unclustered
-                && count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0
-            {
-                return Ok(true);
-            }
-            let address = if unclustered { UNCLUSTERED } else { &own.address };
-            let published = publish(tx, "address", Value::from(address), &own.level).await;
-            published.within("failed to update node version info")?;
-        }
+    if let Some(registration) = &own.registration {
+        let before = stored_level(tx, registration).await?;
+        join::register(tx, registration, &own.level).await?;
+        publications::record(tx, registration.id, own).await?;
+        return Ok(Some(before.map_or(Arrival::Joins, Arrival::Returns)));
     }
-    let mut levels = levels(tx).await.within("failed to fetch current nodes versions")?;
-    if restarts {
-        // This node restarts without an upgrade, so it ignores nodes with a higher level. This is
-        // safe, because those nodes cannot migrate until this node is upgraded.
-        levels.retain(|level| own.level.compare(level) != Some(Ordering::Less));
+
+    if unclustered {
+        publications::warn_of_shared_row(tx, own).await?;
+    } else if count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
+        return Ok(None);
     }
-    decide(&own.level, &levels)?;
-    Ok(false)
+    let address = if unclustered { UNCLUSTERED } else { &own.address };
+    let published = publish(tx, "address", Value::from(address), &own.level).await;
+    let id = published.within("failed to update node version info")?;
+    publications::record(tx, id, own).await?;
+    Ok(Some(Arrival::Unregistered))
 }
 
-/// Returns true when this node has a [`Registration`], and the node's row already holds
-/// `own.level`.
-async fn has_published(tx: &mut dyn Tx, own: &Own) -> Result<bool, Error> {
-    let Some(registration) = &own.registration else { return Ok(false) };
+/// Returns the level in the row of a node that has passed the gate before.
+async fn stored_level(tx: &mut dyn Tx, node: &Registration) -> Result<Option<Level>, Error> {
     let sql = format!("SELECT {LEVEL_COLUMNS} WHERE id = ? AND pending = 0");
-    let row = rows::<LevelRow>(tx, &sql, params![registration.id.cast_signed()]).await?.pop();
-    Ok(row.is_some_and(|row| level_of(row).compare(&own.level) == Some(Ordering::Equal)))
+    Ok(rows::<LevelRow>(tx, &sql, params![node.id.cast_signed()]).await?.pop().map(level_of))
+}
+
+/// After the levels of others have refused this node, takes out of its row what its build lacks.
+/// Otherwise nodes that all run one build could refuse each other for ever, by the rows of a build
+/// that is gone. Returns false, and changes nothing, unless the build fits the database.
+pub(super) async fn lower_own_row(
+    tx: &mut dyn Tx,
+    schema: &Schema,
+    registration: &Registration,
+    level: &Level,
+) -> Result<bool, Error> {
+    if !schema.applied(tx).await?.is_fitted_by(&schema.versions()) {
+        return Ok(false);
+    }
+    ensure_levels(tx).await?;
+    if let Some(stored) = stored_level(tx, registration).await?
+        && !stored.compare(level).is_some_and(Ordering::is_le)
+    {
+        let id = Value::from(registration.id.cast_signed());
+        publish(tx, "id", id, &stored.common(level)).await?;
+    }
+    Ok(true)
 }
 
 /// Returns true for the database of one unclustered node.
@@ -213,25 +285,6 @@ async fn unclustered(tx: &mut dyn Tx) -> Result<bool, Error> {
         0 => Ok(false),
         1 => Ok(true),
         _ => Err(Error::Unclustered),
-    }
-}
-
-/// Compares `own` with all levels. `Ok` means that this node may migrate. `Error::GracefulAbort`
-/// means that it must wait. Any other error is a failure.
-pub(super) fn decide(own: &Level, all: &[Level]) -> Result<(), Error> {
-    if planted(Bug::GateAlone) {
-        return Ok(());
-    }
-    let orders: Vec<Option<Ordering>> = all.iter().map(|level| own.compare(level)).collect();
-    if orders.contains(&None) {
-        return Err(Error::Inconsistent);
-    }
-    if orders.contains(&Some(Ordering::Less)) {
-        return Err(Error::NodeBehind);
-    }
-    match orders.iter().filter(|order| **order == Some(Ordering::Greater)).count() {
-        0 => Ok(()),
-        behind => Err(Error::GracefulAbort { behind }),
     }
 }
 
@@ -264,19 +317,14 @@ pub(super) fn level_of(row: LevelRow) -> Level {
     Level::pair(schema, api_extensions).with_detail(detail)
 }
 
-async fn levels(tx: &mut dyn Tx) -> Result<Vec<Level>, Error> {
-    let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.pending = 0");
-    let rows: Vec<LevelRow> = rows(tx, &sql, params![]).await?;
-    Ok(rows.into_iter().map(level_of).collect())
-}
-
 /// Writes the level into the only row with `value` in `column`, if the row's level differs.
+/// Returns the row's id.
 pub(super) async fn publish(
     tx: &mut dyn Tx,
     column: &str,
     value: Value,
     level: &Level,
-) -> Result<(), Error> {
+) -> Result<u64, Error> {
     let sql = format!("SELECT {LEVEL_COLUMNS} WHERE quire_nodes.{column} = ?");
     let found: Vec<LevelRow> = rows(tx, &sql, vec![value]).await?;
     let [row] = found.as_slice() else {
@@ -284,12 +332,12 @@ pub(super) async fn publish(
     };
     let id = row.0;
     if level_of(row.clone()) == *level {
-        return Ok(());
+        return Ok(id.cast_unsigned());
     }
     let (schema, api) = numbers(level);
     let sql = "UPDATE quire_nodes SET schema = ?, api_extensions = ? WHERE id = ?";
     match execute(tx, sql, params![schema, api, id]).await? {
-        1 => write_detail(tx, id, level).await,
+        1 => write_detail(tx, id, level).await.map(|()| id.cast_unsigned()),
         n => Err(Error::LevelRows(n)),
     }
 }
@@ -324,13 +372,22 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
 async fn back_up(
     change: Change,
     tx: &mut dyn Tx,
-    from: &(Arc<dyn Database>, Arc<dyn Disk>),
+    database: &dyn Database,
+    disk: &Arc<dyn Disk>,
 ) -> Result<(), Error> {
     let is_new = change != Change::Patch && !tables::has_application(tx).await?;
     if is_new || is_clustered(tx).await? {
         return Ok(());
     }
-    let done = backup::write(&*from.0, &from.1).await;
+    let done = backup::write(database, disk).await;
+    // The role `schema` is enough to migrate, also for the only instance of an application.
+    if done.is_err()
+        && let Some(replicated) = database.replicated()
+        && !replicated.may_copy().await
+    {
+        tracing::info!(file = backup::FILE, "no copy is made, because that needs the role admin");
+        return Ok(());
+    }
     done.within("failed to backup global database")?;
     tracing::info!(before = %change, file = backup::FILE, "the database was copied");
     Ok(())
@@ -351,8 +408,9 @@ async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
 pub(super) async fn initial_row(
     database: &dyn Database,
     deadline: Deadline,
-    level: &Level,
+    own: &Own,
 ) -> Result<(), Error> {
+    let level = &own.level;
     run(database, deadline, |mut tx| async move {
         let (schema, api) = numbers(level);
         let sql = "INSERT INTO quire_nodes(id, name, address, schema, api_extensions) \
@@ -361,6 +419,7 @@ pub(super) async fn initial_row(
         if inserted == 1 {
             ensure_levels(&mut *tx).await?;
             write_detail(&mut *tx, 1, level).await?;
+            publications::record(&mut *tx, 1, own).await?;
         }
         Ok(())
     })

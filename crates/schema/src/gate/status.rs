@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::level::Level;
 use crate::error::Error;
 use crate::nodes::NodeRow;
 
@@ -106,25 +107,30 @@ impl NodeStatus {
 
     /// Returns the status of each node, in the order of `nodes`. `now` is in seconds since 1970.
     pub fn of(nodes: &[NodeRow], now: i64, offline_after: Duration) -> Vec<NodeStatus> {
+        let levels: Vec<Level> = nodes.iter().map(|node| node.level.clone()).collect();
         let status = |node: &NodeRow| {
-            if node.is_offline(now, offline_after) {
-                let silent = now.saturating_sub(node.heartbeat);
-                return NodeStatus::Offline(Duration::from_secs(
-                    u64::try_from(silent).unwrap_or(0),
-                ));
-            }
-            let orders: Vec<Option<Ordering>> =
-                nodes.iter().map(|other| node.level.compare(&other.level)).collect();
-            if orders.contains(&None) {
-                NodeStatus::Broken
-            } else if orders.contains(&Some(Ordering::Greater)) {
-                NodeStatus::Blocked
-            } else if orders.contains(&Some(Ordering::Less)) {
-                NodeStatus::NeedsUpgrade
-            } else {
-                NodeStatus::Online
-            }
+            NodeStatus::offline(node, now, offline_after)
+                .unwrap_or_else(|| NodeStatus::among(&node.level, &levels))
         };
         nodes.iter().map(status).collect()
+    }
+
+    pub(crate) fn offline(node: &NodeRow, now: i64, after: Duration) -> Option<NodeStatus> {
+        let silent = u64::try_from(now.saturating_sub(node.heartbeat)).unwrap_or(0);
+        node.is_offline(now, after).then_some(NodeStatus::Offline(Duration::from_secs(silent)))
+    }
+
+    /// Returns the status of a running node with the level `own`.
+    pub(crate) fn among(own: &Level, all: &[Level]) -> NodeStatus {
+        let orders: Vec<Option<Ordering>> = all.iter().map(|other| own.compare(other)).collect();
+        if orders.contains(&None) {
+            NodeStatus::Broken
+        } else if orders.contains(&Some(Ordering::Greater)) {
+            NodeStatus::Blocked
+        } else if orders.contains(&Some(Ordering::Less)) {
+            NodeStatus::NeedsUpgrade
+        } else {
+            NodeStatus::Online
+        }
     }
 }

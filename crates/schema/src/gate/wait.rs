@@ -83,7 +83,8 @@ impl Polling {
         run(&*self.database, Deadline::after(CALL_TIMEOUT), |mut tx| async move {
             let sql = "SELECT id, schema, api_extensions, pending FROM quire_nodes ORDER BY id";
             let rows: Vec<(i64, i64, i64, i64)> = rows(&mut *tx, sql, params![]).await?;
-            Ok(xxh3_64(format!("{rows:?}").as_bytes()))
+            let published = super::publications::all(&mut *tx).await?;
+            Ok(xxh3_64(format!("{rows:?} {published:?}").as_bytes()))
         })
         .await
     }

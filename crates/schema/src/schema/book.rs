@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 
+use super::applied::{Applied, MARK};
 use super::digest;
 use super::update::Module;
 use crate::database::Tx;
@@ -102,7 +103,7 @@ pub(super) async fn check_digests(
             let find = |name: &str| {
                 stored.iter().find(|row| row.1 == version && row.0 == name).map(|row| &row.2)
             };
-            let exact = digest::of(text.trim_end().replace("\r\n", "\n").as_bytes());
+            let exact = exact_digest(text);
             let tidy = digest::of_tidy(text);
             let has_tidy = [find(&name), find(&tidy_name)].contains(&Some(&tidy));
             match find(&name) {
@@ -120,6 +121,23 @@ pub(super) async fn check_digests(
         }
     }
     Ok(missing)
+}
+
+fn exact_digest(text: &str) -> String {
+    digest::of(text.trim_end().replace("\r\n", "\n").as_bytes())
+}
+
+/// Returns the marks of the compatible updates that a database with `applied` lacks. A function has
+/// an empty digest.
+pub(super) fn new_marks(applied: &Applied, modules: &[Module]) -> Vec<DigestRow> {
+    let mut marks = Vec::new();
+    for module in modules {
+        for (version, update) in applied.missing_compatible(module) {
+            let digest = update.text().map(exact_digest).unwrap_or_default();
+            marks.push((format!("{}{MARK}", module.name()), version, digest));
+        }
+    }
+    marks
 }
 
 pub(super) async fn insert_digests(tx: &mut dyn Tx, digests: Vec<DigestRow>) -> Result<(), Error> {
@@ -151,26 +169,25 @@ impl Versions {
         current: u64,
         fresh: bool,
     ) -> Result<Versions, Error> {
-        let stored: Vec<(String, u64)> =
-            rows(tx, "SELECT module, version FROM quire_schema_modules", params![]).await?;
-        let stored: BTreeMap<String, u64> = stored.into_iter().collect();
-        let mut versions = stored.clone();
+        let mut applied = Applied::read(tx).await?;
+        let stored = applied.counts.clone();
         if stored.is_empty() {
             let mut left = current;
             for module in modules {
                 let part = if fresh { left.min(module.len()) } else { left };
-                versions.insert(module.name().to_owned(), part);
+                applied.counts.insert(module.name().to_owned(), part);
                 left -= part;
             }
         }
-        for (module, version) in &versions {
-            let known = modules.iter().find(|known| known.name() == module);
-            let expected = known.map_or(0, Module::len);
-            if *version > expected {
-                let (module, current) = (module.clone(), *version);
-                return Err(Error::ModuleMoreRecent { module, current, expected });
-            }
+        let build = modules.iter().map(|module| (module.name().to_owned(), module.len())).collect();
+        if let Some(module) = applied.first_unfitted(&build) {
+            return Err(Error::ModuleMoreRecent {
+                module: module.to_owned(),
+                current: applied.count(module),
+                expected: build.get(module).copied().unwrap_or(0),
+            });
         }
+        let versions = applied.counts;
         let sum: u64 = versions.values().sum();
         if sum != current {
             return Err(Error::other(format!(

@@ -10,7 +10,7 @@ use crate::database::query::{has_table, rows};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
 use crate::old_names::{self, with_present_names};
-use crate::tables::{BOOKKEEPING, NODES_TRIGGERS, NODES_VIEW};
+use crate::tables::{BOOKKEEPING, NODES_TRIGGERS, NODES_VIEW, PUBLICATIONS_TRIGGER};
 use quire_client::params;
 
 impl Schema {
@@ -56,7 +56,9 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     let mut text = String::new();
     for kind in ["table", "index", "view", "trigger"] {
         for (_, name, table, sql) in found.iter().filter(|(of, ..)| of == kind) {
-            let is_gates = sql == NODES_VIEW || NODES_TRIGGERS.contains(&sql.as_str());
+            let is_gates = sql == NODES_VIEW
+                || name == PUBLICATIONS_TRIGGER
+                || NODES_TRIGGERS.contains(&sql.as_str());
             if is_gates || bookkeeping.iter().any(|own| own == table) || shadows.contains(name) {
                 continue;
             }

@@ -79,9 +79,9 @@ impl Module {
     /// Reads the SQL files of a directory as a module, like [`Module::files`]. Skips hidden files,
     /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`].
     ///
-    /// The file `down-sections` stands for calls of [`Module::with_down_section`], the file
-    /// `run-as-written` for [`Module::running_as_written`], and the file `ignore-history` for
-    /// [`Module::ignoring_history`].
+    /// Four optional files stand for calls: `compatible` for [`Module::with_compatible`],
+    /// `down-sections` for [`Module::with_down_section`], `run-as-written` for
+    /// [`Module::running_as_written`], and `ignore-history` for [`Module::ignoring_history`].
     ///
     /// # Errors
     ///
@@ -113,10 +113,16 @@ impl Module {
         for file in as_written::read(dir)? {
             module = module.running_as_written(&file).within(as_written::FILE)?;
         }
+        for file in as_written::read_list(dir, COMPATIBLE)? {
+            module = module.with_compatible(&file).within(COMPATIBLE)?;
+        }
         module.ignores_history = dir.join(IGNORE_HISTORY).exists();
         Ok(module)
     }
 }
+
+/// File in `schema.dir` that names the updates that old builds can live with, one on each line.
+const COMPATIBLE: &str = "compatible";
 
 /// File in `schema.dir` that lets all updates run on a database with another tool's history.
 pub(super) const IGNORE_HISTORY: &str = "ignore-history";

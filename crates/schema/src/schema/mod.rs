@@ -15,6 +15,7 @@
 //! | `old_nodes` | keeps nodes of Quire 0.15 from running a down section |
 //! | `adoption` | baselines, and the histories of other tools |
 //! | `book` | the tables that record updates and patches |
+//! | `applied` | the updates that a database has, and the builds that fit them |
 //! | `digest` | hashes by which a file is recognised |
 //! | `patch` | the patch file, which runs once |
 //! | `dump` | a whole schema as one text |
@@ -25,6 +26,7 @@
 //! The engine knows nothing about nodes: the gate adds that logic through callbacks.
 
 mod adoption;
+mod applied;
 mod book;
 pub(crate) mod digest;
 mod dump;
@@ -54,6 +56,7 @@ use super::tables;
 use quire_disk::Disk;
 
 use adoption::Baseline;
+pub(crate) use applied::Applied;
 pub use files::stray_files;
 use patch::PatchFile;
 pub(crate) use script::Script;
@@ -111,9 +114,9 @@ impl std::fmt::Display for Change {
 pub struct Schema {
     modules: Vec<Module>,
     fresh: Option<String>,
-    check: Option<Check>,
-    hook: Option<Hook>,
-    finish: Option<Finish>,
+    pub(crate) check: Option<Check>,
+    pub(crate) hook: Option<Hook>,
+    pub(crate) finish: Option<Finish>,
     patch: Option<PatchFile>,
     is_strict: bool,
 }
@@ -303,11 +306,13 @@ impl Schema {
             }
             checked?;
         }
-        if initial < self.len() {
+        let applied = self.applied(tx).await?;
+        let lacks_updates = !applied.contains(&self.versions());
+        if lacks_updates {
             old_nodes::allow_migration(tx).await?;
         }
         let mut baseline = Baseline::Unused;
-        if initial < self.len() && tables::has_application(tx).await? {
+        if lacks_updates && tables::has_application(tx).await? {
             baseline = self.adopt(tx, initial).await?;
         }
         let has_tables = !matches!(baseline, Baseline::Unused);
@@ -327,7 +332,8 @@ impl Schema {
                 book::insert(tx, current).await?;
             }
         }
-        if current > self.len() {
+        let usable = applied.usable_by(&self.versions()).into_values().fold(0, u64::saturating_add);
+        if current > usable {
             return Err(Error::MoreRecent { current, expected: self.len() });
         }
         let fresh = initial == 0;
@@ -341,6 +347,7 @@ impl Schema {
             }
             updated => updated?,
         }
+        book::insert_digests(tx, book::new_marks(&applied, &self.modules)).await?;
         book::insert_digests(tx, digests).await?;
         if let Some(finish) = &self.finish {
             finish(initial, tx).await?;

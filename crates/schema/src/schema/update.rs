@@ -21,6 +21,7 @@ pub struct Update {
     name: String,
     work: UpdateBody,
     is_as_written: bool,
+    is_compatible: bool,
 }
 
 #[derive(Clone)]
@@ -41,7 +42,7 @@ impl Update {
     fn with_down_section(name: &str, text: &str, down: DownSection) -> Update {
         let sections = Arc::new(Sections::of(name, text, down));
         let work = UpdateBody::Sql(text.into(), sections);
-        Update { name: name.to_owned(), work, is_as_written: false }
+        Update { name: name.to_owned(), work, is_as_written: false, is_compatible: false }
     }
 
     /// Creates an update in Rust:
@@ -71,12 +72,17 @@ impl Update {
         + 'static,
     ) -> Update {
         let work = UpdateBody::Function(Arc::new(work));
-        Update { name: name.to_owned(), work, is_as_written: false }
+        Update { name: name.to_owned(), work, is_as_written: false, is_compatible: false }
     }
 
     /// Returns the name of the update.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// True when old builds can live with the update: see [`Module::with_compatible`].
+    pub fn is_compatible(&self) -> bool {
+        self.is_compatible
     }
 
     /// Returns the SQL without a byte order mark; `None` for a function.
@@ -212,6 +218,26 @@ impl Module {
     #[must_use]
     pub fn ignoring_history(self) -> Module {
         Module { ignores_history: true, ..self }
+    }
+
+    /// Says that builds without the update `name` still work after it, as they usually do after a
+    /// new table or a nullable column. Quire takes your word for it.
+    ///
+    /// If all missing updates are compatible, the first upgraded node applies them, and old and new
+    /// builds serve side by side. Old builds can also start afterwards. The call has no effect on a
+    /// database that already has the update.
+    ///
+    /// # Errors
+    ///
+    /// The module has no update with this name, or several.
+    pub fn with_compatible(mut self, name: &str) -> Result<Module, Error> {
+        let mut named = self.updates.iter_mut().filter(|update| update.name == name);
+        match (named.next(), named.next()) {
+            (Some(update), None) => update.is_compatible = true,
+            (None, _) => return Err(Error::other(format!("there is no update named {name:?}"))),
+            _ => return Err(Error::other(format!("several updates are named {name:?}"))),
+        }
+        Ok(self)
     }
 
     /// Says where the down section of the update `name` begins, whatever its comments say. Lines

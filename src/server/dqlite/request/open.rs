@@ -22,7 +22,7 @@ impl DqliteConnection {
         token.inspect(|token| self.show_token(token));
         let (name, role_max) = cut_role(name);
         self.client.require(Need::On(name, Permission::Read)).await?;
-        self.client.check_admitted()?;
+        self.client.check_admitted(name)?;
         let needs_leader = self.options.replica == Replica::Leader;
         if needs_leader {
             self.client.member().wait_for_leader(limits::OPEN_WAIT_MAX).await;

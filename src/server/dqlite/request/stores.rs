@@ -110,7 +110,6 @@ impl DqliteConnection {
             self.client.check_belongs()?;
         }
         self.client.member().try_to_catch_up().await;
-        self.client.check_gate()?;
         self.record.begin(&format!("(a copy of {})", name.as_str().unwrap_or_default()));
         let piece = self.record.account().hold(limits::DUMP_PIECE_BYTES as u64);
         let piece = piece.map_err(|why| Refusal::new(code::NOMEM, why))?;

@@ -139,7 +139,7 @@ pub(super) fn for_event_source(call: &HttpRequest, answer: Answer) -> Answer {
 
 async fn open_stream(call: &HttpRequest) -> Answer {
     let name = call.admit().await?;
-    call.client.check_admitted()?;
+    call.client.check_admitted(name.as_str())?;
     let member = call.member();
     // The consumer may come from a member that was ahead of this one.
     call.catch_up().await?;

@@ -105,7 +105,7 @@ fn unread(error: anyhow::Error) -> Problem {
 /// Lists the logs that the database had when it was restored or imported.
 pub(super) async fn list_restored_logs(call: HttpRequest) -> Answer {
     let name = call.admit().await?;
-    call.client.check_admitted()?;
+    call.client.check_admitted(name.as_str())?;
     call.catch_up().await?;
     let notes = Notes::of(call.member(), &name).ok_or(Failure::NoDatabase(name))?;
 
@@ -259,7 +259,7 @@ async fn refuse(call: &HttpRequest, db: &SessionDatabase, mut refusal: Refusal) 
 
 async fn open_stream(call: &HttpRequest, log: &str) -> Answer {
     let name = call.admit().await?;
-    call.client.check_admitted()?;
+    call.client.check_admitted(name.as_str())?;
     // The client may come from a member that was ahead of this one.
     call.catch_up().await?;
     call.unlist();

@@ -59,7 +59,7 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
     let copy = Operation::copy_database(name.as_str());
     call.client.require(copy.need).await?;
     let (held, member) = (reserve(&call)?, call.member().clone());
-    call.client.check_admitted()?;
+    call.client.check_belongs()?;
     if !call.is_local() {
         call.catch_up().await?;
     }

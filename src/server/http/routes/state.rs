@@ -49,7 +49,12 @@ pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Ur
         (must_lead && context.member.leading_term().is_err())
             .then(|| "this node does not lead".into())
     };
-    let Some(why) = why_not_ready(&context).or_else(follows) else { return ok().await };
+    let why = if options::flag(&uri, "rollout")? {
+        context.member.why_not_rolled_out().await.or_else(|| why_no_rules(&context))
+    } else {
+        why_not_ready(&context)
+    };
+    let Some(why) = why.or_else(follows) else { return ok().await };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     Ok(response)
@@ -59,9 +64,11 @@ fn why_not_ready(context: &ConnectionContext) -> Option<String> {
     let status = context.member.status();
     let no_leader =
         || context.member.leadership().leader.is_none().then(|| "it knows no leader".into());
-    let no_rules =
-        || context.access.rules().is_outdated().then(|| "it does not know the users yet".into());
-    status.why.or(status.wrong).or_else(no_leader).or_else(no_rules)
+    status.why.or(status.wrong).or_else(no_leader).or_else(|| why_no_rules(context))
+}
+
+fn why_no_rules(context: &ConnectionContext) -> Option<String> {
+    context.access.rules().is_outdated().then(|| "it does not know the users yet".into())
 }
 
 pub(super) async fn openapi() -> Answer {

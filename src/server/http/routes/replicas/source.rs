@@ -32,7 +32,7 @@ const VERSIONS: std::ops::Range<usize> = 18..20;
 /// Waits until this member has all acknowledged writes, and the database. Returns its name.
 pub(super) async fn catch_up(call: &HttpRequest) -> Result<DatabaseName, Problem> {
     let name = call.database()?;
-    call.client.check_admitted()?;
+    call.client.check_admitted(name.as_str())?;
     call.catch_up().await?;
     if call.member().catalog().by_name(&name).is_none() && call.session_options().creates {
         JsonSession::open(&call.client, &name, call.session_options()).await?;

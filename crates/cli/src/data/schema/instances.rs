@@ -1,0 +1,132 @@
+//! Lists and removes the instances of an application that runs the schema gate in its own program.
+//!
+//! *Invariant*: without `--force`, an instance that writes heartbeats keeps its row. All times are
+//! the database's, so the clock of this machine does not matter.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use clap::Args;
+use tokio::time::Instant;
+
+use super::LevelLine;
+use crate::args::ServerArgs;
+use crate::output::escape::one_line;
+use crate::output::table::with_header;
+use crate::process::{say, say_json};
+use quire_client::{Begin, Client, Options};
+use quire_schema::nodes::{self, NodeRow, OFFLINE_MIN};
+use quire_schema::{DATABASE, Tx, count, with_present_names};
+
+/// Pause between two looks at the heartbeat of an instance that has just died.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Args)]
+pub struct RemoveArgs {
+    /// Id or name of the instance, as `quire schema status` shows it
+    instance: String,
+    /// Database of the gate
+    #[arg(long, value_name = "NAME", default_value = DATABASE)]
+    database: String,
+    /// Remove it although it still writes heartbeats
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+pub(super) async fn list(client: &Client, database: Option<&str>, json: bool) -> Result<()> {
+    if database.is_none() && !client.databases().await?.iter().any(|name| name == DATABASE) {
+        bail!(
+            "no node has a schema gate: start the nodes with --schema DIR, or name the database of \
+             an application's gate with --database"
+        );
+    }
+    let mut tx = begin(client, database.unwrap_or(DATABASE), Begin::Deferred).await?;
+    let now = now(&mut *tx).await?;
+    let offline_after = nodes::offline_threshold(&mut *tx).await?.max(OFFLINE_MIN);
+    let statuses = nodes::statuses(&mut *tx, now, offline_after).await?;
+    let lines: Vec<LevelLine> = statuses
+        .into_iter()
+        .map(|(node, status)| LevelLine::of(&nodes::report(node, &status)))
+        .collect();
+    if json {
+        return say_json(&lines);
+    }
+
+    let mut table =
+        with_header(["id", "instance", "address", "schema", "API extensions", "status"]);
+    for line in &lines {
+        table.add_row([
+            line.id.to_string(),
+            one_line(&line.name),
+            one_line(&line.address),
+            line.schema.to_string(),
+            line.api_extensions.to_string(),
+            format!("{}: {}", line.status, line.message),
+        ]);
+    }
+    say(table);
+    Ok(())
+}
+
+pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
+    let client = &args.server.client(Options { create: false, ..Options::default() })?;
+    let database = &args.database;
+    let found = find(client, args).await?;
+    let NodeRow { id, name, .. } = &found;
+    let shown = format!("instance {id} ({})", one_line(name));
+
+    let gate = super::ask(client).await?;
+    let is_nodes_gate = gate.is_some_and(|gate| gate.database.to_string() == *database);
+    ensure!(
+        !(is_nodes_gate && *name == nodes::name_of_member(*id)),
+        "{name} is a member of the cluster: if it is gone for good, run `quire cluster remove {id}`"
+    );
+
+    // An instance that has just died has a fresh heartbeat too. So this waits for the next one.
+    let began = Instant::now();
+    loop {
+        let mut tx = begin(client, database, Begin::Immediate).await?;
+        let row = nodes::by_id(&mut *tx, *id).await.with_context(|| shown.clone())?;
+        ensure!(
+            args.force || row.heartbeat == found.heartbeat,
+            "{shown} is running: stop it first, or use --force"
+        );
+        let is_silent =
+            row.is_offline(now(&mut *tx).await?, OFFLINE_MIN) || began.elapsed() > OFFLINE_MIN;
+        if args.force || is_silent {
+            nodes::remove(&mut *tx, *id).await?;
+            tx.commit().await?;
+            say(format_args!("{database}: removed {shown}"));
+            return Ok(());
+        }
+        tx.rollback().await?;
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+async fn find(client: &Client, args: &RemoveArgs) -> Result<NodeRow> {
+    let RemoveArgs { instance, database, .. } = args;
+    let mut tx = begin(client, database, Begin::Deferred).await?;
+    let rows = nodes::with_pending(&mut *tx).await?;
+    let by_id = rows.iter().find(|row| row.id.to_string() == *instance);
+    let found = by_id.or_else(|| rows.iter().find(|row| row.name == *instance));
+    found.cloned().with_context(|| {
+        format!(
+            "{database} has no instance {instance:?}: see `quire schema status --database {database}`"
+        )
+    })
+}
+
+async fn begin(client: &Client, database: &str, how: Begin) -> Result<Box<dyn Tx>> {
+    let tx = client.database(database).begin_with(how).await?;
+    let mut tx = with_present_names(Box::new(tx)).await?;
+    let sql = tx.gate_sql("SELECT count(*) FROM sqlite_master WHERE name = 'quire_nodes'");
+    ensure!(count(&mut *tx, &sql, vec![]).await? > 0, "the database {database} has no schema gate");
+    Ok(tx)
+}
+
+async fn now(tx: &mut dyn Tx) -> Result<i64> {
+    Ok(count(tx, "SELECT unixepoch()", vec![]).await?.cast_signed())
+}

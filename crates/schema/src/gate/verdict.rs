@@ -1,0 +1,87 @@
+//! Decides whether a node passes the gate, waits or fails.
+//!
+//! Levels are compared by what their builds can use, so a marked update counts as if every build
+//! had it. A lower level makes the node wait. A higher or an incomparable one is an error.
+//!
+//! *Invariant*: this module does no I/O. A node passes only if the build of every row that counts
+//! can use the updates that the node would apply.
+
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+
+use super::level::Level;
+use crate::error::Error;
+use crate::nodes::NodeRow;
+use crate::schema::{Applied, Schema};
+use quire_base::planted::{Bug, planted};
+
+/// What one transaction has read.
+pub(super) struct Facts {
+    pub(super) applied: Applied,
+    /// All rows, after this node has written its own.
+    pub(super) rows: Vec<NodeRow>,
+    /// Rows whose nodes know marks, and have published their levels in this very database.
+    pub(super) published: BTreeSet<u64>,
+    pub(super) arrival: Arrival,
+}
+
+/// How this node has come to the gate.
+pub(super) enum Arrival {
+    Unregistered,
+    /// It has never passed the gate.
+    Joins,
+    /// Its row had this level.
+    Returns(Level),
+}
+
+impl Facts {
+    /// Returns the nodes that this node must wait for. Without any, it may migrate and open.
+    pub(super) fn awaited(&self, own: &Level, schema: &Schema) -> Result<Vec<&NodeRow>, Error> {
+        if planted(Bug::GateAlone) || self.allow_early_migration(own, schema) {
+            return Ok(Vec::new());
+        }
+
+        let own = own.usable_on(&self.applied);
+        let order = |row: &NodeRow| row.level.usable_on(&self.applied).compare(&own);
+        if self.counted().any(|row| order(row).is_none()) {
+            return Err(Error::Inconsistent);
+        }
+        let has_newer = self.counted().any(|row| order(row) == Some(Ordering::Greater));
+        if has_newer && !self.allow_old_build(&own, schema) {
+            return Err(Error::NodeBehind);
+        }
+        Ok(self.counted().filter(|row| order(row) == Some(Ordering::Less)).collect())
+    }
+
+    /// A node that is still joining serves nobody, so nobody waits for it.
+    pub(super) fn counted(&self) -> impl Iterator<Item = &NodeRow> {
+        self.rows.iter().filter(|row| !row.pending)
+    }
+
+    /// True when this build differs from all others only by compatible updates. A node that does
+    /// not know marks could not start again after them.
+    fn allow_early_migration(&self, own: &Level, schema: &Schema) -> bool {
+        let after = self.applied.after(schema);
+        let own = own.usable_on(&after);
+        let is_level =
+            |row: &NodeRow| row.level.usable_on(&after).compare(&own) == Some(Ordering::Equal);
+
+        self.applied.lacks_only_compatible(schema)
+            && self.rows.iter().all(|row| self.published.contains(&row.id))
+            && self.counted().all(is_level)
+    }
+
+    /// True when this node may serve beside newer ones: it needs no migration, and is not being
+    /// upgraded. The newer ones cannot migrate past its row.
+    fn allow_old_build(&self, own: &Level, schema: &Schema) -> bool {
+        let stays_or_goes_back = match &self.arrival {
+            Arrival::Unregistered => false,
+            Arrival::Joins => true,
+            Arrival::Returns(before) => {
+                own.compare(&before.usable_on(&self.applied)).is_some_and(Ordering::is_le)
+            }
+        };
+        let build = schema.versions();
+        stays_or_goes_back && self.applied.is_fitted_by(&build) && self.applied.contains(&build)
+    }
+}

@@ -1,0 +1,232 @@
+//! A registered instance of an application, after it has come to the gate: its heartbeats, and the
+//! checks that close its gate again.
+//!
+//! Its row keeps others from migrating under it. But an operator may remove the row, or replace the
+//! whole database. So each heartbeat and each [`Cluster::transaction`] looks at both.
+//!
+//! *Invariant*: once the gate was open, no such transaction runs on a schema that the build cannot
+//! use. Nothing here migrates, and nothing removes the row of another instance.
+
+use std::sync::{Arc, Weak};
+
+use tokio::task::AbortHandle;
+use tokio::time::{sleep, timeout};
+
+use super::{Cluster, Inner};
+use crate::database::query::{execute, rows};
+use crate::database::transaction::run;
+use crate::database::{Replicated, Tx};
+use crate::error::{DatabaseError, DatabaseErrorKind, Error};
+use crate::gate::{Own, join};
+use crate::nodes::HEARTBEAT_EVERY;
+use crate::{Gate, Registration, Retries, Status, Work, with_present_names};
+use quire_client::wire::DatabaseVersion;
+use quire_client::{Begin, params};
+
+const REMOVED: &str = "this instance has no row in quire_nodes, so migrations do not wait for it: \
+                       it was removed, or its database was replaced; start it again";
+
+const UNUSABLE: &str = "the database was replaced or migrated, and this build cannot use it";
+
+/// Longest wait of a heartbeat behind other writers.
+const QUEUE_MS_MAX: u64 = 500;
+
+/// Returns a text that changes with the applied updates, and whether a node has a row.
+const LOOK: &str = "SELECT \
+    quote((SELECT version || ' ' || updated_at FROM quire_schema ORDER BY version DESC LIMIT 1)) \
+    || quote((SELECT digest FROM quire_schema_digests ORDER BY rowid DESC LIMIT 1)), \
+    (SELECT count(*) FROM quire_nodes WHERE id = ?)";
+
+#[derive(Default)]
+pub(super) struct Instance {
+    /// What this instance has published when its gate last opened.
+    opened: Option<Arc<Own>>,
+    /// Text of [`LOOK`] when the schema was last found usable.
+    usable: Option<String>,
+    heartbeats: Option<AbortHandle>,
+}
+
+impl Drop for Instance {
+    fn drop(&mut self) {
+        if let Some(heartbeats) = &self.heartbeats {
+            heartbeats.abort();
+        }
+    }
+}
+
+impl Cluster {
+    /// Removes this instance's row, so that no upgrade waits for it, and closes the database. Call
+    /// it when the instance has finished its work, and will not return with the same id. Without a
+    /// [`Registration`], this is [`Cluster::close`].
+    ///
+    /// # Errors
+    ///
+    /// The row could not be removed. The database is closed all the same.
+    pub async fn leave(&self) -> Result<(), Error> {
+        let database = self.database()?;
+        // The row must protect the running transactions until they have ended.
+        self.close().await;
+        let Some(registration) = &self.inner.parts.registration else { return Ok(()) };
+        self.inner.gate.send_replace(Gate::Failed("this instance has left".to_owned()));
+
+        let deadline = self.deadline();
+        let remove = |mut tx: Work| async move {
+            let sql = "DELETE FROM quire_nodes WHERE id = ?";
+            Ok(execute(&mut *tx, sql, params![registration.id.cast_signed()]).await?)
+        };
+        let mut retries = Retries::default();
+        while let Err(error) = run(&*database, deadline, remove).await {
+            retries.wait(&*self.inner.parts.sleeper, deadline, super::retriable(error)?).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the registration, unless the caller looks after the row by itself.
+    fn attended(&self) -> Option<&Registration> {
+        let parts = &self.inner.parts;
+        parts.registration.as_ref().filter(|_| !parts.is_member)
+    }
+
+    /// Begins to look after the row that a check of the gate has written.
+    pub(super) fn attend(&self, own: &Arc<Own>, status: Status) {
+        if self.attended().is_none() {
+            return;
+        }
+        let mut instance = self.inner.instance.lock();
+        if status == Status::Ready {
+            instance.opened = Some(own.clone());
+        }
+        if instance.heartbeats.as_ref().is_none_or(AbortHandle::is_finished) {
+            let task = tokio::spawn(keep_beating(Arc::downgrade(&self.inner)));
+            instance.heartbeats = Some(task.abort_handle());
+        }
+    }
+
+    /// Fails if the gate was open, and this build can no longer use the schema. That closes the
+    /// gate, and so does a missing row.
+    pub(super) async fn check_still_usable(&self, tx: &mut dyn Tx) -> Result<(), Error> {
+        let was_open = self.inner.instance.lock().opened.is_some();
+        let Some(registration) = self.attended().filter(|_| was_open) else { return Ok(()) };
+        match self.look(tx, registration).await {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                self.close_gate(REMOVED.to_owned());
+                Ok(())
+            }
+            Err(error) => Err(self.note_unusable(error)),
+        }
+    }
+
+    /// Checks the schema if it has changed. Returns whether this instance has its row.
+    async fn look(&self, tx: &mut dyn Tx, registration: &Registration) -> Result<bool, Error> {
+        let mut found = rows(tx, LOOK, params![registration.id.cast_signed()]).await?;
+        let (schema, own_rows): (String, u64) = found.pop().unwrap_or_default();
+        if self.inner.instance.lock().usable.as_ref() != Some(&schema) {
+            self.schema()?.check_usable(tx).await?;
+            self.inner.instance.lock().usable = Some(schema);
+        }
+        Ok(own_rows > 0)
+    }
+
+    fn note_unusable(&self, error: Error) -> Error {
+        if error.is_transient() || error.is_outcome_unknown() {
+            return error;
+        }
+        let error = error.context(UNUSABLE);
+        self.close_gate(error.to_string());
+        error
+    }
+
+    /// Leaves the state alone while the application is passing the gate again.
+    fn close_gate(&self, why: String) {
+        self.inner.gate.send_if_modified(|gate| {
+            let is_open = *gate == Gate::Ready;
+            if is_open {
+                tracing::error!("the schema gate is closed: {why}");
+                *gate = Gate::Failed(why);
+            }
+            is_open
+        });
+    }
+
+    async fn beat(&self, database: &Replicated) -> Result<(), Error> {
+        let Some(registration) = self.attended() else { return Ok(()) };
+        // What was read before a check has opened the gate must not close it.
+        let passing = self.inner.passing.write().await;
+        let opened = self.inner.instance.lock().opened.clone();
+        let Some(database_id) = database.existing_id().await? else {
+            self.close_gate("the database was dropped or renamed".to_owned());
+            return Ok(());
+        };
+
+        let driver = &database.driver().timeout(HEARTBEAT_EVERY);
+        let tx = driver.begin_with(Begin::Deferred).await.map_err(DatabaseError::from)?;
+        let mut tx = with_present_names(Box::new(tx)).await?;
+        let sql = tx.gate_sql("UPDATE quire_nodes SET heartbeat = CURRENT_TIMESTAMP WHERE id = ?");
+        let usable = self.check_still_usable(&mut *tx).await;
+        tx.rollback().await?;
+
+        let replaced = opened.filter(|own| own.database_id != database_id);
+        if let Some(own) = replaced.filter(|_| usable.is_ok()) {
+            return self.register_again(Own { database_id, ..(*own).clone() }, registration).await;
+        }
+        drop(passing);
+        Ok(write_politely(driver, &sql, registration.id).await?)
+    }
+
+    /// Writes this instance's row into a database that has replaced the one that it knew.
+    async fn register_again(&self, own: Own, registration: &Registration) -> Result<(), Error> {
+        let own = &Arc::new(own);
+        let database = self.database()?;
+        let registered = run(&*database, self.deadline(), |mut tx| async move {
+            self.schema()?.check_usable(&mut *tx).await?;
+            join::register(&mut *tx, registration, &own.level).await?;
+            join::complete_own_row(&mut *tx, registration, own).await
+        });
+        registered.await.map_err(|error| self.note_unusable(error))?;
+
+        tracing::warn!("the database was replaced; its schema fits, so this instance goes on");
+        self.inner.instance.lock().opened = Some(own.clone());
+        self.inner.gate.send_replace(Gate::Ready);
+        Ok(())
+    }
+}
+
+/// Writes heartbeats until the handle is closed or dropped. A local file gets none, because a write
+/// in the background would fail the transactions that other connections have begun as reads.
+async fn keep_beating(inner: Weak<Inner>) {
+    loop {
+        sleep(HEARTBEAT_EVERY).await;
+        let Some(inner) = inner.upgrade() else { return };
+        let cluster = Cluster { inner };
+        let Ok(database) = cluster.database() else { return };
+        let Some(replicated) = database.replicated() else { return };
+        if let Err(error) = cluster.beat(replicated).await {
+            tracing::debug!(%error, "the heartbeat of this instance was not written");
+        }
+    }
+}
+
+/// Runs the write of a heartbeat. A node ends an idle transaction that others wait for, and no
+/// heartbeat is worth that. So it queues only while the database is seen to commit.
+async fn write_politely(
+    driver: &quire_client::Database,
+    sql: &str,
+    id: u64,
+) -> Result<(), DatabaseError> {
+    let seen = driver.changed(DatabaseVersion::default()).await?;
+    let write = |wait_ms: u64| async move {
+        let mut session = driver.session();
+        session.query(&format!("PRAGMA busy_timeout = {wait_ms}"), ()).await?;
+        session.execute(sql, params![id.cast_signed()]).await?;
+        Ok::<_, DatabaseError>(())
+    };
+
+    match write(0).await {
+        Err(busy) if busy.kind == DatabaseErrorKind::Busy => {
+            timeout(HEARTBEAT_EVERY, driver.changed(seen)).await.map_err(|_| busy)??;
+            write(QUEUE_MS_MAX).await
+        }
+        written => written,
+    }
+}
