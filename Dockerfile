@@ -27,6 +27,10 @@ ENV PATH=/usr/local/bin
 USER 10001:10001
 VOLUME /data
 ENV QUIRE_DATA_DIR=/data
+# The import of a dump sorts in temporary files, and the root may be read-only.
+ENV SQLITE_TMPDIR=/data
+# Lets published and forwarded ports reach the node: see docs/deploy.md.
+ENV QUIRE_IN_CONTAINER=true
 EXPOSE 9001
 STOPSIGNAL SIGTERM
 # Asks the node itself, through its control socket in /data, whether it knows a leader.

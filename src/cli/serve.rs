@@ -19,6 +19,7 @@ use quire_cli::args::{LogArgs, NodeArgs};
 use quire_cli::logging;
 use quire_cli::process::CommandError;
 use quire_cli::run::signals::{StopSignals, Why, on};
+use quire_config::variables;
 
 /// Time limit of a stop. It includes the handover of leadership and the end of running requests.
 const STOP_MAX: Duration = Duration::from_secs(9);
@@ -36,7 +37,8 @@ pub(crate) struct ServeArgs {
 }
 
 pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
-    let config = Config { accept_loss: args.accept_loss, ..args.node.load(log)? };
+    let in_container = std::env::var(variables::IN_CONTAINER).is_ok_and(|value| value == "true");
+    let config = Config { accept_loss: args.accept_loss, in_container, ..args.node.load(log)? };
     logging::start(&config.log)?;
     for warning in config.warnings() {
         tracing::warn!("{warning}");
@@ -49,6 +51,15 @@ pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     // All necessary work is done, so the exit does not wait for the remaining tasks.
     runtime.shutdown_background();
     outcome
+}
+
+/// This is no warning, because Kubernetes sets such variables in each pod.
+fn log_ignored_variables() {
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    let ignored: Vec<String> = names.filter(|name| variables::is_ignored(name)).collect();
+    if !ignored.is_empty() {
+        tracing::info!(names = ignored.join(" "), "these variables are no settings");
+    }
 }
 
 /// Raises the limit of open files and sockets to the system's maximum. The default is often 1,024,
@@ -77,6 +88,7 @@ async fn serve(
     };
     tracing::info!(address = node.address(), "serving");
     notify("READY=1");
+    log_ignored_variables();
     let ended = loop {
         tokio::select! {
             why = stop.requested() => break Ok(why),
@@ -115,7 +127,7 @@ async fn serve(
 fn reloaded(node: &Node, now: Config, load: &impl Fn() -> Result<Config, CommandError>) -> Config {
     node.reload_tls();
     let read = match load() {
-        Ok(read) => Config { accept_loss: now.accept_loss, ..read },
+        Ok(read) => Config { accept_loss: now.accept_loss, in_container: now.in_container, ..read },
         Err(CommandError::Usage(line)) => {
             tracing::error!(%line, "SIGHUP: the configuration is wrong; the old one stays in \
                                     effect");

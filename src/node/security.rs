@@ -50,15 +50,30 @@ fn draws_secret(config: &Config) -> bool {
         && public_address(config).is_some()
 }
 
+fn has_tls(config: &Config) -> bool {
+    let has_secret = config.data_dir.join(SECRET_FILE).exists() || config.invite_file.is_some();
+    has_peer_files(config) || has_secret || draws_secret(config)
+}
+
+/// True in a container whose operator has chosen no address. No published port reaches the default.
+fn needs_all_addresses(config: &Config) -> bool {
+    config.in_container && config.listen.is_none() && config.address == Config::default().address
+}
+
+/// Returns the address to bind in place of the default, if TLS protects it. Access control can be
+/// turned off at any time, so the dispatcher checks that for each connection.
+pub(super) fn widened_address(config: &Config) -> Option<&'static str> {
+    let demands_tls = || !config.insecure && config.peer_tls == PeerTls::Demand && has_tls(config);
+    (needs_all_addresses(config) && demands_tls()).then_some("0.0.0.0:9001")
+}
+
 /// Checks the files of TLS, and refuses plain text on a network. Writes nothing.
 pub(super) fn check(config: &Config) -> Result<(), NodeError> {
     load(config)?;
-    let has_secret = config.data_dir.join(SECRET_FILE).exists() || config.invite_file.is_some();
-    let has_tls = has_peer_files(config) || has_secret || draws_secret(config);
     let Some((key, address)) = public_address(config).filter(|_| !config.insecure) else {
         return Ok(());
     };
-    Err(NodeError::Configuration(match (has_tls, config.peer_tls) {
+    Err(NodeError::Configuration(match (has_tls(config), config.peer_tls) {
         (true, PeerTls::Demand) => return Ok(()),
         (true, PeerTls::Accept) => {
             "peer_tls: `accept` allows plain text on the network: add --insecure".to_owned()
@@ -178,10 +193,16 @@ pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
     }
 }
 
-/// Warns about each way in which a stranger can become an admin.
+/// Warns about each way in which a stranger can become an admin, or is kept out for that reason.
 pub(super) fn warn_if_open(config: &Config, access: &Access) {
     if config.hosted.is_some() {
         return;
+    }
+    if needs_all_addresses(config) && widened_address(config).is_none() {
+        tracing::warn!(
+            "no published port reaches this node, which stays on loopback without TLS and users: \
+             give it a --secret-file without --insecure, or choose an address with --listen"
+        );
     }
     let is_open = access.rules().is_open();
     if public_address(config).is_some() && config.insecure {

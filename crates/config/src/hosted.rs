@@ -5,7 +5,8 @@
 
 use toml::Table;
 
-use super::layers::{from_environment, key_of, merge_into};
+use super::layers::{from_environment, merge_into};
+use super::variables::key_of;
 use super::{Config, ConfigError, MemberSettings};
 
 /// The sections that the environment may change.

@@ -3,7 +3,7 @@
 //! or flag (`place`), so an error can say where the value came from.
 //!
 //! *Invariant*: a key that [`Config::default`] does not have is an error in every source. Only
-//! reserved variables are ignored.
+//! variables that resemble no setting are ignored.
 
 use std::path::Path;
 
@@ -12,26 +12,7 @@ use strsim::levenshtein;
 use toml::{Table, Value};
 
 use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG, duration};
-use quire_base::planted;
-
-const PREFIX: &str = "QUIRE_";
-
-/// `QUIRE_` environment variables that are not configuration keys. Only the command line and the
-/// tests read them.
-const RESERVED: [&str; 8] = [
-    "QUIRE_CONFIG",
-    "QUIRE_SERVER",
-    "QUIRE_TOKEN_FILE",
-    "QUIRE_CA_FILE",
-    "QUIRE_CONTROL",
-    "QUIRE_IDENTITY",
-    "QUIRE_BIN",
-    "QUIRE_HISTORY",
-];
-
-/// Prefixes of other variables that are not configuration keys. If a Kubernetes service is named
-/// `quire`, Kubernetes sets variables with the last two prefixes.
-const RESERVED_PREFIXES: [&str; 4] = ["QUIRE_TEST_", "QUIRE_LONG", "QUIRE_PORT", "QUIRE_SERVICE_"];
+use crate::variables::key_of;
 
 /// Value for one configuration key. Callers make it from a flag, and it then overrides the
 /// environment and the file.
@@ -69,7 +50,7 @@ impl Override {
 
 impl Config {
     /// Merges the sources and validates the result. Ignores environment variables that do not begin
-    /// with `QUIRE_`.
+    /// with `QUIRE_`, or that resemble no setting.
     ///
     /// # Errors
     ///
@@ -121,6 +102,13 @@ impl Config {
 
 fn defaults() -> Table {
     Table::try_from(Config::default()).unwrap_or_default()
+}
+
+/// Returns all keys, such as `timeouts.busy`.
+pub(crate) fn known_keys() -> Vec<String> {
+    let mut leaves = Vec::new();
+    flatten("", &defaults(), &mut leaves);
+    leaves.into_iter().map(|(key, _)| key).collect()
 }
 
 fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
@@ -204,19 +192,6 @@ fn flatten(prefix: &str, table: &Table, leaves: &mut Vec<(String, Value)>) {
             _ => leaves.push((key, value.clone())),
         }
     }
-}
-
-/// Returns the key that an environment variable names, unless the variable is not a setting.
-pub(crate) fn key_of(name: &str) -> Option<String> {
-    // `planted::VARIABLE` switches on deliberate mistakes for tests. A build without the feature
-    // `planted` refuses the variable as an unknown key.
-    let plants = cfg!(feature = "planted") && name == planted::VARIABLE;
-    let is_reserved =
-        RESERVED.contains(&name) || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-    if plants || is_reserved {
-        return None;
-    }
-    Some(name.strip_prefix(PREFIX)?.to_ascii_lowercase().replace("__", "."))
 }
 
 pub(crate) fn from_environment(

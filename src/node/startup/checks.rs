@@ -27,6 +27,7 @@ use super::founding;
 use super::identity::StoredIdentity;
 use crate::node::error::{NodeError, failed};
 use crate::node::recovery::ended;
+use crate::node::security::widened_address;
 use quire_config::Config;
 
 /// Pause between attempts to bind the address and lock the directory, while another node of this
@@ -58,8 +59,8 @@ pub(crate) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), 
 /// Binds the address. An error that may pass is no error of the configuration, so a service manager
 /// starts the node again.
 async fn bind(config: &Config) -> Result<Listener, NodeError> {
-    let (key, at) =
-        (if config.listen.is_some() { "listen" } else { "address" }, config.listens_at());
+    let key = if config.listen.is_some() { "listen" } else { "address" };
+    let at = widened_address(config).unwrap_or(config.listens_at());
     let passing = |error| {
         NodeError::Failed(format!(
             "{key} {at}: {error}: check the network and the name server, and start the node again"
@@ -98,7 +99,7 @@ async fn bind(config: &Config) -> Result<Listener, NodeError> {
 /// loopback.
 async fn log_bound_address(config: &Config, bound: SocketAddr) {
     let at = config.listens_at();
-    if has_host_name(at) || config.listen.is_some() {
+    if has_host_name(at) || config.listen.is_some() || bound.ip().is_unspecified() {
         tracing::info!(%bound, "listening");
     }
     // An operator who has chosen loopback with `listen` has a proxy in front of the node.

@@ -71,10 +71,23 @@ impl Dispatcher {
         Arc::new(Dispatcher { context, http, consensus: Handle::current(), stopping, serving })
     }
 
+    /// A node in a container may listen more widely than its settings say, but only for users.
+    fn is_only_for_loopback(&self) -> bool {
+        let config = self.context.member.config();
+        config.in_container
+            && address::is_local(config.listens_at())
+            && self.context.access.rules().is_open()
+    }
+
     /// Serves a connection from its first bytes on.
     pub(crate) async fn dispatch(self: Arc<Dispatcher>, mut accepted: Accepted) -> Option<()> {
         let from_network =
             accepted.permit.address().is_some_and(|from: IpAddr| !from.is_loopback());
+        if from_network && self.is_only_for_loopback() {
+            let why = "without access control, this node serves only its container: run `quire \
+                       access on`, or choose an address with --listen";
+            return self.refuse("unknown", "handshake", why);
+        }
         accepted.caller.is_exposed = from_network && !self.context.allows_plain_text;
         match self.first_word(&mut accepted).await? {
             word if is_tls(word) && self.context.tls.is_some() => {

@@ -10,7 +10,7 @@
 use std::any::Any;
 use std::convert::Infallible;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileTypeExt as _;
 use std::sync::atomic::Ordering;
@@ -272,9 +272,19 @@ pub struct Listeners {
     pub control: Option<UnixListener>,
 }
 
-async fn accept_control(control: &mut Option<Listener>) -> io::Result<Incoming> {
-    let Some(listener) = control else { return std::future::pending().await };
-    listener.accept(Callers::ThisUserOrRoot).await
+async fn accept_if_any(listener: &mut Option<Listener>, callers: Callers) -> io::Result<Incoming> {
+    let Some(listener) = listener else { return std::future::pending().await };
+    listener.accept(callers).await
+}
+
+/// In a container, also binds the node's port on loopback, where `kubectl port-forward` arrives.
+async fn bind_loopback(config: &Config, public: SocketAddr) -> Option<Listener> {
+    let has_loopback = public.ip().is_loopback() || public.ip().is_unspecified();
+    if !config.in_container || config.listen.is_some() || has_loopback {
+        return None;
+    }
+    // On the host's network, another node may have that port.
+    TcpListener::bind((Ipv4Addr::LOCALHOST, public.port())).await.ok().map(Listener::Tcp)
 }
 
 /// Accepts connections until `stopping` is true. Then waits until the clients are answered and
@@ -291,6 +301,12 @@ pub async fn serve(
         (&dispatcher.context, listeners);
     let mut control = control.map(Listener::Unix);
     let callers = Callers::of_node(context.member.config());
+    let mut loopback = None;
+    if let Listener::Tcp(tcp) = &public
+        && let Ok(bound) = tcp.local_addr()
+    {
+        loopback = bind_loopback(context.member.config(), bound).await;
+    }
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
         let (incoming, origin, trusted_as) = tokio::select! {
@@ -301,10 +317,11 @@ pub async fn serve(
                 continue;
             }
             incoming = in_process.accept(Callers::Any) => (incoming, Origin::Client, Some("this process")),
-            incoming = accept_control(&mut control) => {
+            incoming = accept_if_any(&mut control, Callers::ThisUserOrRoot) => {
                 (incoming, Origin::Control, Some("control socket"))
             }
             incoming = public.accept(callers) => (incoming, Origin::Client, None),
+            incoming = accept_if_any(&mut loopback, callers) => (incoming, Origin::Client, None),
         };
         match incoming {
             Ok(Incoming { stream, from, descriptors }) => {
@@ -346,7 +363,7 @@ pub async fn serve(
             }
         }
     }
-    drop((public, in_process, control, serving));
+    drop((public, loopback, in_process, control, serving));
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();
 }

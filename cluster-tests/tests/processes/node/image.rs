@@ -39,10 +39,9 @@ fn command_of(name: &str) -> Result<Vec<String>> {
     Ok(serde_json::from_str(&text[text.find('[').context("no command")?..])?)
 }
 
-fn environment() -> Vec<String> {
+fn settings_of_compose() -> Vec<String> {
     let settings = COMPOSE.lines().map(str::trim).filter(|line| line.starts_with("QUIRE_"));
-    let settings = settings.map(|line| line.replacen(": ", "=", 1).replace('"', ""));
-    instructions("ENV").into_iter().chain(settings).collect()
+    settings.map(|line| line.replacen(": ", "=", 1).replace('"', "")).collect()
 }
 
 /// Services that build one tag at the same time fail with "already exists".
@@ -87,6 +86,7 @@ struct Container {
     host: String,
     root: PathBuf,
     network: Namespace,
+    settings: Vec<String>,
     node: Option<Child>,
 }
 
@@ -106,14 +106,15 @@ impl Container {
              ip -n {own} address add {address}/24 dev eth0
              ip -n {own} link set eth0 up"
         ))?;
-        Ok(Container { host, root, network, node: None })
+        Ok(Container { host, root, network, settings: settings_of_compose(), node: None })
     }
 
     fn command(&self, words: &[impl AsRef<str>]) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.network.0, "unshare", "--uts", "sh", "-c", ENTER]);
         command.args(["sh", &self.host]).arg(&self.root).args(instructions("USER"));
-        command.args(environment()).args(words.iter().map(AsRef::as_ref)).stdin(Stdio::null());
+        command.args(instructions("ENV")).args(&self.settings);
+        command.args(words.iter().map(AsRef::as_ref)).stdin(Stdio::null());
         command
     }
 
@@ -132,6 +133,10 @@ impl Container {
         let is_healthy = async || Ok(self.check_health()?.status.success().then_some(()));
         let log = || std::fs::read_to_string(self.root.with_extension("log")).unwrap_or_default();
         wait_for("the health check", is_healthy).await.with_context(log)
+    }
+
+    fn quire(&self, words: &str) -> Result<String> {
+        printed(&self.command(&["quire"]).args(words.split(' ')).output()?)
     }
 
     fn sql(&self, sql: &str) -> Result<String> {
@@ -195,6 +200,8 @@ async fn three_containers_form_a_cluster_and_keep_their_rows() -> Result<()> {
         for node in &nodes {
             node.wait_until_healthy().await?;
             node.sql("CREATE TABLE IF NOT EXISTS t(n); INSERT INTO t VALUES(1)")?;
+            // As `kubectl port-forward` connects.
+            node.quire("cluster list --server 127.0.0.1:9001")?;
         }
         assert_eq!(nodes[0].sql("SELECT count(*) n FROM t")?, format!("n\r\n{}\r\n", 3 * round));
         for node in &mut nodes {
@@ -202,4 +209,38 @@ async fn three_containers_form_a_cluster_and_keep_their_rows() -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// A user publishes the port of a node that has no address. The port must reach the node while it
+/// has TLS and users, and at no other time.
+#[tokio::test]
+#[ignore = "long, needs root, curl and iproute2"]
+async fn a_published_port_reaches_only_a_secured_node() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let bridge = Namespace::new("engine")?;
+    let engine = &bridge.0;
+    run(&format!(
+        "ip -n {engine} link add name br0 up type bridge
+         ip -n {engine} address add 172.18.0.1/24 dev br0"
+    ))?;
+    let mut node = Container::new(dir.path(), &["alone"], 0, &bridge)?;
+    let curl = format!("ip netns exec {engine} curl -sk --noproxy '*' -m 30 -w '%{{http_code}}'");
+    let get = |scheme: &str| run(&format!("{curl} -o /dev/null {scheme}://172.18.0.2:9001/db"));
+
+    node.settings = vec!["QUIRE_BOOTSTRAP=true".to_owned()];
+    node.start()?;
+    node.wait_until_healthy().await?;
+    assert!(get("http").is_err());
+    let log = std::fs::read_to_string(node.root.with_extension("log"))?;
+    assert!(log.contains("no published port reaches this node"), "{log}");
+    node.stop().await?;
+
+    node.quire("cert secret /tmp/secret")?;
+    node.settings.push("QUIRE_SECRET_FILE=/tmp/secret".to_owned());
+    node.start()?;
+    let asks_for_token = async || Ok(get("https").ok().filter(|status| status == "401"));
+    wait_for("the demand for a token", asks_for_token).await?;
+
+    node.quire("access off")?;
+    wait_for("the refusal", async || Ok(get("https").err())).await.map(drop)
 }
