@@ -11,6 +11,7 @@
 //! | `owner` | decides which cluster a backup belongs to |
 //! | `retention` | removes old backups |
 //! | `destination` | the spellings of a schedule's place |
+//! | `scratch` | the directory for temporary copies |
 //! | `history` | the continuous archive: each commit, between backups |
 //!
 //! Programs use this crate through `quire::backup`.
@@ -28,6 +29,8 @@ pub mod listing;
 pub mod owner;
 mod place;
 pub mod retention;
+#[doc(hidden)]
+pub mod scratch;
 pub mod stream;
 
 pub use file::{BackupReader, is_sound, write, write_to};

@@ -45,8 +45,8 @@ pub struct CredentialArgs {
 struct Credentials {
     token: Option<String>,
     dial: Option<Arc<dyn Dial>>,
-    /// True if `dial` uses a control socket that the user has named.
-    has_control: bool,
+    /// The data directory that the user has named, if `dial` uses its control socket.
+    control: Option<PathBuf>,
 }
 
 static GIVEN: OnceLock<Credentials> = OnceLock::new();
@@ -77,7 +77,7 @@ impl CredentialArgs {
             }
             (None, None) => None,
         };
-        GIVEN.get_or_init(|| Credentials { token, dial, has_control: self.control.is_some() });
+        GIVEN.get_or_init(|| Credentials { token, dial, control: self.control.clone() });
         Ok(())
     }
 }
@@ -122,13 +122,20 @@ pub fn finds_control() -> bool {
         let mut dirs = named.into_iter().chain(usual);
         dirs.find_map(|dir| Some((ControlDial::at(&dir).ok()?, dir)))
     };
-    given.has_control
+    given.control.is_some()
         || given.token.is_none() && given.dial.is_none() && FOUND.get_or_init(find).is_some()
 }
 
 /// Returns the data directory in which [`finds_control`] has found a control socket.
 pub fn found_dir() -> Option<&'static Path> {
     Some(&FOUND.get()?.as_ref()?.1)
+}
+
+/// Returns the data directory of this machine's node, if the command knows one.
+pub(crate) fn data_dir() -> Option<PathBuf> {
+    let named = GIVEN.get().and_then(|given| given.control.as_deref());
+    let in_use = named.or(found_dir()).map(Path::to_owned);
+    in_use.or_else(|| std::env::var_os("QUIRE_DATA_DIR").map(PathBuf::from))
 }
 
 /// Adds the credentials to a client's options.

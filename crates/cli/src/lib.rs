@@ -24,8 +24,10 @@ pub mod data;
 pub mod events;
 pub mod logging;
 pub mod output;
+mod piped;
 pub mod process;
 pub mod run;
+mod scratch;
 pub mod sql;
 
 use std::process::ExitCode;

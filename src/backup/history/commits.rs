@@ -3,6 +3,7 @@
 //! *Invariant*: only the database that has the name now is read. A role on a name gives no right
 //! to the rows of a dropped database.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -113,11 +114,12 @@ async fn read(member: &Member, archive: &Archive, wanted: Wanted) -> Result<List
     }
 
     let turn = ReplayTurn::wait(member).await.context(TOO_SLOW)?;
-    let work = move || async move { timeout(REPLAY_MAX, replay(&lines, wanted)).await };
+    let data_dir = member.config().data_dir.clone();
+    let work = move || async move { timeout(REPLAY_MAX, replay(&lines, wanted, &data_dir)).await };
     turn.run(work).await?.ok().context(TOO_SLOW)?
 }
 
-async fn replay(lines: &[Line], wanted: Wanted) -> Result<Listing> {
+async fn replay(lines: &[Line], wanted: Wanted, data_dir: &Path) -> Result<Listing> {
     let last = match wanted {
         Wanted::Until(version) => Walk::newest(lines, version),
         Wanted::Around { ms } => Walk::newest(lines, version_near(lines, ms).unwrap_or(u64::MAX)),
@@ -138,7 +140,7 @@ async fn replay(lines: &[Line], wanted: Wanted) -> Result<Listing> {
         commits.push(Commit { version, time_ms, pages, sql, tables });
         Ok(())
     };
-    walk.run(&std::env::temp_dir(), &mut visit).await?;
+    walk.run(&quire_backup::scratch::directory(Some(data_dir)), &mut visit).await?;
 
     commits.reverse();
     let next = commits.last().and_then(|oldest| Walk::newest(lines, oldest.version - 1));

@@ -203,9 +203,10 @@ async fn replay(member: &Member, mut report: Report, lines: Vec<Line>) -> anyhow
         return Ok(report);
     };
 
+    let data_dir = member.config().data_dir.clone();
     let work = move || async move {
         let keys = Identities::default();
-        let directory = std::env::temp_dir();
+        let directory = quire_backup::scratch::directory(Some(&data_dir));
         let added = add_details(&mut report, &lines, &keys, &directory, REPLAYED_BYTES_MAX);
         if tokio::time::timeout(REPLAY_MAX, added).await.is_err() {
             report.note(TOO_SLOW.to_owned());

@@ -23,6 +23,7 @@ use crate::encryption::{Identities, KeyError};
 use crate::file::{BackupReader, read_header};
 use crate::format::Header;
 use crate::place::{Place, PlaceError};
+use crate::scratch;
 
 /// Size of the changed pages that wait in memory.
 const CHANGED_BYTES_MAX: usize = 64 << 20;
@@ -237,7 +238,7 @@ pub async fn rebuild(
             let damaged = piece.file.clone();
             line.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &damaged));
         } else if error.is::<io::Error>() {
-            return Err(error).context(format!("cannot write in {}", directory.display()));
+            return Err(error).context(scratch::cannot_write(directory));
         } else {
             return Err(error);
         }
@@ -384,6 +385,9 @@ pub async fn verify(
         match build(backup, &segments, span.last_version, keys, directory).await {
             Ok(_) => {}
             Err(BuildError { error, .. }) if is_damage(&error) => faults.push(format!("{error:#}")),
+            Err(BuildError { error, .. }) if error.is::<io::Error>() => {
+                return Err(error).context(scratch::cannot_write(directory));
+            }
             Err(BuildError { error, .. }) => return Err(error),
         }
     }

@@ -95,12 +95,12 @@ pub enum UserCommand {
     },
     /// Save all users, roles, tokens and backup schedules in a file; it has only hashes
     Export {
-        /// File to write; it must not exist
+        /// File to write, which must not exist; or - for standard output
         file: PathBuf,
     },
     /// Bring back the users, roles, tokens and backup schedules of an export; others stay
     Import {
-        /// File of `quire user export`
+        /// File of `quire user export`, or - for standard input
         file: PathBuf,
         /// Leave the backup schedules out
         #[arg(long)]

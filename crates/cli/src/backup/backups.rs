@@ -19,6 +19,7 @@ use crate::args::parse_timeout;
 use crate::backup::keys::{self, IdentityArgs};
 use crate::data::database::{ClusterArgs, explain};
 use crate::data::sets;
+use crate::piped::Spool;
 use crate::process::{CommandError, note, say, unless_interrupted};
 use make::describe;
 
@@ -67,7 +68,7 @@ enum BackupCommand {
     },
     /// Read a backup and check it; needs no cluster
     Verify {
-        /// Path of the file, or s3://bucket/key
+        /// Path of the file, s3://bucket/key, or - for standard input
         file: String,
         #[command(flatten)]
         identity: IdentityArgs,
@@ -121,7 +122,7 @@ pub(crate) struct Selection {
     all: bool,
     /// Name of the database, or a set such as 't_*'
     database: Option<String>,
-    /// Directory or s3://bucket/prefix; or, except in a schedule, one file that ends in .zst
+    /// Directory or s3://bucket/prefix; or, except in a schedule, one file that ends in .zst, or - for a pipe
     place: Option<String>,
 }
 
@@ -181,7 +182,9 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
 }
 
 async fn verify(file: &str, identity: &IdentityArgs) -> Result<()> {
-    let reader = BackupReader::open_with(&Place::parse(file).await?, &identity.read()?).await?;
+    let spool = Spool::of_input(file).await?;
+    let place = Place::parse(spool.as_ref().map_or(file, |spool| &spool.path)).await?;
+    let reader = BackupReader::open_with(&place, &identity.read()?).await?;
     let header = reader.header().clone();
     say(format_args!("{file}: ok, {}", describe(&header, reader.verify().await?)));
     Ok(())

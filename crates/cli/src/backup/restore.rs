@@ -35,6 +35,7 @@ use crate::data::database::{ClusterArgs, granted_on, look_up};
 use crate::data::sets::{self, SetRoles};
 use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::{Erasures, RepeatArgs};
+use crate::piped::Spool;
 use crate::process::{CommandError, note, remember_interruption, say, unless_interrupted};
 use choice::{Asked, Candidates, Chosen};
 use live::Origin;
@@ -181,6 +182,8 @@ async fn own_cluster(args: &RestoreArgs) -> Result<Option<Identity>> {
 
 async fn restore_one(args: &RestoreArgs, name: &str, source: &str) -> Result<()> {
     let client = args.cluster.client()?;
+    let spool = unless_interrupted(Spool::of_input(source)).await?;
+    let source = spool.as_ref().map_or(source, |spool| &spool.path);
     let chosen = unless_interrupted(choose_one(args, name, source)).await?;
     restore_chosen(args, &client, chosen, true).await
 }

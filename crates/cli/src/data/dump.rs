@@ -15,6 +15,7 @@ use quire_disk::directory_of;
 
 use crate::args::ServerArgs;
 use crate::ask;
+use crate::piped::{self, Spool};
 use crate::process::{CommandError, say, unless_interrupted};
 
 #[derive(Clone, Debug, Args)]
@@ -26,11 +27,22 @@ pub struct DumpArgs {
     at: Option<String>,
     /// Name of the database
     database: String,
-    /// File to write; it must not exist
+    /// File to write, which must not exist; or - for standard output
     file: PathBuf,
 }
 
 pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
+    if args.file == Path::new(piped::NAME) {
+        // The node ends a copy that is not read, and the reader of a pipe may be slow.
+        let spool = Spool::for_output()?;
+        let mut dump = begin(args).await?;
+        let copy = async {
+            write(&mut dump, Path::new(&spool.path)).await?;
+            spool.send().await
+        };
+        return Ok(unless_interrupted(copy).await?);
+    }
+
     let file = args.file.display();
     let exists =
         CommandError::Usage(format!("{file} exists: name another file, or move it away first"));
@@ -42,14 +54,7 @@ pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
         || check_none_beside(&args.file).map_err(|error| CommandError::Usage(error.to_string()));
     check_beside()?;
 
-    let usage = |error: quire_client::DriverError| CommandError::Usage(error.to_string());
-    let mut client = args.server.client(Options::default()).map_err(usage)?;
-    if let Some(address) = &args.at {
-        client = client.at(address).map_err(usage)?;
-        ask::check_answers(address).await?;
-    }
-    let database = &args.database;
-    let mut dump = client.dump(database).await.with_context(|| format!("database {database}"))?;
+    let mut dump = begin(args).await?;
     let mut partial = args.file.clone().into_os_string();
     partial.push(format!(".{}.partial", std::process::id()));
     let partial = PathBuf::from(partial);
@@ -70,6 +75,17 @@ pub(crate) async fn run(args: &DumpArgs) -> Result<(), CommandError> {
     sync_directory(&args.file).await?;
     say(format_args!("{file}: {} bytes", dump.bytes()));
     Ok(())
+}
+
+async fn begin(args: &DumpArgs) -> Result<Dump, CommandError> {
+    let usage = |error: quire_client::DriverError| CommandError::Usage(error.to_string());
+    let mut client = args.server.client(Options::default()).map_err(usage)?;
+    if let Some(address) = &args.at {
+        client = client.at(address).map_err(usage)?;
+        ask::check_answers(address).await?;
+    }
+    let database = &args.database;
+    Ok(client.dump(database).await.with_context(|| format!("database {database}"))?)
 }
 
 async fn write(dump: &mut Dump, path: &Path) -> Result<()> {

@@ -4,7 +4,7 @@
 //! *Invariant*: the file appears whole or not at all, and only its owner can read it. An import
 //! can be repeated.
 
-use std::io::Read as _;
+use std::io::{self, Read, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
@@ -22,6 +22,7 @@ use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
 use crate::data::sets::some_of;
+use crate::piped;
 use crate::process::{note, say};
 
 /// Format 2 has `recipients`. A file without any has format 1, which earlier releases read.
@@ -84,8 +85,9 @@ async fn recipients(api: &Api) -> Result<Vec<String>> {
 
 pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     let name = path.display();
+    let is_piped = path == piped::NAME;
     // An export of a new cluster must not replace the only copy of the old users.
-    ensure!(path.symlink_metadata().is_err(), "{name} exists: name another file");
+    ensure!(is_piped || path.symlink_metadata().is_err(), "{name} exists: name another file");
     let accounts = api.get("/accounts").await?;
     // A node of 0.14 has no encryption, and no route for it.
     let recipients = match recipients(api).await {
@@ -100,6 +102,9 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
         saved.schedules.push(SavedSchedule { database, destination, every_ms, keep });
     }
     let text = serde_json::to_string_pretty(&saved)? + "\n";
+    if is_piped {
+        return io::stdout().write_all(text.as_bytes()).context("cannot write to standard output");
+    }
     write_new(path, &text)?;
     let (users, schedules) = (count_users(&saved.accounts), saved.schedules.len());
     say(format_args!("{name}: saved users: {users}, schedules: {schedules}"));
@@ -112,7 +117,12 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
         format: u32,
     }
     let mut bytes = Vec::new();
-    std::fs::File::open(path)?.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
+    let input: Box<dyn Read> = if path == piped::NAME {
+        Box::new(io::stdin())
+    } else {
+        Box::new(std::fs::File::open(path)?)
+    };
+    input.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
     let bytes = quire_text::tidy(&quire_text::decode(&bytes)?).into_bytes();
     let wrong = |error| anyhow!("it is damaged, or no file of `quire user export` ({error})");
     let Format { format } = serde_json::from_slice(&bytes).map_err(wrong)?;

@@ -22,6 +22,7 @@ use quire_store::pages::PAGE_SIZE;
 use super::{BackupArgs, names_file};
 use crate::data::database::{explain, look_up};
 use crate::data::sets::{self, Round};
+use crate::piped::{self, Spool};
 use crate::process::{note, progress_bar, say};
 
 /// Failed databases after which `--all` gives up. The cluster or the place is then likely at fault.
@@ -38,12 +39,14 @@ pub(super) async fn run(
         "a backup is compressed: name it {destination}.zst, or use `quire dump`"
     );
     let set = DatabaseSet::parse(database.unwrap_or_default())?;
-    let (place, is_file) = (Place::parse(destination).await?, names_file(destination));
+    let spool = (destination == piped::NAME).then(Spool::for_output).transpose()?;
+    let place = Place::parse(spool.as_ref().map_or(destination, |spool| &spool.path)).await?;
+    let is_file = spool.is_some() || names_file(destination);
     let to = Recipients::parse(&args.encrypt_to)?;
     if is_file {
         let is_encrypted = destination.ends_with(encryption::SUFFIX);
         ensure!(
-            is_encrypted != to.is_empty(),
+            spool.is_some() || is_encrypted != to.is_empty(),
             "a file ends in .zst.age with --encrypt-to, and else in .zst"
         );
         let is_one = database.is_some() && args.keep.is_none();
@@ -71,7 +74,8 @@ pub(super) async fn run(
     let given_name = named.and_then(|it| Some(it["name"].as_str()?.to_owned()));
     let cluster = OnceCell::new();
     let shows_progress = set.is_none();
-    let copier = Copier { args, client, place, is_file, to, cluster, given_name, shows_progress };
+    let copier =
+        Copier { args, client, place, is_file, spool, to, cluster, given_name, shows_progress };
 
     let Some(set) = set else { return back_up_in_turn(&copier, &names, database.is_none()).await };
     names.retain(|name| set.contains(name));
@@ -137,6 +141,8 @@ struct Copier<'a> {
     client: Client,
     place: Place,
     is_file: bool,
+    /// Has `place`, if the backup goes to standard output.
+    spool: Option<Spool>,
     to: Recipients,
     /// The cluster's name, once it is known.
     cluster: OnceCell<String>,
@@ -201,7 +207,12 @@ impl Copier<'_> {
             false => listing::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?,
         };
         drop(progress);
-        say(format_args!("{file}: {}", describe(&header, bytes)));
+        if let Some(spool) = &self.spool {
+            spool.send().await?;
+            note(describe(&header, bytes));
+        } else {
+            say(format_args!("{file}: {}", describe(&header, bytes)));
+        }
         self.remove_old(&header, earlier).await?;
         Ok((digest.database, Outcome::Made))
     }

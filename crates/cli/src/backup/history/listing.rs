@@ -8,6 +8,7 @@ use jiff::tz::TimeZone;
 use serde_json::{Value as Json, json};
 
 use crate::output::table::{Mode, Output};
+use crate::scratch;
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{self, Line, Notable, REPLAYED_BYTES_MAX, Report, Span, show_time};
@@ -95,7 +96,7 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
 }
 
 async fn add_details(report: &mut Report, lines: &[Line], keys: &Identities, bytes_max: u64) {
-    history::add_details(report, lines, keys, &std::env::temp_dir(), bytes_max).await;
+    history::add_details(report, lines, keys, &scratch::directory(), bytes_max).await;
 }
 
 /// Reads the lines of the database at the places where the cluster archives it.

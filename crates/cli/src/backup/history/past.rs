@@ -16,6 +16,7 @@ use rusqlite::{Connection, OpenFlags};
 use serde::Deserialize;
 
 use crate::output::table::Output;
+use crate::scratch;
 use quire_backup::Place;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
@@ -465,7 +466,7 @@ pub async fn query(
         is_own_meant: true,
         keys: &keys,
     };
-    let temporary = std::env::temp_dir();
+    let temporary = scratch::directory();
     let (rebuilt, _) =
         unless_interrupted(request.rebuild(api, &temporary, async || Ok(()))).await?;
     note(format_args!("{database} at {}", describe(&rebuilt)));

@@ -4,6 +4,7 @@
 //! hide the next.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 
 use anyhow::{Result, ensure};
 use hyper::Method;
@@ -21,6 +22,7 @@ use super::settings::Archived;
 use crate::api::{Api, text};
 use crate::backup::statuses::{Archives, SYSTEM, Status, route_of};
 use crate::process::{note, say};
+use crate::scratch;
 
 /// The leader merges and removes files while they are read. This is the most checks of one line.
 const ATTEMPTS_MAX: usize = 3;
@@ -63,10 +65,11 @@ impl Check<'_> {
         self.faults += 1;
     }
 
-    /// Checks a line of `place`, and removes its damaged files from `line`.
-    async fn line(&mut self, place: &Place, line: &mut Line) {
+    /// Checks a line of `place`, and removes its damaged files from `line`. An error of this
+    /// machine's disk says nothing about the archive, so it ends the check.
+    async fn line(&mut self, place: &Place, line: &mut Line) -> Result<()> {
         self.currency(line);
-        let directory = std::env::temp_dir();
+        let directory = scratch::directory();
         let mut checked = history::verify(line, self.keys, &directory).await;
         for _ in 1..ATTEMPTS_MAX {
             if !checked.as_ref().is_err_and(history::is_outdated) {
@@ -94,19 +97,26 @@ impl Check<'_> {
                     self.fault(fault);
                 }
             }
-            Err(error) if error.is::<KeyError>() => self.end_of(line, &error).await,
+            Err(error) if error.is::<KeyError>() => self.end_of(line, &error).await?,
+            Err(error) if error.is::<io::Error>() => return Err(error),
             Err(error) => self.fault(format_args!("{error:#}")),
         }
+        Ok(())
     }
 
     /// Some files of `line` need another key. Tells whether its last version does.
-    async fn end_of(&mut self, line: &Line, error: &anyhow::Error) {
+    async fn end_of(&mut self, line: &Line, error: &anyhow::Error) -> Result<()> {
         let (name, version) = (line.database(), line.last_version());
-        if history::rebuild(line, version, self.keys, &std::env::temp_dir()).await.is_err() {
-            return self.fault(format_args!("this key cannot restore {name}: {error:#}"));
+        match history::rebuild(line, version, self.keys, &scratch::directory()).await {
+            Ok(_) => {
+                let line = &line.name;
+                say(format_args!("can restore {name} at its last version {version} (line {line})"));
+                self.fault(format_args!("some files of {name} need another key: {error:#}"));
+            }
+            Err(local) if local.is::<io::Error>() => return Err(local),
+            Err(_) => self.fault(format_args!("this key cannot restore {name}: {error:#}")),
         }
-        say(format_args!("can restore {name} at its last version {version} (line {})", line.name));
-        self.fault(format_args!("some files of {name} need another key: {error:#}"));
+        Ok(())
     }
 
     /// Checks that the cluster can be restored as a whole: that its users and settings are there,
@@ -329,7 +339,7 @@ async fn list_again(place: &Place, line: &Line) -> Option<Line> {
 
 /// Reads the last version of `_quire`.
 async fn last_settings(system: &Line, keys: &Identities) -> Result<Archived> {
-    let directory = std::env::temp_dir();
+    let directory = scratch::directory();
     let rebuilt = history::rebuild(system, system.last_version(), keys, &directory).await?;
     Archived::read(rebuilt.file.path())
 }
@@ -396,7 +406,7 @@ pub(super) async fn one(
 
     check.last_holder(name, &Vec::from_iter(found.iter().map(|(_, line)| line)));
     for (place, line) in &mut found {
-        check.line(place, line).await;
+        check.line(place, line).await?;
     }
     if let Some((_, line)) = found.last().filter(|(_, line)| !(is_complete && is_own(line))) {
         note_unconfirmed(line);
@@ -481,7 +491,7 @@ async fn check_place(
 
     for line in &mut survey.lines {
         if check.wants(line.database()) || is_in_set(line) {
-            check.line(&place, line).await;
+            check.line(&place, line).await?;
         }
     }
 

@@ -36,6 +36,7 @@ use crate::backup::statuses::SYSTEM;
 use crate::data::sets::SetRoles;
 use crate::data::upload::UNCHANGED;
 use crate::process::{note, shell_word, unless_interrupted};
+use crate::scratch;
 
 const SETTINGS: &str = "the users and settings";
 
@@ -384,7 +385,7 @@ impl Restore<'_> {
 
     /// Lists the line again if its leader has merged files since the survey.
     async fn rebuild(&self, line: &Line, version: u64) -> Result<Rebuilt> {
-        let temporary = std::env::temp_dir();
+        let temporary = scratch::directory();
         let mut line = line.clone();
         let mut listings = 1;
         loop {

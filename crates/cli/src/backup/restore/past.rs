@@ -24,6 +24,7 @@ use crate::data::sets::SetRoles;
 use crate::data::upload::UNCHANGED;
 use crate::events::erasures::Erasures;
 use crate::process::{note, say, unless_interrupted};
+use crate::scratch;
 
 /// Bytes that are sent at a time. Each page size divides it.
 const PIECE_BYTES: u64 = 4 << 20;
@@ -57,7 +58,7 @@ pub(super) async fn restore_one(
         None => check_free(args, &args.cluster.client()?, [target]).await,
     };
     let api = args.cluster.api();
-    let temporary = std::env::temp_dir();
+    let temporary = scratch::directory();
     let directory = args.file.as_deref().map_or(temporary.as_path(), directory_of);
     let (rebuilt, line) = unless_interrupted(request.rebuild(&api, directory, check)).await?;
 

@@ -249,7 +249,7 @@ impl Input {
         if self.is_plain {
             return File::open(&self.path);
         }
-        let mut copy = tempfile::tempfile()?;
+        let mut copy = tempfile::tempfile_in(crate::scratch::directory())?;
         io::copy(&mut self.into_stream(), &mut copy)?;
         Ok(copy)
     }

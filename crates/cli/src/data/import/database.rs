@@ -33,7 +33,7 @@ struct Opened {
 pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()> {
     remember_interruption()?;
     let name = args.database.as_str();
-    let temporary = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let temporary = crate::scratch::new_directory()?;
     let copy = temporary.path().join("copy.db");
     let own = args.clone();
     let opening = tokio::task::spawn_blocking(move || open(&own, &copy, functions));

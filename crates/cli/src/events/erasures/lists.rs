@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use quire_events::erasure;
 
 use crate::output::escape::one_line;
+use crate::scratch;
 
 /// The end of a saved list's name.
 const RANDOM_LETTERS: usize = 6;
@@ -40,7 +41,7 @@ pub(super) fn write_file(database: &str, subjects: &[String]) -> std::io::Result
     let prefix = prefix(database);
     let mut new = tempfile::Builder::new();
     new.prefix(&prefix).rand_bytes(RANDOM_LETTERS).suffix(SUFFIX);
-    let mut file = new.tempfile_in(".").or_else(|_| new.tempfile())?;
+    let mut file = new.tempfile_in(".").or_else(|_| new.tempfile_in(scratch::directory()))?;
     file.write_all(lines(subjects).as_bytes())?;
     file.as_file().sync_all()?;
     Ok(file.keep()?.1)
@@ -60,7 +61,7 @@ pub(super) fn saved_for(database: &str) -> BTreeSet<PathBuf> {
     };
 
     let mut files = BTreeSet::new();
-    for directory in std::env::current_dir().into_iter().chain([std::env::temp_dir()]) {
+    for directory in std::env::current_dir().into_iter().chain([scratch::directory()]) {
         let Ok(entries) = directory.read_dir() else { continue };
         let lists = entries.flatten().filter(|it| is_list(&it.file_name().to_string_lossy()));
         files.extend(lists.map(|it| it.path()));

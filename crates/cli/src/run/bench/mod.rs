@@ -96,7 +96,7 @@ fn seconds(text: &str) -> Result<f64, String> {
 
 pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
     local::check_settings(&args.set, log)?;
-    let base = args.dir.clone().unwrap_or_else(std::env::temp_dir);
+    let base = args.dir.clone().unwrap_or_else(crate::scratch::directory);
     if !base.is_dir() {
         return Err(CommandError::Usage(format!(
             "--dir {}: there is no such directory",

@@ -1,0 +1,65 @@
+//! `-` in place of a file. The image has no `tar` for `kubectl cp`, so files leave and enter a
+//! container through standard output and input.
+//!
+//! *Invariant*: a command fails unless its reader has taken the whole file.
+
+use std::fs::{File, Permissions};
+use std::io::{self, IsTerminal as _, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+
+use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+
+use crate::scratch;
+
+pub(crate) const NAME: &str = "-";
+
+/// A temporary file, so that piped bytes get the same checks as any other file.
+pub(crate) struct Spool {
+    pub path: String,
+    _directory: TempDir,
+}
+
+impl Spool {
+    fn new(name: &str) -> Result<Spool> {
+        let directory = scratch::new_directory()?;
+        std::fs::set_permissions(directory.path(), Permissions::from_mode(0o700))?;
+        let path = directory.path().join(name).display().to_string();
+        Ok(Spool { path, _directory: directory })
+    }
+
+    /// Returns the place for a file that the caller writes, and then sends.
+    pub(crate) fn for_output() -> Result<Spool> {
+        ensure!(
+            !io::stdout().is_terminal(),
+            "a terminal would damage the file: redirect the output, and use `exec` without -t"
+        );
+        Spool::new("standard-output")
+    }
+
+    pub(crate) async fn send(&self) -> Result<()> {
+        let mut file = File::open(&self.path)?;
+        let copy =
+            move || io::copy(&mut file, &mut io::stdout()).and_then(|_| io::stdout().flush());
+        on_own_thread(copy).await.context("cannot write to standard output")
+    }
+
+    /// Stores standard input, if `named` stands for it.
+    pub(crate) async fn of_input(named: &str) -> Result<Option<Spool>> {
+        if named != NAME {
+            return Ok(None);
+        }
+        let spool = Spool::new("standard-input")?;
+        let mut file = File::create(&spool.path)?;
+        let copy = move || io::copy(&mut io::stdin(), &mut file).map(drop);
+        on_own_thread(copy).await.with_context(|| spool.path.clone())?;
+        Ok(Some(spool))
+    }
+}
+
+/// A pipe can block for ever. After Ctrl-C, the runtime would wait for a thread of its own.
+async fn on_own_thread(copy: impl FnOnce() -> io::Result<()> + Send + 'static) -> Result<()> {
+    let (sender, done) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new().spawn(move || sender.send(copy()))?;
+    Ok(done.await??)
+}
