@@ -1,0 +1,45 @@
+# See docs/kubernetes.md.
+
+# Required: the image that you have built from Quire's Dockerfile, with its tag.
+image: ""
+imagePullSecrets: []
+
+# Before you lower this, remove the last members with `quire cluster remove`.
+replicas: 3
+
+# The volume of each pod. Kubernetes refuses to change these values later.
+storage:
+  size: 10Gi
+  className: ""
+
+# A Secret of your own, whose key `secret` has the file of `quire cert secret`. Empty: the chart
+# makes one. Set it if `helm template` renders the chart, as in Argo CD.
+existingSecret: ""
+
+# The build of the schema gate is in the chart's directory `schema`, in `files`, or in `dir`.
+# Without a build, the nodes have no gate.
+schema:
+  database: main
+  # By name, such as `0001_customer.sql: CREATE TABLE ...`.
+  files: {}
+  # A directory in your image.
+  dir: ""
+
+# Settings, such as `QUIRE_LOG__FORMAT: json`. With IPv6, set `QUIRE_LISTEN: "[::]:9001"`.
+env: {}
+# Such as `[{secretRef: {name: s3}}]`, for the keys of a bucket.
+envFrom: []
+
+# Names for the nodes' certificates besides those of the Service, such as a load balancer's.
+extraNames: []
+clusterDomain: cluster.local
+
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+serviceAccountName: ""
+nodeSelector: {}
+tolerations: []
+# Empty: the pods prefer different machines.
+affinity: {}
