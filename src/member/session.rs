@@ -48,6 +48,7 @@ use quire_base::{Freshness, Permission, limits};
 
 use super::database::{Borrowed, Database};
 use super::executor::InlinePermit;
+use super::leader::drain::OpenTransaction;
 use super::write::SlotGuard;
 use super::{Failure, Member};
 pub(crate) use client_transaction::ended_because;
@@ -126,6 +127,8 @@ pub struct Session {
     is_single_request: bool,
     busy_timeout: Duration,
     client_transaction: ClientTransaction,
+    /// Makes a stopping leader wait for the open transaction.
+    counted: Option<OpenTransaction>,
     /// Set after state of the client (temp tables, pragmas) was lost with its connection.
     state_lost: bool,
     /// State of concurrent transactions.
@@ -172,6 +175,7 @@ impl Session {
             is_single_request: false,
             busy_timeout,
             client_transaction: ClientTransaction::default(),
+            counted: None,
             state_lost: false,
             contention: Contention::default(),
             is_long: false,

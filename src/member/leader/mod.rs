@@ -1,7 +1,8 @@
 //! Leadership of this member: whether it may write, and in which term. `lead` follows Raft's
 //! elections, `propose` appends deltas to the log, `stamps` gives them times, and `handover` makes
-//! another member lead.
+//! another member lead. Before a stop, `drain` lets open transactions end.
 
+pub(super) mod drain;
 pub(super) mod handover;
 mod lead;
 pub(super) mod propose;
@@ -51,6 +52,7 @@ pub(crate) struct Leader {
     has_damaged_copy: AtomicBool,
     /// Locked until a new stamp is in the log, so that no entry relies on it earlier.
     last_stamp: tokio::sync::Mutex<Option<Stamp>>,
+    transactions: drain::Transactions,
 }
 
 impl Leader {
@@ -73,6 +75,7 @@ impl Leader {
             lease,
             has_damaged_copy: AtomicBool::new(false),
             last_stamp: tokio::sync::Mutex::default(),
+            transactions: drain::Transactions::default(),
         })
     }
 

@@ -321,6 +321,7 @@ impl Session {
         if let Some(connection) = self.own_connection() {
             connection.roll_back();
         }
+        self.counted = None;
         self.once = None;
         self.is_exempt = false;
 

@@ -242,6 +242,7 @@ impl Session {
             // After a COMMIT or ROLLBACK, `after_own` has already closed the client's transaction.
             // So if that is still open, a failed statement has ended the transaction.
             self.client_transaction.end("a statement in it failed");
+            self.counted = None;
             self.once = None;
             self.is_long = false;
             if self.own.is_some() {
@@ -271,6 +272,7 @@ impl Session {
     pub(super) fn drop_own(&mut self) {
         self.state_lost |= self.has_client_state;
         self.own = None;
+        self.counted = None;
         self.has_client_state = false;
         self.once = None;
         self.reading = None;

@@ -35,6 +35,12 @@ impl Session {
         }
 
         let opens = matches!(work.verb, Verb::Begin | Verb::Savepoint) && !self.in_transaction();
+        // The node's own sessions have no number. They never wait, because a stop may need them.
+        // Nor does a script that has committed a part, because its client could not repeat it.
+        if opens && self.counted.is_none() && self.number != 0 && !pending.any_published() {
+            self.counted = Some(self.member.enter_transaction().await);
+        }
+
         let falls_back = opens && self.contention.open(&work.sql);
         if self.own.is_none() && is_immediate {
             // This takes a connection too, but only after the wait.

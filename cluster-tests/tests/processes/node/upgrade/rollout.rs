@@ -119,6 +119,23 @@ async fn a_script_takes_extensions_back() -> Result<()> {
     Ok(())
 }
 
+/// A client never ends its transaction. The leader must still hand over when it stops, and the
+/// client must learn that the transaction is lost.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forgotten_transaction_holds_no_rollout_up() -> Result<()> {
+    let mut fleet = start().await?;
+    let (old, database) = (fleet.old.clone(), fleet.database()?);
+    let leader = fleet.cluster.wait_for_leader().await?;
+    let mut forgotten = database.begin_concurrent().await?;
+    forgotten.execute("INSERT INTO written VALUES (0, 'forgotten')", ()).await?;
+
+    roll(&mut fleet, &[leader], &old).await?;
+    ensure!(!fleet.cluster.log(leader).contains("without a handover"));
+    ensure!(forgotten.commit().await.is_err());
+    assert_eq!(database.query_as::<u64>("SELECT count(*) FROM written", ()).await?, [0]);
+    Ok(())
+}
+
 /// Makes a build whose update also alters the table that the clients use.
 fn compatible_build(fleet: &Fleet) -> Result<PathBuf> {
     let sql = format!("{WORDS}ALTER TABLE written ADD COLUMN note TEXT;");

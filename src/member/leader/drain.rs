@@ -1,0 +1,62 @@
+//! Lets the clients' open transactions end before a stopping leader hands over.
+//!
+//! A handover loses each open transaction, and most clients must report that to their program. But
+//! they can repeat a BEGIN on the next leader. So new transactions wait until the handover is over.
+//!
+//! *Invariant*: this only delays requests. No write is safe because of it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{RwLock, RwLockWriteGuard};
+use tokio::time::{Instant, sleep};
+
+use crate::member::Member;
+
+/// Longest wait for open transactions. A client may never end its transaction.
+const DRAIN_MAX: Duration = Duration::from_secs(1);
+
+const PAUSE: Duration = Duration::from_millis(2);
+
+#[derive(Default)]
+pub(super) struct Transactions {
+    /// Each BEGIN passes this lock as a reader. A drain holds it as the writer.
+    entrance: RwLock<()>,
+    open: Arc<AtomicUsize>,
+}
+
+/// Counts as an open transaction until it is dropped.
+pub(crate) struct OpenTransaction(Arc<AtomicUsize>);
+
+impl Drop for OpenTransaction {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Member {
+    /// Waits for the end of a drain, and counts a new transaction.
+    pub(crate) async fn enter_transaction(&self) -> OpenTransaction {
+        let Transactions { entrance, open } = &self.leader.transactions;
+        let _passing = entrance.read().await;
+        open.fetch_add(1, Ordering::Relaxed);
+        OpenTransaction(open.clone())
+    }
+
+    /// Waits until no client has a transaction, at most for [`DRAIN_MAX`]. New transactions wait
+    /// until the result is dropped. Does nothing if this node has no leadership to hand over.
+    pub(crate) async fn drain_transactions(&self) -> Option<RwLockWriteGuard<'_, ()>> {
+        if self.leading_term().is_err() || self.leader.shared.others().is_empty() {
+            return None;
+        }
+
+        let Transactions { entrance, open } = &self.leader.transactions;
+        let closed = entrance.write().await;
+        let deadline = Instant::now() + DRAIN_MAX;
+        while open.load(Ordering::Relaxed) > 0 && Instant::now() < deadline {
+            sleep(PAUSE).await;
+        }
+        Some(closed)
+    }
+}
