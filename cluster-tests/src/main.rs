@@ -27,7 +27,15 @@ struct Program {
 #[derive(Subcommand)]
 enum Command {
     /// Runs one seed of the simulation. The same seed repeats a violation.
-    Sim(Seed),
+    Sim {
+        #[command(flatten)]
+        seed: Seed,
+        /// Simulated seconds with faults.
+        #[arg(long, default_value_t = 60)]
+        seconds: u64,
+    },
+    /// Plays one seed of random deployments on three simulated nodes.
+    Deployments(Seed),
     /// Runs one drill of docs/troubleshooting.md.
     Drill {
         name: String,
@@ -72,9 +80,6 @@ enum Command {
 struct Seed {
     #[arg(long)]
     seed: u64,
-    /// Simulated seconds with faults.
-    #[arg(long, default_value_t = 60)]
-    seconds: u64,
     /// Prints the trace.
     #[arg(long)]
     print: bool,
@@ -88,7 +93,8 @@ struct Seed {
 
 fn main() -> ExitCode {
     let done = match Program::parse().command {
-        Command::Sim(seed) => simulate(&seed),
+        Command::Sim { seed, seconds } => simulate(&seed, seconds),
+        Command::Deployments(seed) => deploy(&seed),
         Command::Drill { name, small } => {
             drill(&name, if small { Size::Small } else { Size::Full })
         }
@@ -119,13 +125,25 @@ fn plant(bug: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-fn simulate(seed: &Seed) -> Result<()> {
+fn prepare(seed: &Seed) -> Result<()> {
     plant(seed.bug.as_deref())?;
     if let Some(filter) = &seed.log {
         let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
         log.without_time().init();
     }
-    let Seed { seed, seconds, print, .. } = *seed;
+    Ok(())
+}
+
+fn deploy(seed: &Seed) -> Result<()> {
+    prepare(seed)?;
+    let report = sim::deployments::run(seed.seed, seed.print)?;
+    println!("{}", serde_json::to_string(&report)?);
+    Ok(())
+}
+
+fn simulate(seed: &Seed, seconds: u64) -> Result<()> {
+    prepare(seed)?;
+    let Seed { seed, print, .. } = *seed;
     let begun = Instant::now();
     let report = sim::run(&sim::Options { seed, seconds, print }).map_err(anyhow::Error::msg)?;
     println!("{}", serde_json::to_string(&report)?);

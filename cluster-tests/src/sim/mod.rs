@@ -23,6 +23,7 @@
 #[cfg(not(tokio_unstable))]
 compile_error!("the simulation needs `--cfg tokio_unstable`, which .cargo/config.toml gives");
 
+pub mod deployments;
 mod faults;
 pub mod invariants;
 mod load;
@@ -109,6 +110,22 @@ fn programs(dir: &Path) -> io::Result<Program> {
     Ok(Program([old, new]))
 }
 
+/// Creates the simulated network, and gives this thread seeded numbers and the simulated clock.
+fn simulation(seed: u64, network_seed: u64) -> Sim<'static> {
+    quire::raft::runtime::seed_thread(seed);
+    quire::sqlite::set_thread_clock(Arc::new(Simulated));
+    turmoil::Builder::new()
+        .rng_seed(network_seed)
+        .epoch(std::time::UNIX_EPOCH)
+        .simulation_duration(Duration::MAX)
+        .tick_duration(Duration::from_millis(1))
+        .min_message_latency(Duration::from_micros(200))
+        .max_message_latency(LATENCY)
+        .tcp_capacity(1 << 16)
+        .enable_random_order()
+        .build()
+}
+
 struct Run {
     sim: Sim<'static>,
     places: Vec<Rc<Place>>,
@@ -121,21 +138,10 @@ struct Run {
 impl Run {
     fn new(options: &Options, programs: &Program) -> Run {
         let seed = options.seed;
-        quire::raft::runtime::seed_thread(seed);
-        quire::sqlite::set_thread_clock(Arc::new(Simulated));
         let dice = SplitMix::new(seed);
         let nodes = [3, 3, 3, 5, 5, 7][(dice.next_u64() % 6) as usize];
         let trace = Rc::new(Trace::new(options.print));
-        let mut sim = turmoil::Builder::new()
-            .rng_seed(dice.next_u64())
-            .epoch(std::time::UNIX_EPOCH)
-            .simulation_duration(Duration::MAX)
-            .tick_duration(Duration::from_millis(1))
-            .min_message_latency(Duration::from_micros(200))
-            .max_message_latency(LATENCY)
-            .tcp_capacity(1 << 16)
-            .enable_random_order()
-            .build();
+        let mut sim = simulation(seed, dice.next_u64());
         let program = dice.next_u64().is_multiple_of(4).then(|| programs.clone());
         let place = |number| Place::new(number, nodes, seed, program.clone(), &trace);
         let places: Vec<Rc<Place>> = (1..=nodes).map(place).collect();

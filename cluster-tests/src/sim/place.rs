@@ -4,6 +4,7 @@
 //! *Invariant*: only the disk's content survives a crash and reaches the next start.
 
 use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -41,6 +42,9 @@ const BEGIN: Duration = Duration::from_secs(1_800_000_000);
 /// Time after which an absent member loses its role.
 const OFFLINE_AFTER: Duration = Duration::from_secs(8);
 
+/// Pause between two probes of a deployed node.
+const PROBE_PAUSE: Duration = Duration::from_millis(200);
+
 /// Schema directories of the old and of the new version of an application (the "program").
 #[derive(Clone)]
 pub struct Program(pub [PathBuf; 2]);
@@ -61,6 +65,9 @@ pub struct Place {
     /// Number of places in the cluster.
     places: NodeId,
     program: Option<Program>,
+    /// Schema directory of the next start, from [`Place::deploy`].
+    deployed: RefCell<Option<PathBuf>>,
+    probe: RefCell<Option<Result<(), String>>>,
     node: Cell<NodeId>,
     /// Program of the next start: 0 is the old one, 1 the new one.
     schema: Cell<usize>,
@@ -105,6 +112,8 @@ impl Place {
             seed: seed ^ (number << 32),
             places,
             program,
+            deployed: RefCell::default(),
+            probe: RefCell::default(),
             node: Cell::new(number),
             schema: Cell::new(0),
             runs: Cell::new(0),
@@ -149,6 +158,23 @@ impl Place {
 
     pub fn is_migrating(&self) -> bool {
         self.gate.borrow().as_ref().is_some_and(|gate| matches!(*gate.borrow(), Gate::Migrating(_)))
+    }
+
+    pub fn has_gate_failed(&self) -> bool {
+        self.gate.borrow().as_ref().is_some_and(|gate| {
+            matches!(*gate.borrow(), Gate::Behind | Gate::Inconsistent | Gate::Failed(_))
+        })
+    }
+
+    /// From its next start, the node has this schema directory, is probed, and stays up if its gate
+    /// fails.
+    pub fn deploy(&self, dir: PathBuf) {
+        self.deployed.replace(Some(dir));
+    }
+
+    /// Returns the running node's last answer to the probe for rollouts.
+    pub fn probe(&self) -> Option<Result<(), String>> {
+        self.probe.borrow().clone()
     }
 
     /// Returns true when the next start would use another program.
@@ -220,6 +246,7 @@ impl Place {
     fn set_member(&self, member: Option<Arc<Member>>) {
         self.down.set(member.is_none().then(|| self.trace.now()));
         self.member.replace(member);
+        self.probe.take();
     }
 
     /// Returns the reason if the node ended by itself since the last start.
@@ -285,6 +312,10 @@ impl Place {
             config.schema.dir = Some(program.0[self.schema.get()].clone());
             config.schema.when_behind = WhenBehind::Wait;
         }
+        if let Some(dir) = self.deployed.borrow().clone() {
+            config.schema.dir = Some(dir);
+            config.schema.when_gate_fails = WhenBehind::Wait;
+        }
         // Nodes keep only a short log, so a member that was down for seconds needs a snapshot.
         config.limits.log_keep_bytes = 64 << 10;
         config.limits.overlay_bytes = 256 << 10;
@@ -323,11 +354,13 @@ impl Place {
         self.trace.note(|| format!("node {} runs", self.node.get()));
         self.gate.replace(node.gate());
         self.set_member(Some(node.member().clone()));
+        let is_deployed = self.deployed.borrow().is_some();
         let ended = tokio::select! {
             biased;
             () = stop.notified() => None,
             why = node.wait_fatal() => Some(why),
             why = node.wait_gate_failed() => Some(why),
+            never = self.keep_probing(node.member()), if is_deployed => match never {},
         };
         match ended {
             None => {
@@ -338,6 +371,14 @@ impl Place {
             Some(why) => self.end(&why),
         }
         Ok(())
+    }
+
+    async fn keep_probing(&self, member: &Member) -> Infallible {
+        loop {
+            let why_not = member.why_not_rolled_out().await;
+            self.probe.replace(Some(why_not.map_or(Ok(()), Err)));
+            tokio::time::sleep(PROBE_PAUSE).await;
+        }
     }
 
     fn end(&self, why: &str) {

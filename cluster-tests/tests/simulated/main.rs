@@ -2,6 +2,7 @@
 //! operations of clients. No test here waits in real time: each test keeps a processor busy.
 
 mod check;
+mod deployments;
 mod invariants;
 mod planted;
 mod sim;

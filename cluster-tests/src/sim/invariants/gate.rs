@@ -59,8 +59,17 @@ pub fn check(node: NodeId, built_for: u64, version: Option<u64>) -> Result<(), V
 /// Returns the schema version that this member has applied: 0 without a schema, and `None` without
 /// the database.
 fn version(member: &Member) -> Result<Option<u64>, String> {
+    // The table `words` has one column after the first schema update, and two after the second. So
+    // its number of columns is the schema version.
+    let sql = "SELECT count(*) FROM pragma_table_info('words')";
+    Ok(query_applied(member, sql)?.pop())
+}
+
+/// Reads a column of integers from what this member has applied of the gate's database. There are
+/// no rows without that database.
+pub(crate) fn query_applied(member: &Member, sql: &str) -> Result<Vec<u64>, String> {
     let name = DatabaseName::new("main").map_err(|error| error.to_string())?;
-    let Some(store) = member.catalog().by_name(&name) else { return Ok(None) };
+    let Some(store) = member.catalog().by_name(&name) else { return Ok(Vec::new()) };
     let options = ConnectionOptions {
         view: View::Applied,
         shared: false,
@@ -70,19 +79,16 @@ fn version(member: &Member) -> Result<Option<u64>, String> {
         time_limit: None,
         requests: Arc::default(),
     };
-    let mut found = Found(None);
+    let mut found = Found(Vec::new());
     let connection = Connection::open(store, &options).map_err(|error| error.to_string())?;
-    // The table `words` has one column after the first schema update, and two after the second. So
-    // its number of columns is the schema version.
-    let sql = "SELECT count(*) FROM pragma_table_info('words')";
     match connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut found) {
         Ok(_) => Ok(found.0),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// Receives the result of a query that returns one integer.
-struct Found(Option<u64>);
+/// Receives the result of a query that returns one column of integers.
+struct Found(Vec<u64>);
 
 impl RowSink for Found {
     fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
@@ -90,8 +96,8 @@ impl RowSink for Found {
     }
 
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        if let [ValueRef::Integer(version)] = values {
-            self.0 = u64::try_from(*version).ok();
+        if let [ValueRef::Integer(value)] = values {
+            self.0.extend(u64::try_from(*value).ok());
         }
         Ok(())
     }
