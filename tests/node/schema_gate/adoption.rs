@@ -163,3 +163,48 @@ async fn an_update_under_a_raised_baseline_never_runs() {
     ensure(node(&database, 1, raised.ignoring_history())).await.unwrap();
     assert_eq!(select(&*database, "SELECT x FROM t").await, ["25000"]);
 }
+
+/// The first update stands for three files of another tool. Each later update must run, also when
+/// it reaches or passes that tool's last number.
+#[tokio::test]
+async fn a_number_in_an_old_history_stops_no_update() {
+    let updates =
+        ["CREATE TABLE t(a)", "ALTER TABLE t ADD b", "ALTER TABLE t ADD c", "ALTER TABLE t ADD d"];
+    for history in [
+        "CREATE TABLE goose_db_version(id INTEGER PRIMARY KEY, version_id, is_applied, tstamp);
+         INSERT INTO goose_db_version(version_id, is_applied) VALUES (0, 1), (1, 1), (2, 1), (3, 1)",
+        "CREATE TABLE schema_migrations AS SELECT 3 AS version, 0 AS dirty",
+        "CREATE TABLE schema_migrations(version); INSERT INTO schema_migrations VALUES (1), (4)",
+        "CREATE TABLE queue_migrations AS SELECT 3 AS version",
+    ] {
+        for builds in [&[1, 2, 3, 4][..], &[1, 4]] {
+            let database = local();
+            execute(&*database, &format!("{}; {history}", updates[0])).await;
+            for count in builds {
+                let build = app(&updates[..*count]).with_baseline(1);
+                for id in [1, 2] {
+                    ensure(node(&database, id, build.clone())).await.expect(history);
+                }
+                assert_eq!(ensure(node(&database, 3, build)).await, Ok(Status::Ready), "{history}");
+            }
+
+            let columns = select(&*database, "SELECT name FROM pragma_table_info('t')").await;
+            assert_eq!(columns, ["a", "b", "c", "d"], "{history}");
+        }
+    }
+}
+
+/// Another tool has applied a new update, and recorded its name. The gate must not run it again.
+#[tokio::test]
+async fn a_name_in_a_history_stops_an_update() {
+    let updates = ["CREATE TABLE t AS SELECT 250 AS x", "UPDATE t SET x = x * 100"];
+    let database = local();
+    ensure(node(&database, 1, app(&updates[..1]))).await.unwrap();
+    let history = "CREATE TABLE gorp_migrations AS SELECT '0002_a.sql' AS id, 0 AS applied_at";
+    execute(&*database, &format!("{}; {history}", updates[1])).await;
+
+    let error = ensure(node(&database, 1, app(&updates))).await.unwrap_err();
+    assert!(error.contains("pass --schema-baseline 2 to"), "{error}");
+    ensure(node(&database, 1, app(&updates).with_baseline(2))).await.unwrap();
+    assert_eq!(select(&*database, "SELECT x FROM t").await, ["25000"]);
+}

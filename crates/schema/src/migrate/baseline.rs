@@ -1,7 +1,8 @@
 //! Judges a baseline by what the histories in a database say, for the gate and for `quire migrate`.
 //!
-//! *Invariant*: unless the user says to ignore the histories, no file runs that one of them lists,
-//! and no file is recorded without running that they show to be missing.
+//! *Invariant*: unless the user says to ignore the histories, the first run runs no file that one of
+//! them lists, and no file is recorded without running that they show to be missing. After the
+//! first run, a number alone keeps no file from running.
 
 use super::takeover::{Advice, Files, Takeover};
 use crate::database::Tx;
@@ -26,8 +27,8 @@ impl Start {
         self.pending.iter().copied().filter(|place| Some(*place) <= self.baseline)
     }
 
-    fn first_to_run(&self) -> Option<usize> {
-        self.pending.iter().copied().find(|place| Some(*place) > self.baseline)
+    fn to_run(&self) -> impl Iterator<Item = usize> {
+        self.pending.iter().copied().filter(|place| Some(*place) > self.baseline)
     }
 }
 
@@ -95,6 +96,35 @@ impl Takeover {
         )))
     }
 
+    /// True when the run would repeat the work of another tool.
+    fn forbids(&self, start: &Start) -> bool {
+        if start.is_first_run {
+            return start.to_run().any(|place| Some(place) <= self.last_certain());
+        }
+
+        // A deployment may still use the other tool. But a project that has merged its old files
+        // uses their numbers again, and a library counts its own migrations.
+        self.fits_files() && start.to_run().any(|place| self.identifies(place))
+    }
+
+    /// Names the first file that runs although another tool may have applied it.
+    fn warn_of_repeat(&self, files: &Files<'_>, start: &Start) -> Option<String> {
+        // The numbers of a history that goes beyond our files are those of files that were merged.
+        let may_have_run = |place: &usize| {
+            let has_number = self.has_same(*place) || self.precedes_failed(*place);
+            self.identifies(*place) || has_number && self.fits_files()
+        };
+        let Some(place) = start.to_run().find(may_have_run) else {
+            return self.show_twin(files, start.to_run().next()?);
+        };
+        Some(format!(
+            "{} runs as a new file, although the history of {} has its number: if that tool still \
+             applies your files, stop it, because they run twice",
+            files.versions.path(place).escape_debug(),
+            self.sources()
+        ))
+    }
+
     /// Fails if a history contradicts the run. Returns a warning if one leaves a doubt.
     pub(crate) fn judge(
         &self,
@@ -111,40 +141,11 @@ impl Takeover {
             return Ok(Some(format!("the histories differ ({ends}), so the baseline decides")));
         }
         let needs_decision = start.baseline.is_none() && self.has_history() || self.is_ambiguous();
-        if start.is_first_run && needs_decision {
+        if start.is_first_run && needs_decision || self.forbids(start) {
             return Err(Error::other(explained()));
         }
 
-        let mut warning = start.first_to_run().and_then(|first| self.show_twin(files, first));
-
-        // A deployment may still use the other tool, so this is also checked after the first run.
-        // But a project that has merged its old files uses their numbers again, for new ones.
-        if let Some(place) = start.first_to_run().filter(|it| Some(*it) <= self.last_certain()) {
-            // Only the user knows whether the number still means the file that the tool has run.
-            if !start.is_first_run && self.fits_files() && self.has_same(place) {
-                let same = (place..files.texts.len()).take_while(|it| self.has_same(*it));
-                let last = same.last().unwrap_or(place);
-                return Err(Error::other(format!(
-                    "{} is pending, and the history of {} has its number, which may mean another \
-                     file: if the file is new, as after a merge of old files, or if that table is \
-                     the application's own, {} to run it; only if you have checked that the \
-                     database contains the files up to {}, pass {} to record them without running",
-                    name(place),
-                    self.sources(),
-                    advice.ignore_history,
-                    name(last),
-                    (advice.baseline)(last),
-                )));
-            }
-            if start.is_first_run || self.fits_files() && !self.differs(place) {
-                return Err(Error::other(explained()));
-            }
-            warning = Some(format!(
-                "{} runs as a new file, although the history of {} has its number",
-                name(place),
-                self.sources()
-            ));
-        }
+        let mut warning = self.warn_of_repeat(files, start);
 
         let edited = start.recorded().filter(|place| self.edited.contains(place));
         let edited: Vec<String> = edited.map(|place| name(place).to_string()).collect();

@@ -54,10 +54,26 @@ pub(super) struct History {
     pub(super) rows: Vec<Row>,
 }
 
+/// What a table must be called, where its columns alone are too common.
+enum Name {
+    Any,
+    Contains(&'static str),
+    Is(&'static str),
+}
+
+impl Name {
+    fn fits(&self, table: &str) -> bool {
+        match self {
+            Name::Any => true,
+            Name::Contains(part) => table.to_ascii_lowercase().contains(part),
+            Name::Is(name) => table.eq_ignore_ascii_case(name),
+        }
+    }
+}
+
 struct Shape {
     tool: &'static str,
-    /// Text in the table's name, where the columns alone are too common.
-    name: &'static str,
+    name: Name,
     columns: &'static str,
     key: Key,
     proof: Proof,
@@ -66,22 +82,22 @@ struct Shape {
 }
 
 /// The first shape that fits a table counts.
-const SHAPES: [Shape; 14] = [
+const SHAPES: [Shape; 15] = [
     Shape {
         tool: "quire migrate",
-        name: "quire_migrations",
+        name: Name::Contains("quire_migrations"),
         columns: "file digest format",
         key: Key::Version,
         proof: Proof::Quire,
         query: "SELECT file, 'applied', digest FROM {} WHERE '/' || file NOT GLOB '*/R__*' \
                 ORDER BY rowid",
     },
-    Shape { tool: "micrate", name: "micrate", ..GOOSE },
+    Shape { tool: "micrate", name: Name::Contains("micrate"), ..GOOSE },
     GOOSE,
     // The one row is the present version. It is dirty from the start of a file to its end.
     Shape {
         tool: "golang-migrate",
-        name: "migrat",
+        name: Name::Contains("migrat"),
         columns: "version dirty",
         key: Key::Version,
         proof: Proof::Nothing,
@@ -92,7 +108,7 @@ const SHAPES: [Shape; 14] = [
     // version. A repeatable file has no version.
     Shape {
         tool: "Flyway",
-        name: "",
+        name: Name::Any,
         columns: "installed_rank version type script checksum success",
         key: Key::Version,
         proof: Proof::Flyway,
@@ -108,7 +124,7 @@ const SHAPES: [Shape; 14] = [
     },
     Shape {
         tool: "sqlx",
-        name: "",
+        name: Name::Any,
         columns: "version description installed_on success checksum",
         key: Key::Version,
         proof: Proof::Sqlx,
@@ -117,7 +133,7 @@ const SHAPES: [Shape; 14] = [
     },
     Shape {
         tool: "Diesel",
-        name: "migrat",
+        name: Name::Contains("migrat"),
         columns: "version run_on",
         key: Key::Version,
         proof: Proof::Nothing,
@@ -126,7 +142,7 @@ const SHAPES: [Shape; 14] = [
     // `prisma migrate resolve` marks a failed row as rolled back, and may add a finished one.
     Shape {
         tool: "Prisma",
-        name: "",
+        name: Name::Any,
         columns: "migration_name finished_at rolled_back_at checksum",
         key: Key::Version,
         proof: Proof::Prisma,
@@ -136,7 +152,7 @@ const SHAPES: [Shape; 14] = [
     // A project's own script may keep that table without the checksums.
     Shape {
         tool: "Prisma",
-        name: "",
+        name: Name::Any,
         columns: "migration_name finished_at rolled_back_at",
         key: Key::Version,
         proof: Proof::Name,
@@ -145,7 +161,7 @@ const SHAPES: [Shape; 14] = [
     },
     Shape {
         tool: "drizzle",
-        name: "migrat",
+        name: Name::Contains("migrat"),
         columns: "id hash created_at",
         key: Key::Drizzle,
         proof: Proof::Drizzle,
@@ -153,16 +169,17 @@ const SHAPES: [Shape; 14] = [
     },
     Shape {
         tool: "sql-migrate",
-        name: "gorp_migrations",
+        name: Name::Contains("gorp_migrations"),
         columns: "id applied_at",
         key: Key::Version,
         proof: Proof::Name,
         query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
     },
-    // Rails and many programs of their own have this table too.
+    // Rails and many programs of their own have this table too. Under another name, such a column
+    // often counts the migrations of a library.
     Shape {
         tool: "dbmate",
-        name: "migrations",
+        name: Name::Is("schema_migrations"),
         columns: "version",
         key: Key::Version,
         proof: Proof::Nothing,
@@ -171,7 +188,7 @@ const SHAPES: [Shape; 14] = [
     // These may be large tables of the application, with any values. So only their start is read.
     Shape {
         tool: "another tool",
-        name: "migrat",
+        name: Name::Contains("migrat"),
         columns: "name",
         key: Key::Guess,
         proof: Proof::Nothing,
@@ -180,7 +197,17 @@ const SHAPES: [Shape; 14] = [
     },
     Shape {
         tool: "another tool",
-        name: "migrat",
+        name: Name::Contains("migrations"),
+        columns: "version",
+        key: Key::Guess,
+        proof: Proof::Nothing,
+        query: "SELECT version, 'applied', '' FROM (SELECT version FROM {} LIMIT 10000) \
+                WHERE typeof(version) = 'text' AND version GLOB '*[A-Za-z]*' \
+                ORDER BY CAST(version AS INTEGER), version",
+    },
+    Shape {
+        tool: "another tool",
+        name: Name::Contains("migrat"),
         columns: "id",
         key: Key::Guess,
         proof: Proof::Nothing,
@@ -193,7 +220,7 @@ const SHAPES: [Shape; 14] = [
 /// only marks the table's creation.
 const GOOSE: Shape = Shape {
     tool: "goose",
-    name: "",
+    name: Name::Any,
     columns: "id version_id is_applied",
     key: Key::Version,
     proof: Proof::Nothing,
@@ -219,7 +246,7 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
     let mut histories = Vec::new();
     for (table, columns) in tables {
         let fits = |shape: &&Shape| {
-            table.to_ascii_lowercase().contains(shape.name)
+            shape.name.fits(&table)
                 && shape.columns.split(' ').all(|wanted| columns.iter().any(|it| it == wanted))
         };
         let Some(shape) = SHAPES.iter().find(fits) else { continue };

@@ -32,6 +32,21 @@ impl Proof {
         }
     }
 
+    /// True when `row` has the checksum of the file `path`, or the words of its name.
+    pub(super) fn identifies(self, row: &Row, path: &str, text: &str) -> bool {
+        let words = description(path);
+        let has_name = !words.is_empty() && description(&row.version) == words;
+        match self {
+            Proof::Nothing | Proof::Name => has_name,
+            Proof::Prisma => has_name || has_checksum::<Sha256>(text, &row.checksum),
+            // Its rows have no number. They find their file by the journal or by the checksum.
+            Proof::Drizzle => true,
+            Proof::Flyway | Proof::Sqlx | Proof::Quire => {
+                !row.checksum.is_empty() && !self.refutes(row, path, text)
+            }
+        }
+    }
+
     /// Returns what the tool would store for `text`. The checksums of Prisma and drizzle are left
     /// out, because they already serve to find the file of a row.
     pub(super) fn checksum(self, text: &str) -> Option<String> {

@@ -47,6 +47,8 @@ pub(crate) struct Takeover {
     applied: BTreeSet<usize>,
     /// The same for each table by itself, with its name.
     applied_by_table: Vec<(String, BTreeSet<usize>)>,
+    /// Positions of the applied files whose name or checksum a history has.
+    identified: BTreeSet<usize>,
     /// Positions of the applied files for which a history has another name or checksum.
     different: BTreeSet<usize>,
     /// Positions of the applied files that were edited since, as their tool allows.
@@ -123,9 +125,15 @@ impl Takeover {
 
                     let text = files.texts[place].filter(|_| outcome == Outcome::Applied);
                     let Some(text) = text else { continue };
-                    if history.proof.refutes(row, files.versions.path(place), text) {
+                    let path = files.versions.path(place);
+                    if history.proof.refutes(row, path, text) {
                         self.different.insert(place);
-                    } else if history.proof.shows_edit(row, text) {
+                        continue;
+                    }
+                    if history.proof.identifies(row, path, text) {
+                        self.identified.insert(place);
+                    }
+                    if history.proof.shows_edit(row, text) {
                         self.edited.insert(place);
                     }
                 }
@@ -179,13 +187,18 @@ impl Takeover {
     }
 
     /// True when another tool has applied something else under the number of this file.
-    pub(super) fn differs(&self, place: usize) -> bool {
+    fn differs(&self, place: usize) -> bool {
         self.different.contains(&place)
     }
 
     /// True when another tool has applied this file, as far as its history can tell.
     pub(crate) fn has_same(&self, place: usize) -> bool {
         self.is_applied(place) && !self.differs(place)
+    }
+
+    /// True when a history has the name or the checksum of this file, and not only its number.
+    pub(super) fn identifies(&self, place: usize) -> bool {
+        self.identified.contains(&place)
     }
 
     pub(super) fn has_failed(&self, place: usize) -> bool {

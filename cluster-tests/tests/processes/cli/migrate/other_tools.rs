@@ -1,4 +1,4 @@
-//! The first run on a database that another tool has migrated.
+//! Runs on a database that another tool has migrated.
 
 use anyhow::{Result, ensure};
 
@@ -138,9 +138,9 @@ async fn a_history_without_a_baseline_says_why() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_tables_that_differ_imply_no_baseline() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
-    let dbmate = DBMATE.replace("schema_migrations", "seed_migrations") + " (1), (2), (3)";
+    let renamed = GOLANG_MIGRATE.replace("schema_migrations", "seed_migrations") + " (3, 0)";
     let goose = format!("{GOOSE}, (1, 1), (2, 1), (3, 1)");
-    for (name, seeds) in [("m_seeds", dbmate), ("m_seeds_goose", goose)] {
+    for (name, seeds) in [("m_seeds", renamed), ("m_seeds_goose", goose)] {
         let dir = &folder(cluster, name, &files(PLAIN))?;
         let histories = format!("{DBMATE} (1), (2); {seeds}");
         run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {histories}")])?;
@@ -162,9 +162,10 @@ async fn two_tables_that_differ_imply_no_baseline() -> Result<()> {
     refused(&cluster.quire(&["migrate", name, dir])?, "schema_migrations ends with no file")
 }
 
-/// A baseline is too low, or an old deployment goes on using goose. A file would run twice.
+/// A first baseline that is too low is refused. If goose applies a file later, `status` warns, and
+/// a raised baseline records the file.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_applied_file_runs_again_without_the_flag() -> Result<()> {
+async fn a_baseline_keeps_applied_files_from_running_again() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_twice");
     let dir = &folder(cluster, name, &files(PLAIN)[..2])?;
     run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {GOOSE}, (1, 1), (2, 1)")])?;
@@ -177,13 +178,15 @@ async fn no_applied_file_runs_again_without_the_flag() -> Result<()> {
 
     folder(cluster, name, &files(PLAIN))?;
     run(cluster, &["sql", name, "INSERT INTO goose_db_version VALUES (9, 3, 1, NULL)"])?;
-    refused(&cluster.quire(&["migrate", name, dir])?, "pass --baseline 3")?;
-    run(cluster, &["migrate", name, dir, "--ignore-history"])?;
+    run(cluster, &["sql", name, THIRD])?;
+    warned(&cluster.quire(&["migrate", "status", name, dir])?, "has its number")?;
+    run(cluster, &["migrate", name, dir, "--baseline", "3"])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }
 
-/// A project has merged its 50 files into one, and its new files have the old numbers.
+/// A project has merged its 50 files into one, and its new files have the old numbers. They run
+/// without a warning.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_merged_folder_goes_on_after_its_baseline() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_merged");
@@ -191,7 +194,7 @@ async fn a_merged_folder_goes_on_after_its_baseline() -> Result<()> {
     let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
     run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
     folder(cluster, name, &[("1_all.sql", FIRST), ("2_new.sql", THIRD)])?;
-    run(cluster, &["migrate", name, dir])?;
+    ensure!(cluster.quire(&["migrate", name, dir])?.stderr.is_empty());
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }
@@ -335,7 +338,7 @@ async fn a_highest_version_is_read_by_number() -> Result<()> {
     Ok(())
 }
 
-/// After a merge, a new file reached goose's last number. The only advice was to skip it.
+/// After a merge, a new file reaches goose's last number. It must run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_reused");
@@ -344,9 +347,71 @@ async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
     run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
 
     folder(cluster, name, &[("1_all.sql", FIRST), ("2_new.sql", THIRD)])?;
-    refused(&cluster.quire(&["migrate", name, dir])?, "add --ignore-history to run it")?;
-    run(cluster, &["migrate", name, dir, "--ignore-history"])?;
+    run(cluster, &["migrate", name, dir, "--ignore-history", "--dry-run"])?;
+    warned(&cluster.quire(&["migrate", name, dir])?, "2_new.sql runs as a new file")?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}
+
+/// After the first run, a history refuses a file only by its checksum or its name.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_checksum_or_a_name_refuses_a_later_file() -> Result<()> {
+    const CHECKSUM_OF_SECOND: i32 = 938_800_604;
+    let cluster = &*CLUSTER.get().await?;
+    let flyway = |checksum: i32| {
+        format!(
+            "{FLYWAY} ('1.1', 'SQL', 1); UPDATE flyway_schema_history SET checksum = {checksum}"
+        )
+    };
+    let own = "CREATE TABLE app_migrations AS SELECT '0002_b' AS version";
+    let wordless = "CREATE TABLE gorp_migrations AS SELECT '2.sql' AS id, 0 AS applied_at";
+
+    for (at, (history, names, is_refused)) in (0..).zip([
+        (flyway(CHECKSUM_OF_SECOND), FLYWAY_NAMES, true),
+        (format!("{PRISMA}, ('20240102120000_b', 5, NULL)"), PRISMA_NAMES, true),
+        (format!("{DRIZZLE} ('y', 1709144284383)"), PLAIN, true),
+        (own.to_owned(), PLAIN, true),
+        (flyway(7), FLYWAY_NAMES, false),
+        (format!("{FLYWAY} ('1.1', 'BASELINE', 1)"), FLYWAY_NAMES, false),
+        (format!("{PRISMA}, ('20240103120000_other', 5, NULL)"), PRISMA_NAMES, false),
+        (format!("{GOOSE}, (3, 1)"), PLAIN, false),
+        (format!("{GOLANG_MIGRATE} (3, 1)"), PLAIN, false),
+        (wordless.to_owned(), "1.sql 2.sql 3.sql", false),
+    ]) {
+        let name = &format!("m_later{at}");
+        let dir = &folder(cluster, name, &files(names)[..1])?;
+        run(cluster, &["migrate", name, dir])?;
+        run(cluster, &["sql", name, &history])?;
+
+        folder(cluster, name, &files(names))?;
+        if is_refused {
+            refused(&cluster.quire(&["migrate", name, dir])?, "pass --baseline")?;
+            run(cluster, &["migrate", name, dir, "--ignore-history"])?;
+        } else {
+            run(cluster, &["migrate", name, dir])?;
+        }
+        assert_eq!(integer(cluster, name, TRACE).await?, 123, "{history}");
+    }
+    Ok(())
+}
+
+/// A library counts its own migrations in a table. That is no history of the application's files,
+/// in the first run or later.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_version_of_a_library_is_no_history() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let files = files("1.sql 2.sql 3.sql");
+    for (table, version) in [("queue_migrations", "3"), ("queue_schema_migrations", "'3'")] {
+        let name = &format!("m_{table}");
+        let library = format!("CREATE TABLE {table} AS SELECT {version} AS version");
+        run(cluster, &["sql", "--create", name, &library])?;
+        let dir = &folder(cluster, name, &files[..1])?;
+        run(cluster, &["migrate", name, dir])?;
+
+        folder(cluster, name, &files)?;
+        ensure!(cluster.quire(&["migrate", name, dir])?.stderr.is_empty());
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
     Ok(())
 }
 
