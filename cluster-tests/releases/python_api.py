@@ -20,7 +20,9 @@ from pathlib import Path
 from typing import Any
 
 # All names in `__all__` of these modules are public.
-MODULES = ["quire", "quire.events"]
+MODULES = ["quire", "quire.events", "quire.django"]
+# These are public in a module without `__all__`.
+NAMES = ["quire.sqlalchemy.retrying"]
 # SQLAlchemy and Django load these classes by their names, and programs derive from them.
 PLUGINS = ["quire.dialect.QuireDialect", "quire.django.base.DatabaseWrapper"]
 # Programs get these from a call, so their constructors are private.
@@ -75,19 +77,24 @@ def describe_class(path: str, kind: type) -> Iterator[str]:
             yield f"{path}.{name} can be set"
 
 
-def describe() -> Iterator[str]:
+def public_paths() -> Iterator[str]:
     for module in map(importlib.import_module, MODULES):
-        for name in sorted(module.__all__):
-            path = f"{module.__name__}.{name}"
-            value = getattr(module, name)
-            yield path
-            if inspect.isclass(value) and is_ours(value):
-                yield from describe_class(path, value)
-            elif inspect.isfunction(value) and is_ours(value):
-                yield path + signature(value)
-            # The version of SQLite rises with ours.
-            elif isinstance(value, LITERALS) and not name.startswith("sqlite_version"):
-                yield f"{path} = {value!r}"
+        yield from (f"{module.__name__}.{name}" for name in sorted(module.__all__))
+    yield from NAMES
+
+
+def describe() -> Iterator[str]:
+    for path in public_paths():
+        module_name, _, name = path.rpartition(".")
+        value = getattr(importlib.import_module(module_name), name)
+        yield path
+        if inspect.isclass(value) and is_ours(value):
+            yield from describe_class(path, value)
+        elif inspect.isfunction(value) and is_ours(value):
+            yield path + signature(value)
+        # The version of SQLite rises with ours.
+        elif isinstance(value, LITERALS) and not name.startswith("sqlite_version"):
+            yield f"{path} = {value!r}"
 
     for path in PLUGINS:
         module_name, _, name = path.rpartition(".")

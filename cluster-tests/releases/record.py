@@ -9,7 +9,8 @@ cluster-tests/data/releases/VERSION. Never change a release's files later. To re
    - commands, flags, settings, routes, metrics and JSON keys;
    - the directories of three killed members, with backups, archives and replicas;
    - the library's symbols, and the directories of three killed programs that use the library;
-   - the APIs of Rust, Python and Go, and the examples in these languages.
+   - the APIs of Rust, Python and Go, and the examples in these languages. It leaves out the lines
+     of api.rs and the examples that an earlier record has.
 2. List api.rs and the Rust examples in crates/quire/examples/releases.rs.
 3. Remove the checks that the release itself fails, such as `Send` of a type that is not. Repeat the
    last command until it removes no line.
@@ -86,6 +87,27 @@ FIRST = [
     run("sql depot", "UPDATE stock SET n = n + 100 WHERE id = 1"),
     http("POST /db/depot/archive"),
 ]
+TENANTS = [
+    run("cluster name production"),
+    run("migrate template tenant"),
+    run("database copy template t_acme"),
+    run("sql t_acme", "INSERT INTO entry VALUES(250)"),
+    run("reads lease t_acme"),
+    run("user add tenants --role t_*=write --password-file password"),
+    run(f"archive on t_* {HISTORY} --keep 36400d"),
+]
+# The log `returns` is dropped, and a restore takes the second event of `sales` back.
+EVENTS = [
+    http("PUT /db/till"),
+    run("events append till returns Returned"),
+    http("DELETE /db/till/logs/returns"),
+    run("events append till sales Kept"),
+    run("backup till till.db.zst"),
+    run("events append till sales Lost"),
+]
+REWIND = run("restore till till.db.zst --replace")
+# A follower that forwards this write stores an attempt.
+FORWARDED = http("POST /db/t_acme/query", "INSERT INTO entry VALUES(1)")
 # The replicas have the first of these writes, and lack the second.
 SYNCED = run("sql depot", "UPDATE stock SET n = n + 1000 WHERE id = 20")
 MISSED = run("sql depot", "DELETE FROM stock WHERE id = 40")
@@ -96,14 +118,17 @@ ENCRYPTED = [
     run("sql vault", "INSERT INTO secret VALUES('in a segment')"),
     run("sql depot", "UPDATE stock SET n = n + 10000 WHERE id = 30"),
     *(http(f"POST /db/{name}/archive") for name in ("vault", "depot")),
+    run(f"archive on --all {HISTORY} --keep 36500d --except scratch"),
 ]
 # These writes are only in the log when the members are killed.
 LAST = [
     run("sql shop", "UPDATE item SET price = 4 WHERE id = 1"),
     http("POST /db/shop/query", ORDER, "Idempotency-Key: order-1"),
     run("backup shop shop.db.zst"),
+    http("POST /db/t_acme/query", "PRAGMA foreign_keys = OFF"),
     # The node resolves this path, so its backups stay in the directory of the test.
     run("backup schedule add shop /proc/self/cwd/archive --every 365d --keep 2"),
+    run("user export accounts.json"),
 ]
 STOPPED = [
     run("cluster recover --json 1 2 3"),
@@ -112,6 +137,9 @@ STOPPED = [
     run("restore vault history --as-of latest --file encrypted.db --identity key"),
 ]
 READER = "Authorization: Basic cmVhZGVyOm9ubHkgZm9yIHRoaXMgdGVzdA=="
+TENANT = "Authorization: Basic dGVuYW50czpvbmx5IGZvciB0aGlzIHRlc3Q="
+CHECKED = {"sql": "INSERT INTO entry VALUES(?)", "args": [5], "expect_changes": 1}
+DRY_RUN = json.dumps({"statements": [CHECKED], "each": True, "dry_run": True})
 RUNNING = [
     run("sql shop --mode csv", ROWS, exact=True),
     run("sql shop --mode jsonl", ROWS, exact=True),
@@ -168,6 +196,36 @@ RUNNING = [
     *(http(f"GET {path}") for path in ("/archives", "/schedules", "/caller", "/accounts")),
     http("POST /db/shop/v1/execute", json.dumps({"stmt": ONE})),
     http("POST /db/shop/v1/batch", json.dumps({"batch": {"steps": [{"stmt": ONE}]}})),
+    http("GET /cluster/name") | {"contains": "production"},
+    run("reads show t_acme") | {"contains": "lease"},
+    http("GET /db/t_acme/lease-reads"),
+    run("sql t_acme --mode csv", "SELECT count(*) FROM _quire_attempts", exact=True),
+    http("POST /db/t_acme/query", "PRAGMA foreign_keys = ON"),
+    http("POST /db/t_acme/query", DRY_RUN),
+    http("POST /db/t_acme/query", "SELECT * FROM total", TENANT) | {"contains": "[[253]]"},
+    http("POST /db/shop/query", ROWS, TENANT),
+    run("migrate status t_* tenant --json"),
+    run("migrate t_acme tenant") | {"contains": "up to date"},
+    http("POST /db/template/copy", '{"to": "t_globex"}'),
+    run("database list t_* --mode jsonl") | {"contains": "t_globex"},
+    http("GET /archives") | {"contains": "scratch"},
+    http("POST /archives"),
+    run("archive verify t_globex --identity key"),
+    run("backup t_* tenants/ --skip-unchanged"),
+    run("restore t_acme history --as-of latest --into trial --identity key --dry-run"),
+    run("user import accounts.json"),
+    http("GET /db/till/restored-logs") | {"contains": "sales"},
+    run("events append till returns Returned"),
+    http("GET /db/till/logs/returns?after=1") | {"contains": "REWOUND"},
+    http("GET /db/till/logs/sales?order=desc") | {"contains": "Kept"},
+    http("GET /db/ledger/checkpoints") | {"contains": "mailer"},
+    run("events checkpoints ledger --mode jsonl"),
+    run("import parts parts.csv --table part --commit-every 2 --resume 2"),
+    run("sql parts --mode csv", "SELECT n FROM part", exact=True),
+    run("statements shop --json"),
+    *(http(f"GET /db/depot/{path}") for path in ("commits", "version", "statements")),
+    http("GET /members"),
+    http("POST /db/shop", '{"statements": [{"q": "SELECT ?", "params": [2]}]}'),
     run("health --timeout 30"),
     *(http(f"GET {path}") for path in ("/livez", "/readyz", "/version", "/cluster", "/db")),
     http("POST /db/shop/v2/pipeline", PIPELINE),
@@ -180,6 +238,7 @@ RUNNING = [
     http("DELETE /db/new/changes"),
     *(http(f"{method} /db/new/concurrent") for method in ("PUT", "DELETE")),
     *(http(f"{method} /db/new/replicas") for method in ("PUT", "DELETE")),
+    *(http(f"{method} /db/new/lease-reads") for method in ("PUT", "DELETE")),
     http("DELETE /db/new"),
     http("PUT /users/new", '{"roles": {"shop": "write"}}'),
     http("POST /users/new/tokens", '{"role": "read"}'),
@@ -244,9 +303,9 @@ def record(calls: list[Call], name: str) -> None:
             print(json.dumps(given | {"status": status} | result, ensure_ascii=False), file=file)
 
 
-def must(calls: list[Call]) -> None:
+def must(calls: list[Call], node: int = 1) -> None:
     for call in calls:
-        status, text = perform(call)
+        status, text = perform(call, node)
         if status not in (0, 200, 201):
             sys.exit(f"{call} failed with {status}: {text}")
 
@@ -322,9 +381,35 @@ def sync_replicas() -> None:
         output_of(sys.executable, HERE / "replica.py", *replica)
 
 
+def lose_an_event() -> None:
+    """Leaves the position of an event that a restore has taken back in the file `position`."""
+    must(EVENTS)
+    events = json.loads(perform(http("GET /db/till/logs/sales"))[1])["events"]
+    Path("position").write_text(events[-1]["position"])
+    must([REWIND])
+
+
+def ask_where_to_resume() -> Call:
+    """Only the notes of the restore let a node name this position."""
+    kept = json.loads(perform(http("GET /db/till/logs/sales"))[1])["events"][0]["position"]
+    read = http(f"GET /db/till/logs/sales?after={Path('position').read_text()}")
+    return read | {"contains": f'"resume_after":"{kept}"'}
+
+
+def leave_an_import_unfinished() -> None:
+    """The import stores its first part, and fails in the second. Then the file is corrected."""
+    must([run("sql parts", "CREATE TABLE part(n INTEGER CHECK (n > 0))")])
+    Path("parts.csv").write_text("n\n1\n2\n-3\n")
+    perform(run("import parts parts.csv --table part --commit-every 2"))
+    must([run("sql parts", "SELECT stored FROM quire_imports")])
+    Path("parts.csv").write_text("n\n1\n2\n3\n")
+
+
 def store_cluster() -> None:
     Path("migrations").mkdir()
     Path("migrations/1_entry.sql").write_text("CREATE TABLE entry(cents);\n")
+    shutil.copytree("migrations", "tenant")
+    Path("tenant/R__total.sql").write_text("CREATE VIEW total AS SELECT sum(cents) FROM entry;\n")
     Path("schema").mkdir()
     Path("schema/0001_note.sql").write_text("CREATE TABLE note(id INTEGER PRIMARY KEY);\n")
     Path("schema/0002_text.sql").write_text("ALTER TABLE note ADD COLUMN text TEXT;\n")
@@ -340,6 +425,12 @@ def store_cluster() -> None:
         sync_replicas()
         must([MISSED, http("POST /db/depot/archive")])
 
+        must(TENANTS)
+        for node in (1, 2, 3):
+            must([FORWARDED], node)
+        lose_an_event()
+        leave_an_import_unfinished()
+
         # This private key is stored too. It opens only these samples.
         public = quire("backup", "keygen", "key").stdout.strip()
         must([run("backup encrypt", public), *ENCRYPTED])
@@ -351,6 +442,7 @@ def store_cluster() -> None:
         must([*LAST, run("digest shop")])
     names = ["1", "2", "3", "schema", "member.toml", "token", "shop.db.zst"]
     names += ["migrations", "history", "key", "vault.db.zst.age", "replicas"]
+    names += ["tenant", "accounts.json", "position", "parts.csv"]
     pack("cluster.tar.gz", *names)
 
 
@@ -394,13 +486,34 @@ def store_library() -> None:
     pack("library.tar.gz", "host1", "host2", "host3")
 
 
-def store_programs() -> None:
-    """Stores a program or a list for the API of each language, and the examples."""
-    (FOLDER / "api.rs").write_text(output_of(sys.executable, HERE / "rust_api.py", SOURCE))
-    examples = FOLDER / "examples"
-    shutil.copytree(SOURCE / "crates/events/examples", examples / "events")
+def earlier(name: str) -> list[Path]:
+    """Returns the file `name` of each earlier release that has it."""
+    return sorted(set(FOLDER.parent.glob(f"*/{name}")) - {FOLDER / name})
+
+
+def store_if_changed(source: Path, name: str) -> None:
+    if all(file.read_bytes() != source.read_bytes() for file in earlier(name)):
+        (FOLDER / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(source, FOLDER / name)
+
+
+def store_examples() -> None:
     for example in [*SOURCE.glob("examples/*.rs"), SOURCE / "clients/python/example.py"]:
-        shutil.copy(example, examples)
+        store_if_changed(example, f"examples/{example.name}")
+    store_if_changed(SOURCE / "clients/go/example_test.go", "go/example_test.go")
+
+    events = SOURCE / "crates/events/examples"
+    for example in events.glob("*.rs"):
+        store_if_changed(example, f"examples/events/{example.name}")
+    # These examples compile only beside their shared module.
+    if (FOLDER / "examples/events").exists():
+        shutil.copytree(events / "common", FOLDER / "examples/events/common")
+
+
+def store_programs() -> None:
+    """Stores a program or a list for the API of each language."""
+    rust = output_of(sys.executable, HERE / "rust_api.py", SOURCE, *earlier("api.rs"))
+    write("api.rs", rust.splitlines())
 
     python = output_of(sys.executable, "-B", HERE / "python_api.py", SOURCE / "clients/python")
     write("python.txt", python.splitlines())
@@ -408,7 +521,6 @@ def store_programs() -> None:
     (FOLDER / "go").mkdir()
     go = output_of("go", "run", HERE / "go_api/main.go", SOURCE / "clients/go")
     write("go/api_test.go", go.splitlines())
-    shutil.copy(SOURCE / "clients/go/example_test.go", FOLDER / "go")
     module = ["module release", "", "go 1.19", "", "require quire.invalid/quire v0.0.0", ""]
     write("go/go.mod", [*module, "replace quire.invalid/quire => ../../../../../clients/go"])
 
@@ -417,7 +529,7 @@ def record_answers() -> None:
     output_of("tar", "-xzf", FOLDER / "cluster.tar.gz")
     record(STOPPED, "stopped.jsonl")
     with members():
-        record(RUNNING, "running.jsonl")
+        record([*RUNNING, ask_where_to_resume()], "running.jsonl")
         paths = json.loads(perform(http("GET /openapi.json"))[1])["paths"]
         write(
             "routes.txt", [f"{it} {to}" for to in paths for it in paths[to] if it != "parameters"]
@@ -430,7 +542,7 @@ def main() -> None:
     write("commands.txt", list(commands()))
     write("settings.toml", quire("config", "print").stdout.splitlines())
     # The answers come from unpacked directories, as in the tests.
-    for step in (store_cluster, record_answers, store_library, store_programs):
+    for step in (store_cluster, record_answers, store_library, store_programs, store_examples):
         with tempfile.TemporaryDirectory() as scratch, chdir(scratch):
             step()
 

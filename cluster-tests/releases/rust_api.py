@@ -1,11 +1,12 @@
 """Writes the public Rust API of a release as a program, with one check on each line.
 
-    rust_api.py SOURCE > api.rs      reads the source tree of the release
-    rust_api.py --prune api.rs       removes the lines that cargo's JSON on stdin reports
+    rust_api.py SOURCE [EARLIER...] > api.rs   reads the source tree of the release
+    rust_api.py --prune api.rs                 removes the lines that cargo's JSON on stdin reports
 
 The program names each public path, calls each function with its declared types, reads each field,
 matches each enum in full, and implements each trait. Items that a macro defines are not seen.
-Items with `#[doc(hidden)]`, and those in `NO_API`, are left out.
+Items with `#[doc(hidden)]`, and those in `NO_API`, are left out. So are the checks in EARLIER, the
+files `api.rs` of earlier releases.
 """
 
 from __future__ import annotations
@@ -343,13 +344,22 @@ def where(bounds: list[str]) -> str:
     return f" where {', '.join(bounds)}" if bounds else ""
 
 
-def write(source: Path) -> None:
+def without_number(check: str) -> str:
+    """Puts `$` back for the name of a check. That name may also be a type in it, such as `f64`."""
+    return re.sub(r"\b(fn|struct|for) f\d+\b", r"\1 $", check)
+
+
+def write(source: Path, earlier: list[Path]) -> None:
     release = Release(source)
     exports = list(release.exports())
     lines = [f"use {path} as _;" for path in release.macros if path.split("::")[0] not in NO_API]
     for path, item in exports:
         lines += [f"use {path} as _;", *(release.checks(item) if item else [])]
-    for number, line in enumerate(it for it in dict.fromkeys(lines) if "PRIVATE" not in it):
+
+    known = {without_number(line) for file in earlier for line in file.read_text().splitlines()}
+    new = [line for line in dict.fromkeys(lines) if "PRIVATE" not in line and line not in known]
+    # A struct named `f32` or `f64` would hide that type.
+    for number, line in enumerate(new, 1000):
         print(line.replace("$", f"f{number}"))
 
 
@@ -370,4 +380,4 @@ if __name__ == "__main__":
     if sys.argv[1] == "--prune":
         prune(Path(sys.argv[2]).resolve())
     else:
-        write(Path(sys.argv[1]))
+        write(Path(sys.argv[1]), [Path(file) for file in sys.argv[2:]])

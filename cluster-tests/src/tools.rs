@@ -54,11 +54,17 @@ pub fn libsql() -> Result<PathBuf> {
 }
 
 /// The newest release. `.ci/tools` names its commit.
-pub const LAST_RELEASE: &str = "0.15";
+pub const LAST_RELEASE: &str = "0.16";
 
 /// Returns the `quire` program of [`LAST_RELEASE`].
 pub fn last_release() -> Result<PathBuf> {
     installed("QUIRE_TEST_LAST_RELEASE", &format!("quire-{LAST_RELEASE}/quire"))
+}
+
+/// Returns the `quire` program of 0.15, for tests that are started by hand. No tier builds it.
+pub fn release_0_15() -> Result<PathBuf> {
+    let named = std::env::var_os("QUIRE_TEST_EARLIER");
+    Ok(named.context("set QUIRE_TEST_EARLIER to the program of Quire 0.15")?.into())
 }
 
 /// Builds the program of `clients/go` once.

@@ -33,6 +33,7 @@ programs! {
     orders_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/orders.rs",
     reactor_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/reactor.rs",
     worker_0_15 = "../../../cluster-tests/data/releases/0.15/examples/events/worker.rs",
+    api_0_16 = "../../../cluster-tests/data/releases/0.16/api.rs",
 }
 
 fn main() {}

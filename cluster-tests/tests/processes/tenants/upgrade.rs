@@ -1,8 +1,8 @@
-//! Sets and copies beside members of the last release.
+//! Sets and copies beside members of 0.15.
 
 use anyhow::{Result, ensure};
 use cluster_tests::commands::{refused, run};
-use cluster_tests::tools::last_release;
+use cluster_tests::tools::release_0_15;
 use cluster_tests::{Cluster, Options};
 
 use super::{number, on_each, sorted_names};
@@ -10,9 +10,9 @@ use super::{number, on_each, sorted_names};
 const WAITS: &str = "upgrade all members first";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "long"]
-async fn each_command_works_or_waits_for_the_upgrade() -> Result<()> {
-    let options = Options { program: Some(last_release()?), ..Options::new(3) };
+#[ignore = "needs Quire 0.15"]
+async fn manual_0_15_serves_each_command_or_makes_it_wait() -> Result<()> {
+    let options = Options { program: Some(release_0_15()?), ..Options::new(3) };
     let mut cluster = Cluster::start_with(options).await?;
     on_each(&cluster.client()?, &["t_a", "t_b"], "CREATE TABLE t AS SELECT 7 AS n").await?;
     let (folder, place) = (&cluster.scratch("migrations"), &cluster.scratch("backups"));

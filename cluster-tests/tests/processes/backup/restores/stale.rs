@@ -89,15 +89,15 @@ async fn a_lost_last_file_is_noticed() -> Result<()> {
 /// During an upgrade, a member of 0.15 leads last. It turns an archive off, and keeps no list of
 /// the databases, so the list of the leader before it is outdated.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "long"]
-async fn a_list_that_a_leader_of_the_last_release_has_outdated_is_not_trusted() -> Result<()> {
+#[ignore = "needs Quire 0.15"]
+async fn manual_0_15_outdates_a_list_which_is_then_not_trusted() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
     create(&old, "books", [7]).await?;
     run(&old, &format!("archive on books {place}"))?;
     settle(&old).await?;
     old.stop(1)?;
 
-    old.run_program(cluster_tests::tools::last_release()?);
+    old.run_program(cluster_tests::tools::release_0_15()?);
     old.restart(1)?;
     old.wait_for_leader().await?;
     let mut http = http(&old);

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use cluster_tests::tools::last_release;
+use cluster_tests::tools::release_0_15;
 use cluster_tests::{Cluster, Options};
 
 use super::fleet::{Builds, Fleet, waits_for};
@@ -43,21 +43,21 @@ fn a_build_can_keep_its_down_section_running() -> Result<()> {
     Ok(())
 }
 
-/// Starts a cluster of the last release. Each node that restarts has today's program.
+/// Starts a cluster of 0.15. Each node that restarts has today's program.
 async fn released(nodes: usize, updates: &[(&str, &str)]) -> Result<Fleet> {
     let builds = Builds::new()?;
     let old = builds.make("old", &[], updates)?;
-    let options = Options { program: Some(last_release()?), ..Options::new(nodes) };
+    let options = Options { program: Some(release_0_15()?), ..Options::new(nodes) };
     let cluster = Cluster::start_with(options.set("schema.dir", &old.to_string_lossy())).await?;
     let fleet = Fleet { cluster, builds, new: old.clone(), old };
     fleet.wait_open(&fleet.cluster.running()).await?;
     Ok(fleet)
 }
 
-/// The last release has run a down section. Today's node starts on its data with the same build.
+/// Quire 0.15 has run a down section. Today's node starts on its data with the same build.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "long"]
-async fn an_applied_update_is_not_judged_again() -> Result<()> {
+#[ignore = "needs Quire 0.15"]
+async fn manual_0_15_has_applied_an_update_which_is_not_judged_again() -> Result<()> {
     let doubtful = ("0003_c.sql", "-- +dbx Up\nCREATE TABLE c(n);\n-- +dbx Down\nDROP TABLE c;");
     let mut fleet = released(1, &[STOCK, AGAIN, doubtful]).await?;
     let fill = ("0004_fill.sql", "INSERT INTO stock VALUES (1, 2)");
@@ -70,10 +70,10 @@ async fn an_applied_update_is_not_judged_again() -> Result<()> {
     Ok(())
 }
 
-/// The last node to get the build still runs the last release, and would run the down section.
+/// The last node to get the build still runs 0.15, and would run the down section.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "long"]
-async fn a_node_of_the_last_release_cannot_apply_a_down_section() -> Result<()> {
+#[ignore = "needs Quire 0.15"]
+async fn manual_0_15_cannot_apply_a_down_section() -> Result<()> {
     let mut fleet = released(3, &[]).await?;
     let build = fleet.builds.make("new", &[], &[STOCK])?;
     fleet.cluster.upgrade();
@@ -82,7 +82,7 @@ async fn a_node_of_the_last_release_cannot_apply_a_down_section() -> Result<()> 
         fleet.wait_gate(id, &waits_for(id - 1)).await?;
     }
 
-    fleet.cluster.run_program(last_release()?);
+    fleet.cluster.run_program(release_0_15()?);
     fleet.upgrade(1, &build)?;
     let why = fleet.gives_up(1).await?;
     ensure!(why.contains("0001_stock.sql has a down section"), "{why}");

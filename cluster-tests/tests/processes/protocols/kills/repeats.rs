@@ -1,12 +1,13 @@
 //! libSQL's JavaScript client and plain HTTP write through a follower, and the leader's answers get
 //! lost. The program is `clients/javascript/failover.mjs`. It asks for each fault by a line.
 
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::chaos::relay::{Link, Relay};
-use cluster_tests::tools::last_release;
+use cluster_tests::tools::{last_release, release_0_15};
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -96,10 +97,10 @@ async fn run_patiently(scenario: &str) -> Result<()> {
     Faults::start(patient()).await?.run(scenario).await
 }
 
-/// Leaves only node `older` on release 0.15. Node 1 leads first, and the client uses node 2.
+/// Leaves only node `older` on `release`. Node 1 leads first, and the client uses node 2.
 /// Node 3 leads next, because node 2 lacks the last commits.
-async fn run_during_upgrade(older: usize) -> Result<()> {
-    let mut faults = Faults::start(Options { program: Some(last_release()?), ..patient() }).await?;
+async fn start_mixed(release: PathBuf, older: usize) -> Result<Faults> {
+    let mut faults = Faults::start(Options { program: Some(release), ..patient() }).await?;
     faults.cluster.upgrade();
     for id in (1..=3).filter(|id| *id != older) {
         faults.cluster.stop(id)?;
@@ -107,7 +108,7 @@ async fn run_during_upgrade(older: usize) -> Result<()> {
         faults.cluster.wait_for_leader().await?;
     }
     faults.cluster.transfer(Some(1)).await?;
-    faults.run("older").await
+    Ok(faults)
 }
 
 /// The leader commits each kind of request, and the connection breaks before the answers arrive.
@@ -133,18 +134,29 @@ async fn an_answer_that_cannot_be_fetched_is_unknown() -> Result<()> {
     run_patiently("unknown").await
 }
 
-/// A leader of 0.15 commits without storing an id, and dies. A repeat would write each row twice.
+/// The dead leader, the follower or the next leader runs the last release. The client must get the
+/// lost answers all the same.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_write_at_an_older_leader_is_not_repeated() -> Result<()> {
-    run_during_upgrade(1).await
+async fn a_lost_answer_is_fetched_beside_the_last_release() -> Result<()> {
+    for older in 1..=3 {
+        start_mixed(last_release()?, older).await?.run("killed").await?;
+    }
+    Ok(())
+}
+
+/// A leader of 0.15 commits without storing an id, and dies. A repeat would write each row twice.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Quire 0.15"]
+async fn manual_0_15_commits_a_write_which_is_not_repeated() -> Result<()> {
+    start_mixed(release_0_15()?, 1).await?.run("older").await
 }
 
 /// The next leader runs 0.15. It would ignore the id, and write each row twice.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "long"]
-async fn an_older_leader_gets_no_repeat() -> Result<()> {
-    run_during_upgrade(3).await
+#[ignore = "needs Quire 0.15"]
+async fn manual_0_15_gets_no_repeat() -> Result<()> {
+    start_mixed(release_0_15()?, 3).await?.run("older").await
 }
 
 /// Without any fault, a client must not notice that a follower gives ids to its requests.
