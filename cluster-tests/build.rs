@@ -24,6 +24,7 @@ fn main() {
         ("curl", runs("curl", "--version")),
         ("go", has_go),
         ("go-dqlite", has_go && exists(GO_DQLITE)),
+        ("helm", is_set("QUIRE_TEST_HELM") || exists("../target/tools/helm/bin/helm")),
         ("javascript", runs("node", "--version") && exists("clients/javascript/generated")),
         ("libdqlite", has_go && runs("pkg-config", "dqlite") && exists(GO_DQLITE)),
         ("python", is_set("QUIRE_TEST_PYTHON") || exists("../target/tools/python/bin/alembic")),

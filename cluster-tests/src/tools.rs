@@ -40,6 +40,15 @@ pub fn django() -> Result<PathBuf> {
     Ok(tests.ancestors().nth(2).context("the directory of Django")?.to_owned())
 }
 
+pub fn helm() -> Result<PathBuf> {
+    installed("QUIRE_TEST_HELM", "helm/bin/helm")
+}
+
+/// Returns `etcd`, `kubectl` or a server of Kubernetes. All are in one directory.
+pub fn kubernetes(program: &str) -> Result<PathBuf> {
+    Ok(installed("QUIRE_TEST_KUBECTL", "kubernetes/bin/kubectl")?.with_file_name(program))
+}
+
 pub fn minio() -> Result<PathBuf> {
     installed("QUIRE_TEST_MINIO", "servers/bin/minio")
 }
