@@ -4,6 +4,7 @@ pub mod containers;
 pub mod copies;
 pub mod drills;
 pub mod image;
+pub mod kubernetes;
 pub mod operating;
 pub mod recover;
 pub mod start;
