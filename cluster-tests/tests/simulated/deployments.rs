@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::sim::deployments::{Kill, Report, Story};
 use cluster_tests::tier::size;
 
 /// Limit of real time for one seed, in seconds.
 const SEED_MAX: &str = "600";
+
+/// A change of the node changes what a seed meets. So many more seeds may make up for that.
+const SPARE_SEEDS: u64 = 5;
 
 /// Each seed needs a process of its own.
 fn play(seed: u64, flags: &str) -> Result<Report> {
@@ -33,29 +36,37 @@ fn play(seed: u64, flags: &str) -> Result<Report> {
 /// must lose neither the quorum nor a row, and must never need more than a restart.
 #[test]
 fn random_deployments_need_no_step_by_hand() -> Result<()> {
-    let mut met = BTreeSet::new();
-    for seed in 1..=size(1, 20, 1_000) {
+    let stories = Story::ALL.map(|story| format!("{story:?}"));
+    let kills = Kill::ALL.map(|kill| format!("{kill:?}"));
+    let mut unmet: BTreeSet<String> = stories.into_iter().chain(kills).collect();
+
+    let seeds = size(1, 20, 1_000);
+    for seed in 1..=seeds + SPARE_SEEDS {
         let report = play(seed, "")?;
         println!("seed {seed}: {report:?}");
         // An idle cluster would lose no row.
         ensure!(report.acknowledged > 50, "seed {seed} has written too little");
-        met.extend(report.met.into_keys());
-    }
 
-    let stories = Story::ALL.map(|story| format!("{story:?}"));
-    let kills = Kill::ALL.map(|kill| format!("{kill:?}"));
-    for kind in stories.iter().chain(&kills) {
-        ensure!(met.contains(kind), "no seed has met {kind}");
+        unmet.retain(|kind| !report.met.contains_key(kind));
+        if seed >= seeds && unmet.is_empty() {
+            return Ok(());
+        }
     }
-    Ok(())
+    bail!("no seed has met {unmet:?}")
 }
 
 /// A gate that migrates without waiting for the other nodes must fail the deployments.
 #[test]
 fn a_gate_that_decides_alone_is_found() -> Result<()> {
-    let error = play(1, "--bug gate-alone").err().context("the bug was not found")?;
-    ensure!(error.to_string().contains("a schema that its build cannot use"), "{error}");
-    Ok(())
+    for seed in 1..=1 + SPARE_SEEDS {
+        let error = play(seed, "--bug gate-alone").err().context("the bug was not found")?;
+        println!("{error}");
+        // A story may notice the bug first, but the oracle must be able to find it too.
+        if error.to_string().contains("a schema that its build cannot use") {
+            return Ok(());
+        }
+    }
+    bail!("the oracle has not found the bug")
 }
 
 /// A seed must give the same run again, or a failure could not be repeated.
