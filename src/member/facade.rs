@@ -397,6 +397,7 @@ impl Member {
         /// Notes that this node accepted an append from `leader`.
         pub fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
+        pub(crate) fn note_stopping(&self);
         pub(crate) fn abstention(&self) -> &'static str;
         pub(crate) fn time_without_leader(&self) -> Option<Duration>;
         pub(crate) async fn wait_without_leader(&self, limit: Duration);

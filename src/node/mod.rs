@@ -490,6 +490,7 @@ impl Node {
     /// ends consensus. Then port and threads are free. The directory is free once no caller holds
     /// the member ([`Node::member`]).
     pub async fn stop(self) {
+        self.member.note_stopping();
         self.hand_over().await;
         self.stop_with_cluster().await;
     }
@@ -516,6 +517,7 @@ impl Node {
     /// possible.
     pub async fn hand_over(&self) {
         let leave = async {
+            let _drained = self.member.drain_transactions().await;
             // The next leader may be stopping too, and then cannot finish the archives.
             finish_archives(&self.member).await;
             self.member.leave_leadership().await

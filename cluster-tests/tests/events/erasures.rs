@@ -176,6 +176,36 @@ async fn a_gate_keeps_no_erasure_from_being_repeated() -> Result<()> {
     Ok(())
 }
 
+/// An operator takes a migration back: first the old build, whose gate stays closed, then the copy.
+#[tokio::test(flavor = "multi_thread")]
+async fn erasures_are_read_from_behind_a_closed_gate() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let updates = dir.path().join("schema");
+    std::fs::create_dir(&updates)?;
+    let options = cluster_tests::Options::new(1)
+        .set("schema.dir", &updates.to_string_lossy())
+        .set("schema.when_gate_fails", "wait");
+    let mut operator = Operator { cluster: Cluster::start_with(options).await?, dir };
+    let db = operator.database("main")?;
+    schema::create_schema(&*db).await?;
+    let keys = Keys::open(db.clone()).await?;
+    let ann = keys.seal("ann", b"tea").await?;
+    operator.run("dump main before.db", 0)?;
+    keys.erase("ann").await?;
+
+    std::fs::write(updates.join("0001_t.sql"), "CREATE TABLE t(a);")?;
+    operator.cluster.stop(1)?;
+    operator.cluster.restart(1)?;
+    db.read(ReadLevel::Linearizable, Statement::new("SELECT a FROM t")).await?;
+    std::fs::remove_file(updates.join("0001_t.sql"))?;
+    operator.cluster.stop(1)?;
+    operator.cluster.restart(1)?;
+
+    operator.says("import main before.db --replace", 0, "repeated 1 erasure in main")?;
+    assert_eq!(keys.unseal(&ann).await?, None);
+    Ok(())
+}
+
 /// An operator restores a backup from before some erasures. Past bug: their keys worked again, and
 /// nothing said so.
 #[tokio::test(flavor = "multi_thread")]

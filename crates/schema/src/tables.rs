@@ -23,7 +23,7 @@ pub(super) const BOOKKEEPING: [&str; 7] = [
 ];
 
 /// Trigger on `quire_nodes` that belongs to the table `quire_publications`.
-pub(super) const PUBLICATIONS_TRIGGER: &str = "quire_publication_outdated";
+pub(super) const PUBLICATIONS_TRIGGER: &str = "quire_nodes_republished";
 
 /// Tables that Quire's own schema updates create.
 const STANDARD: [&str; 2] = ["quire_nodes", "quire_config"];

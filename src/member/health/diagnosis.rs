@@ -88,6 +88,7 @@ pub(crate) struct Diagnosis {
     began: Instant,
     /// Result of the last check for a leader. It spares each request a check of its own.
     was_leaderless: AtomicBool,
+    is_stopping: AtomicBool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -137,6 +138,7 @@ impl Diagnosis {
             copy_age: Mutex::default(),
             began: Instant::now(),
             was_leaderless: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
         })
     }
 
@@ -258,10 +260,17 @@ impl Diagnosis {
         }
     }
 
+    pub(crate) fn note_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+    }
+
     /// Returns the reason why the cluster cannot count on this node while the next one restarts. A
     /// gate that only waits for the others is none, because they must restart for it to open.
     pub(crate) async fn why_not_rolled_out(&self, reads: &Reads) -> Option<String> {
-        let known = (self.status().why)
+        // A script that has just sent the signal must not take this process for the next one.
+        let stopping = self.is_stopping.load(Ordering::Relaxed).then(|| "it stops".to_owned());
+        let known = stopping
+            .or_else(|| self.status().why)
             .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients().filter(|_| !self.membership.waits_for_others()))
             .or_else(|| self.what_is_damaged())

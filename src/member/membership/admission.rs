@@ -6,7 +6,7 @@
 //! - serves all other databases, and copies of any;
 //! - if it leads, hands leadership to a voter that admits clients, if there is one.
 //!
-//! *Invariant*: only the node's schema gate shuts a member. Clients that are connected stay.
+//! *Invariant*: only the node's schema gate shuts a member.
 
 use super::Membership;
 use crate::member::description::Description;

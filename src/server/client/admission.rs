@@ -73,10 +73,14 @@ impl Client {
         self.member().check_belongs().map_err(|why| ClientError::NotServing(why.to_string()))
     }
 
-    /// Fails unless this node serves the database to the client now. Before a schema gate opens,
-    /// only members may use its database.
+    /// Fails unless this node serves the database to the client now.
     pub(crate) fn check_admitted(&self, database: &str) -> Result<(), ClientError> {
         self.check_belongs()?;
+        self.check_gate(database)
+    }
+
+    /// While a schema gate is closed, only members may use its database.
+    pub(crate) fn check_gate(&self, database: &str) -> Result<(), ClientError> {
         let Some(why) = self.member().refusal_reason() else { return Ok(()) };
         let is_other = |gate: &Arc<SchemaReporter>| !gate.database.eq_ignore_ascii_case(database);
         if self.origin == Origin::Member || self.context.schema.as_ref().is_some_and(is_other) {

@@ -168,6 +168,15 @@ impl ClientSession {
         Ok(())
     }
 
+    /// Between transactions a session follows its name to a restored database, which may have
+    /// another schema. So a gate that has closed holds connected clients back too.
+    fn check_gate(&self) -> Result<(), ClientError> {
+        if self.client.context.schema.is_none() || self.in_transaction() {
+            return Ok(());
+        }
+        self.client.check_gate(self.name().as_str())
+    }
+
     /// Waits until the client has no role on the database. The wait does not borrow the session.
     pub(crate) fn loses_access(&self) -> impl Future<Output = ()> + use<> {
         let mut rules = self.client.context.access.watch();
@@ -228,6 +237,7 @@ impl ClientSession {
         {
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
+                self.check_gate()?;
                 self.set_request_id(once);
                 ran = self.session.exec(sql, params()?, cancel).await;
             }
@@ -319,8 +329,9 @@ impl ClientSession {
     }
 
     /// Returns the time at which the statement begins.
-    fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<Duration, Denied> {
+    fn before_statement(&mut self, sql: &str, once: Option<Once>) -> Result<Duration, ClientError> {
         self.check_role()?;
+        self.check_gate()?;
         self.roll_back_if_overdue();
         self.follow_level_of_database();
         let began = self.now();

@@ -255,8 +255,8 @@ async fn restore_chosen(
     Ok(())
 }
 
-/// A schema gate may stay closed once its database is replaced. The erasures of the other databases
-/// could not be read then.
+/// A schema gate may stay closed once its database is replaced. A leader before 0.17 then refuses
+/// to read the erasures of the other databases.
 async fn put_gate_last<T>(client: &Client, databases: &mut [(DatabaseName, T)]) {
     if let Ok(gate) = client.schema().await {
         databases.sort_by_key(|(name, _)| gate.database.as_str() == Some(name.as_str()));

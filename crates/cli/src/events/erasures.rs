@@ -1,8 +1,8 @@
 //! `quire erasures`: lists and repeats the erasures of `quire-events`. A backup has the keys of the
 //! subjects that were erased after it. So a restore or an import repeats the erasures too.
 //!
-//! *Invariant*: a database is replaced only after its list is in a file, unless it is missing,
-//! damaged or behind a closed gate. That file is removed only when the database has all its erasures.
+//! *Invariant*: a database is replaced only after its list is in a file, unless it is missing or
+//! cannot be read. That file is removed only when the database has all its erasures.
 
 mod known;
 mod lists;
@@ -16,13 +16,14 @@ use clap::{Args, Subcommand};
 use tokio::time::{Instant, sleep};
 
 use quire_client::wire::code;
-use quire_client::{Client, DriverError, Options};
-use quire_events::db::{Cluster, Database as _, DbError, ReadLevel, Statement};
+use quire_client::{Client, DriverError, Options, SchemaStatus};
+use quire_events::db::{self, Cluster, Database, DbError, PoolOptions, ReadLevel, Statement};
 use quire_events::erasure;
 
 use crate::data::database::{ClusterArgs, explain};
 use crate::data::upload::{UNCHANGED, UNKNOWN};
 use crate::process::{note, say, shell_word, unless_interrupted};
+use crate::scratch;
 use known::KnownSubjects;
 use lists::{lines, read_file, write_file};
 
@@ -109,7 +110,7 @@ pub struct Erasures {
 
 /// Reason why the list of the replaced database may be incomplete.
 enum Unread {
-    /// The node admits no clients to any database. Its schema gate may open only by the restore.
+    /// The node gives no copy from behind its schema gate, which may open only by the restore.
     GateClosed,
     Lost(String),
 }
@@ -163,7 +164,7 @@ impl Erasures {
             Err(error) => return Err(explain(error)),
         };
         if self.does_gate_stay_closed().await {
-            return Ok(Some(Unread::GateClosed));
+            return Ok(self.read_from_copy().await.err().map(|_| Unread::GateClosed));
         }
         if is_missing {
             return Ok(Some(Unread::Lost("it was missing".into())));
@@ -189,10 +190,25 @@ impl Erasures {
         Ok(Some(Unread::Lost(why)))
     }
 
+    /// Adds the subjects of a database that admits no SQL.
+    async fn read_from_copy(&mut self) -> Result<()> {
+        let directory = scratch::new_directory()?;
+        let path = directory.path().join("replaced.db");
+        let mut file = std::fs::File::create(&path)?;
+        let mut dump = self.client.dump(&self.name).await?;
+        while let Some(piece) = dump.piece().await? {
+            file.write_all(&piece)?;
+        }
+        drop(file);
+        read_erased(&*db::sqlite(path, PoolOptions::default()), &mut self.subjects).await
+    }
+
     /// A gate closes for a moment when its database is replaced, as by the command before this one.
     async fn does_gate_stay_closed(&self) -> bool {
         let deadline = Instant::now() + GATE_WAIT_MAX;
-        while self.client.schema().await.is_ok_and(|gate| gate.open == 0) {
+        let is_closed =
+            |gate: SchemaStatus| gate.open == 0 && gate.database.to_string() == self.name;
+        while self.client.schema().await.is_ok_and(is_closed) {
             if Instant::now() >= deadline {
                 return true;
             }
@@ -329,7 +345,7 @@ fn connect(cluster: &ClusterArgs) -> Result<Client> {
 }
 
 /// Appends the erased subjects of `db`. After an error, `subjects` has those that could be read.
-async fn read_erased(db: &Cluster, subjects: &mut Vec<String>) -> Result<()> {
+async fn read_erased(db: &dyn Database, subjects: &mut Vec<String>) -> Result<()> {
     if !erasure::has_table(db).await? {
         return Ok(());
     }

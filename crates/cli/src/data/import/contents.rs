@@ -100,7 +100,11 @@ pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> R
         Err(error @ DriverError::Sqlite { .. }) => return Ok(Present::Hidden(error)),
         Err(error) => return Err(explain(error)),
     }
-    if client.schema().await.is_ok_and(|gate| gate.open == 0) {
+    if client
+        .schema()
+        .await
+        .is_ok_and(|gate| gate.open == 0 && gate.database.as_str() == Some(name))
+    {
         return Ok(Present::Unread);
     }
 

@@ -73,16 +73,10 @@ pub(super) async fn list(client: &Client, database: Option<&str>, json: bool) ->
 pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
     let client = &args.server.client(Options { create: false, ..Options::default() })?;
     let database = &args.database;
+    check_no_member(client, args).await?;
     let found = find(client, args).await?;
     let NodeRow { id, name, .. } = &found;
     let shown = format!("instance {id} ({})", one_line(name));
-
-    let gate = super::ask(client).await?;
-    let is_nodes_gate = gate.is_some_and(|gate| gate.database.to_string() == *database);
-    ensure!(
-        !(is_nodes_gate && *name == nodes::name_of_member(*id)),
-        "{name} is a member of the cluster: if it is gone for good, run `quire cluster remove {id}`"
-    );
 
     // An instance that has just died has a fresh heartbeat too. So this waits for the next one.
     let began = Instant::now();
@@ -104,6 +98,22 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
         tx.rollback().await?;
         tokio::time::sleep(LOOK_EVERY).await;
     }
+}
+
+/// The leader keeps the rows of members. This runs no SQL, because their gate may be closed.
+async fn check_no_member(client: &Client, args: &RemoveArgs) -> Result<()> {
+    let gate = super::ask(client).await?.filter(|gate| gate.database.to_string() == args.database);
+    for node in gate.iter().flat_map(|gate| &gate.nodes) {
+        let id = node.id;
+        let name = node.name.to_string();
+        let is_meant = args.instance == name || args.instance == id.to_string();
+        ensure!(
+            !is_meant || name != nodes::name_of_member(id),
+            "{name} is a member of the cluster: if it is gone for good, run `quire cluster remove \
+             {id}`"
+        );
+    }
+    Ok(())
 }
 
 async fn find(client: &Client, args: &RemoveArgs) -> Result<NodeRow> {
