@@ -33,6 +33,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     cluster.transaction(|mut tx| async move { Ok(tx.execute(note, vec![]).await?) }).await?;
     let level = cluster.level()?;
     println!("{}: {} updates, {:?}", *cluster.gate().borrow(), level.schema, level.detail);
+
+    // Without this call the row stays, and upgrades wait until this id returns with the new build.
+    cluster.leave().await?;
     node.stop().await;
     Ok(())
 }

@@ -80,6 +80,7 @@
 mod adoption;
 mod check;
 mod crash;
+mod deployments;
 mod engine;
 mod errors;
 mod nodes;

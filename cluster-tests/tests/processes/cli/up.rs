@@ -46,6 +46,13 @@ impl Up {
         .with_context(|| self.printed())
     }
 
+    /// Presses Ctrl-C, and waits for the end.
+    pub fn interrupt(mut self) -> Result<()> {
+        self.signal(Signal::INT)?;
+        anyhow::ensure!(self.child.wait()?.success(), "{}", self.printed());
+        Ok(())
+    }
+
     fn signal(&self, signal: Signal) -> Result<()> {
         Ok(kill_process(pid(self.child.id())?, signal)?)
     }

@@ -3,7 +3,9 @@
 //! *waits*: it refuses clients until all nodes have its level. The last node to be upgraded
 //! *migrates*: it applies the new schema updates.
 
+mod closed;
 mod fleet;
+mod instances;
 mod killed;
 mod rollout;
 mod sections;
@@ -383,10 +385,11 @@ async fn a_database_that_is_replaced_at_the_first_start_passes_the_gate() -> Res
     })
     .await?;
 
-    // A client that comes right after a later replacement must not write before the update either.
-    for _ in 0..3 {
+    // After a later replacement, neither a connected nor a new client writes before the update.
+    for is_connected in [true, false, true, false] {
         run(&cluster, &["import", DATABASE, &dump.to_string_lossy(), "--replace"])?;
-        let database = cluster.client()?.database(DATABASE);
+        let database =
+            if is_connected { database.clone() } else { cluster.client()?.database(DATABASE) };
         database.execute("INSERT INTO a VALUES(5)", ()).await?;
         assert_eq!(database.query_as::<i64>("SELECT x FROM a ORDER BY x", ()).await?, [5, 700]);
     }

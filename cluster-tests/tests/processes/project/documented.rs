@@ -149,6 +149,31 @@ async fn the_readme_and_the_tutorial_work_as_written() -> Result<()> {
     checkout.follow(include_str!("../../../../docs/tutorial.md")).await
 }
 
+/// The newcomer stops that cluster, starts it with a schema, and pastes the rolling upgrade.
+#[tokio::test]
+async fn the_readmes_rolling_upgrade_works_as_written() -> Result<()> {
+    let readme = include_str!("../../../../README.md");
+    let (_, section) = readme.split_once("## A rolling upgrade").context("the section")?;
+    let [start, upgrade] = blocks(section, "sh")[..] else { anyhow::bail!("two scripts") };
+    let (prepare, flags) = start.split_once("target/release/quire up").context("the start")?;
+    assert_eq!(blocks(section, "rust"), [include_str!("../../../../examples/first.rs")]);
+
+    let Checkout { up, addresses, dir } = Checkout::start().await?;
+    up.interrupt()?;
+    let paste = |script: &str| {
+        let mut shell = Command::new("timeout");
+        shell.args(["300", "sh", "-c", &format!("exec 2>&1\n{script}")]);
+        shell.env("QUIRE_SERVER", &addresses[0]).current_dir(dir.path()).output()
+    };
+    ensure!(paste(prepare)?.status.success());
+    let _up = Up::start(dir.path(), &flags.split_whitespace().collect::<Vec<_>>())?;
+    let printed = String::from_utf8(paste(upgrade)?.stdout)?;
+    // On a slow machine, the writer remarks on its pause.
+    let printed: Vec<&str> = printed.lines().filter(|line| !line.contains("waiting for")).collect();
+    assert_eq!(printed, blocks(section, "text")[0].lines().collect::<Vec<_>>());
+    Ok(())
+}
+
 /// A reader opens any other page first, with a new cluster.
 #[tokio::test]
 #[cfg_attr(lacks = "curl", ignore = "needs curl")]
