@@ -312,7 +312,13 @@ impl Cluster {
         let before = std::mem::replace(&mut *self.inner.awaited.lock(), awaited.to_vec());
         if !awaited.is_empty() && before != awaited {
             let nodes = awaited.join(", ");
-            tracing::info!(behind = awaited.len(), nodes, "waiting for other nodes to be upgraded");
+            let command = if self.inner.parts.is_member { "cluster" } else { "schema" };
+            tracing::info!(
+                behind = awaited.len(),
+                nodes,
+                "waiting for other nodes to be upgraded; if one is gone for good, use `quire \
+                 {command} remove`"
+            );
         }
     }
 

@@ -252,10 +252,14 @@ pub async fn statuses(
 /// Returns a node and its status as a line of a report for operators.
 #[doc(hidden)]
 pub fn report(node: NodeRow, status: &NodeStatus) -> SchemaNode {
-    let (status, message) = if node.pending && *status == NodeStatus::Online {
-        ("Pending".to_owned(), "has not passed its gate yet".to_owned())
-    } else {
-        (status.to_string(), status.message())
+    let (status, message) = match status {
+        NodeStatus::Online if node.pending => {
+            ("Pending".to_owned(), "has not passed its gate yet".to_owned())
+        }
+        NodeStatus::Offline(_) if node.pending => {
+            (status.to_string(), format!("{}; nobody waits for it", status.message()))
+        }
+        _ => (status.to_string(), status.message()),
     };
     SchemaNode {
         id: node.id,

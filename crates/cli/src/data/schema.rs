@@ -46,7 +46,7 @@ pub enum SchemaCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Remove a dead instance of an application from its gate, so that no upgrade waits for it
+    /// Remove dead instances of an application from its gate, so that no upgrade waits for them
     Remove(instances::RemoveArgs),
     /// Try the updates of a directory on an empty database in memory
     Check(Dir),
@@ -246,6 +246,9 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
             if own.open != 0 && line.status == NodeStatus::Blocked.to_string() {
                 line.status = NodeStatus::Online.to_string();
                 line.message = NodeStatus::Online.message();
+            } else if own.open == 0 && line.status == NodeStatus::Online.to_string() {
+                line.status = NodeStatus::Blocked.to_string();
+                "its gate is closed".clone_into(&mut line.message);
             }
         }
         lines.push(line);

@@ -23,8 +23,8 @@ use crate::{Gate, Registration, Retries, Status, Work, with_present_names};
 use quire_client::wire::DatabaseVersion;
 use quire_client::{Begin, params};
 
-const REMOVED: &str = "this instance has no row in quire_nodes, so migrations do not wait for it: \
-                       it was removed, or its database was replaced; start it again";
+const REMOVED: &str =
+    "migrations do not wait for this instance, because it was removed: start it again";
 
 const UNUSABLE: &str = "the database was replaced or migrated, and this build cannot use it";
 
@@ -71,8 +71,10 @@ impl Cluster {
 
         let deadline = self.deadline();
         let remove = |mut tx: Work| async move {
-            let sql = "DELETE FROM quire_nodes WHERE id = ?";
-            Ok(execute(&mut *tx, sql, params![registration.id.cast_signed()]).await?)
+            // A successor may have taken over the id.
+            let Registration { id, name, address } = registration;
+            let sql = "DELETE FROM quire_nodes WHERE id = ? AND (name = ? OR address = ?)";
+            Ok(execute(&mut *tx, sql, params![id.cast_signed(), name, address]).await?)
         };
         let mut retries = Retries::default();
         while let Err(error) = run(&*database, deadline, remove).await {
@@ -102,19 +104,23 @@ impl Cluster {
         }
     }
 
-    /// Fails if the gate was open, and this build can no longer use the schema. That closes the
-    /// gate, and so does a missing row.
+    /// Fails if the gate was open, and this build can no longer use the schema.
     pub(super) async fn check_still_usable(&self, tx: &mut dyn Tx) -> Result<(), Error> {
-        let was_open = self.inner.instance.lock().opened.is_some();
-        let Some(registration) = self.attended().filter(|_| was_open) else { return Ok(()) };
-        match self.look(tx, registration).await {
-            Ok(true) => Ok(()),
-            Ok(false) => {
-                self.close_gate(REMOVED.to_owned());
-                Ok(())
-            }
-            Err(error) => Err(self.note_unusable(error)),
+        // On a cluster, only the next heartbeat can tell a removal from a restore that fits.
+        let is_local = || self.database().is_ok_and(|database| database.replicated().is_none());
+        if self.has_lost_row(tx).await? && is_local() {
+            self.close_gate(REMOVED.to_owned());
         }
+        Ok(())
+    }
+
+    /// False until the gate has opened. An unusable schema is an error, and closes the gate.
+    async fn has_lost_row(&self, tx: &mut dyn Tx) -> Result<bool, Error> {
+        let was_open = self.inner.instance.lock().opened.is_some();
+        let Some(registration) = self.attended().filter(|_| was_open) else { return Ok(false) };
+        let has_row =
+            self.look(tx, registration).await.map_err(|error| self.note_unusable(error))?;
+        Ok(!has_row)
     }
 
     /// Checks the schema if it has changed. Returns whether this instance has its row.
@@ -163,12 +169,15 @@ impl Cluster {
         let tx = driver.begin_with(Begin::Deferred).await.map_err(DatabaseError::from)?;
         let mut tx = with_present_names(Box::new(tx)).await?;
         let sql = tx.gate_sql("UPDATE quire_nodes SET heartbeat = CURRENT_TIMESTAMP WHERE id = ?");
-        let usable = self.check_still_usable(&mut *tx).await;
+        let has_lost_row = self.has_lost_row(&mut *tx).await;
         tx.rollback().await?;
 
         let replaced = opened.filter(|own| own.database_id != database_id);
-        if let Some(own) = replaced.filter(|_| usable.is_ok()) {
+        if let Some(own) = replaced.filter(|_| has_lost_row.is_ok()) {
             return self.register_again(Own { database_id, ..(*own).clone() }, registration).await;
+        }
+        if has_lost_row == Ok(true) && database.existing_id().await? == Some(database_id) {
+            self.close_gate(REMOVED.to_owned());
         }
         drop(passing);
         Ok(write_politely(driver, &sql, registration.id).await?)

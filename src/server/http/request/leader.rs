@@ -146,6 +146,13 @@ impl HttpRequest {
                 if let Some(answer) = Box::pin(attempts.send(self, leader, repeat)).await {
                     break answer;
                 }
+                // A leader keeps a closed gate only while no voter's is open. Ours then says why.
+                if member.time_without_leader().is_none()
+                    && let Ok(name) = self.database()
+                    && let Err(closed) = self.client.check_gate(name.as_str())
+                {
+                    problem = closed.into();
+                }
             }
 
             // An attempt that has hung without a leader counts as waiting.

@@ -1,5 +1,7 @@
 //! A closed gate keeps clients from one database. It costs no vote, and stops no operator.
 
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -38,6 +40,9 @@ async fn a_corrected_update_ends_no_running_node() -> Result<()> {
         refused(&fleet.cluster.quire_at(id, &["health", "--rollout"])?, "restart this node")?;
     }
 
+    let status = run(&fleet.cluster, &["schema", "status"])?;
+    assert_eq!(status.matches("Blocked: its gate is closed").count(), 2, "{status}");
+
     let mut writer = Writer::start(fleet.database()?).await?;
     for id in [3, 2] {
         writer.wait_progress().await?;
@@ -57,7 +62,12 @@ async fn copies_and_other_databases_work_while_no_gate_is_open() -> Result<()> {
     }
     fleet.cluster.kill(1)?;
     let cluster = &fleet.cluster;
-    cluster.wait_for_leader().await?;
+    let follower = if cluster.wait_for_leader().await? == 2 { 3 } else { 2 };
+    let mut http = TcpStream::connect(cluster.address(follower))?;
+    let head = "POST /db/main/query HTTP/1.0\r\nHost: localhost\r\nContent-Length: 8";
+    write!(http, "{head}\r\n\r\nSELECT 1")?;
+    let answer = std::io::read_to_string(http)?;
+    ensure!(answer.contains(&waits_for(1)), "{answer}");
 
     let [dump, backup] = ["main.db", "main.db.zst"].map(|name| cluster.scratch(name));
     run(cluster, &["dump", DATABASE, &dump])?;

@@ -122,7 +122,7 @@ async fn only_an_operator_removes_an_instance() -> Result<()> {
     let remove = ["schema", "remove", "--database", "post"];
     let remove = |words: &[&str]| cluster.quire(&[&remove, words].concat());
     refused(&remove(&["9"])?, "has no instance")?;
-    refused(&remove(&["1"])?, "is running")?;
+    refused(&remove(&["2", "1"])?, "is running")?;
     ensure!(remove(&["web-2"])?.status.success());
     assert_eq!(next.check().await?, Status::Waiting(1));
 
@@ -146,6 +146,13 @@ async fn an_instance_learns_that_its_database_was_replaced() -> Result<()> {
     }
     let instance = Instance::start(&cluster, 2, 3, Status::Ready).await?;
     instance.write().await?;
+
+    // This copy lacks the instance's row. The gate must not close even for a moment.
+    let mut gate = instance.gate.gate();
+    run(&cluster, &["import", "post", &after, "--replace"])?;
+    instance.write().await?;
+    tokio::time::timeout(cluster_tests::PATIENCE, gate.changed()).await??;
+    assert_eq!(*gate.borrow(), Gate::Ready);
 
     run(&cluster, &["import", "post", &before, "--replace"])?;
     ensure!(instance.write().await.is_err());

@@ -18,17 +18,18 @@ use quire_client::{Begin, Client, Options};
 use quire_schema::nodes::{self, NodeRow, OFFLINE_MIN};
 use quire_schema::{DATABASE, Tx, count, with_present_names};
 
-/// Pause between two looks at the heartbeat of an instance that has just died.
+/// Pause between two looks at the heartbeats.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]
 pub struct RemoveArgs {
-    /// Id or name of the instance, as `quire schema status` shows it
-    instance: String,
+    /// Ids or names of the instances, as `quire schema status` shows them
+    #[arg(required = true)]
+    instances: Vec<String>,
     /// Database of the gate
     #[arg(long, value_name = "NAME", default_value = DATABASE)]
     database: String,
-    /// Remove it although it still writes heartbeats
+    /// Remove them at once, without watching their heartbeats for ten seconds
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -75,29 +76,30 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
     let database = &args.database;
     check_no_member(client, args).await?;
     let found = find(client, args).await?;
-    let NodeRow { id, name, .. } = &found;
-    let shown = format!("instance {id} ({})", one_line(name));
+    let shown = |row: &NodeRow| format!("instance {} ({})", row.id, one_line(&row.name));
 
-    // An instance that has just died has a fresh heartbeat too. So this waits for the next one.
+    // The age of a heartbeat proves nothing: it is fresh after a crash, and old after an outage.
     let began = Instant::now();
-    loop {
-        let mut tx = begin(client, database, Begin::Immediate).await?;
-        let row = nodes::by_id(&mut *tx, *id).await.with_context(|| shown.clone())?;
-        ensure!(
-            args.force || row.heartbeat == found.heartbeat,
-            "{shown} is running: stop it first, or use --force"
-        );
-        let is_silent =
-            row.is_offline(now(&mut *tx).await?, OFFLINE_MIN) || began.elapsed() > OFFLINE_MIN;
-        if args.force || is_silent {
-            nodes::remove(&mut *tx, *id).await?;
-            tx.commit().await?;
-            say(format_args!("{database}: removed {shown}"));
-            return Ok(());
-        }
-        tx.rollback().await?;
+    while !args.force && began.elapsed() < OFFLINE_MIN {
         tokio::time::sleep(LOOK_EVERY).await;
+        for (before, now) in found.iter().zip(find(client, args).await?) {
+            ensure!(
+                before.heartbeat == now.heartbeat,
+                "{} is running, so nothing was removed: stop it first, or use --force",
+                shown(before)
+            );
+        }
     }
+
+    let mut tx = begin(client, database, Begin::Immediate).await?;
+    for row in &found {
+        nodes::remove(&mut *tx, row.id).await.with_context(|| shown(row))?;
+    }
+    tx.commit().await?;
+    for row in &found {
+        say(format_args!("{database}: removed {}", shown(row)));
+    }
+    Ok(())
 }
 
 /// The leader keeps the rows of members. This runs no SQL, because their gate may be closed.
@@ -106,7 +108,7 @@ async fn check_no_member(client: &Client, args: &RemoveArgs) -> Result<()> {
     for node in gate.iter().flat_map(|gate| &gate.nodes) {
         let id = node.id;
         let name = node.name.to_string();
-        let is_meant = args.instance == name || args.instance == id.to_string();
+        let is_meant = args.instances.contains(&name) || args.instances.contains(&id.to_string());
         ensure!(
             !is_meant || name != nodes::name_of_member(id),
             "{name} is a member of the cluster: if it is gone for good, run `quire cluster remove \
@@ -116,17 +118,25 @@ async fn check_no_member(client: &Client, args: &RemoveArgs) -> Result<()> {
     Ok(())
 }
 
-async fn find(client: &Client, args: &RemoveArgs) -> Result<NodeRow> {
-    let RemoveArgs { instance, database, .. } = args;
+async fn find(client: &Client, args: &RemoveArgs) -> Result<Vec<NodeRow>> {
+    let database = &args.database;
     let mut tx = begin(client, database, Begin::Deferred).await?;
     let rows = nodes::with_pending(&mut *tx).await?;
-    let by_id = rows.iter().find(|row| row.id.to_string() == *instance);
-    let found = by_id.or_else(|| rows.iter().find(|row| row.name == *instance));
-    found.cloned().with_context(|| {
-        format!(
-            "{database} has no instance {instance:?}: see `quire schema status --database {database}`"
-        )
-    })
+
+    let mut found = Vec::new();
+    for instance in &args.instances {
+        let by_id = rows.iter().find(|row| row.id.to_string() == *instance);
+        let Some(row) = by_id.or_else(|| rows.iter().find(|row| row.name == *instance)) else {
+            bail!(
+                "{database} has no instance {instance:?}: see `quire schema status --database \
+                 {database}`"
+            );
+        };
+        if !found.contains(row) {
+            found.push(row.clone());
+        }
+    }
+    Ok(found)
 }
 
 async fn begin(client: &Client, database: &str, how: Begin) -> Result<Box<dyn Tx>> {
