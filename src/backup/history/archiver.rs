@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::cursor::{Cursor, LargeDelta, Pause, Rename, Scan, name_before_next_change, read_part};
 use super::upkeep::Upkeep;
 use crate::backup::job::recipients;
-use crate::member::{ArchiveState, Parked, archives};
+use crate::member::{ArchiveState, Failure, Parked, archives};
 use quire_backup::Place;
 use quire_backup::history::{Batch, Condition, Directory, End, Link, PageUse, Position, Run};
 use quire_backup::history::{Time, Writer};
@@ -92,9 +92,11 @@ impl Archiver {
         let Upkeep { archive, state, .. } = &self.upkeep;
         let mut expired_at: Option<Instant> = None;
         while let Err(error) = self.write_runs().boxed().await {
-            // Log each error once, and fail the requests that waited for this attempt.
+            // Log each error once, and fail the requests that waited for this attempt. A change of
+            // leader is no failure of the archive, because the next leader continues it.
+            let is_handover = matches!(error.downcast_ref(), Some(Failure::NotLeader));
             let error = Some(format!("{error:#}"));
-            if state.borrow().error != error {
+            if state.borrow().error != error && !is_handover {
                 tracing::warn!(database = archive.database, error, "an archive fails");
             }
             state.send_modify(|state| {

@@ -260,7 +260,12 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
     }
     match reply.trouble.to_string() {
         trouble if trouble.is_empty() => Ok(()),
-        trouble => bail!("the nodes of database {} cannot be read: {trouble}", reply.database),
+        trouble => bail!(
+            "the nodes of database {} cannot be read: {trouble}; the gate of node {} says: {}",
+            reply.database,
+            reply.node,
+            reply.gate
+        ),
     }
 }
 

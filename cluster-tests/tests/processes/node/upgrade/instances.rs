@@ -123,6 +123,9 @@ async fn only_an_operator_removes_an_instance() -> Result<()> {
     let remove = |words: &[&str]| cluster.quire(&[&remove, words].concat());
     refused(&remove(&["9"])?, "has no instance")?;
     refused(&remove(&["2", "1"])?, "is running")?;
+    let long = cluster.client()?.database("post").begin_with(Begin::Immediate).await?;
+    refused(&remove(&["1"])?, "could not write its heartbeat")?;
+    long.commit().await?;
     ensure!(remove(&["web-2"])?.status.success());
     assert_eq!(next.check().await?, Status::Waiting(1));
 

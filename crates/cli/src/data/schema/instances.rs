@@ -82,6 +82,7 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
     let began = Instant::now();
     while !args.force && began.elapsed() < OFFLINE_MIN {
         tokio::time::sleep(LOOK_EVERY).await;
+        check_writable(client, database).await?;
         for (before, now) in found.iter().zip(find(client, args).await?) {
             ensure!(
                 before.heartbeat == now.heartbeat,
@@ -99,6 +100,20 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
     for row in &found {
         say(format_args!("{database}: removed {}", shown(row)));
     }
+    Ok(())
+}
+
+/// Silence proves nothing while no heartbeat can be written.
+async fn check_writable(client: &Client, database: &str) -> Result<()> {
+    let mut session = client.database(database).session();
+    session.query(&format!("PRAGMA busy_timeout = {}", LOOK_EVERY.as_millis()), ()).await?;
+    session.execute("BEGIN IMMEDIATE", ()).await.with_context(|| {
+        format!(
+            "nothing was removed, because a running instance could not write its heartbeat to \
+             {database} now: try again later, or use --force"
+        )
+    })?;
+    session.execute("ROLLBACK", ()).await?;
     Ok(())
 }
 
