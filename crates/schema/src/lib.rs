@@ -40,6 +40,7 @@
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `schema` | the schema engine, which applies the updates |
 //! | `migrate` | `quire migrate`: the engine without a gate |
+//! | `alter_column` | libSQL's ALTER COLUMN, as statements of SQLite |
 //! | `sections` | the up and down sections of a file |
 //! | `placeholders`, `as_written` | a file's placeholders; files that run despite objections |
 //! | `database` | the database, replicated or an SQLite file; its transactions and retries |
@@ -54,6 +55,9 @@
 
 #![warn(missing_docs, unreachable_pub)]
 
+// Public only for the node.
+#[doc(hidden)]
+pub mod alter_column;
 mod as_written;
 mod backup;
 mod builder;
@@ -72,6 +76,10 @@ mod schema;
 mod sections;
 mod statement;
 mod tables;
+// Public only for the node and the commands.
+#[cfg(feature = "local")]
+#[doc(hidden)]
+pub mod vector_index;
 
 pub use backup::FILE as BACKUP_FILE;
 pub use builder::{
