@@ -3,6 +3,8 @@
 mod objections;
 mod other_tools;
 mod released;
+mod rules;
+mod teams;
 
 use std::fs;
 use std::path::Path;
@@ -168,7 +170,7 @@ async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
     for (file, sql, words) in [
         ("1_a.sql", "CREATE TABLE t(n, m);", "1_a.sql has changed after it was applied"),
         ("0_c.sql", THIRD, "0_c.sql is new, but comes before"),
-        ("02_c.sql", THIRD, "2_b.sql has the same number as 02_c.sql"),
+        ("02_b.sql", THIRD, "02_b.sql has the same number as 2_b.sql"),
         ("seed.sql", THIRD, "seed.sql begins with no number"),
         ("3_c.sql.txt", THIRD, "3_c.sql.txt is no file that ends in .sql"),
         (".Down_Sections", "2_b.sql none", "rename it to down-sections"),

@@ -1,6 +1,7 @@
 //! `quire migrate`: applies a folder of numbered SQL files to a database, or to each one of a `set`.
 //!
-//! *Invariant*: `status` and `--dry-run` commit nothing, and create no database.
+//! *Invariant*: `status` and `--dry-run` commit nothing, and create no database. `repair` creates
+//! none either, and runs no file.
 
 mod set;
 
@@ -12,7 +13,7 @@ use serde_json::json;
 
 use crate::output::table::with_header;
 use quire_base::{DatabaseName, DatabaseSet};
-use quire_schema::migrate::{self, Entry, Folder, Migration, Number, Selection, Step};
+use quire_schema::migrate::{self, Action, Entry, Folder, Migration, Number, Selection, Step};
 use quire_schema::{Database, Local, Replicated};
 
 use super::database::ClusterArgs;
@@ -20,9 +21,25 @@ use super::{Functions, sets};
 use crate::process::{CommandError, note, say, say_json};
 
 const STATUS: &str = "status";
+const REPAIR: &str = "repair";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Apply,
+    Status,
+    Repair,
+}
+
+/// The words of the command line.
+#[derive(Clone, Copy)]
+pub(crate) struct Target<'a> {
+    mode: Mode,
+    name: &'a str,
+    dir: &'a str,
+}
 
 #[derive(Clone, Debug, Args)]
-#[command(override_usage = "quire migrate [OPTIONS] [status] <DATABASE> <DIR>")]
+#[command(override_usage = "quire migrate [OPTIONS] [status|repair] <DATABASE> <DIR>")]
 pub struct MigrateArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -30,8 +47,9 @@ pub struct MigrateArgs {
     database: String,
     /// Folder of files such as 1_first.sql
     dir: String,
-    /// Only list the files with their states; this word may stand first or last
-    #[arg(value_name = STATUS, conflicts_with_all = ["dry_run", "baseline"])]
+    /// `status` lists the files with their states; `repair` accepts the edits of applied files, and
+    /// runs nothing; this word may stand first or last
+    #[arg(value_name = "status|repair", conflicts_with = "baseline")]
     third: Option<String>,
     /// Run the pending files and roll back; other writers wait meanwhile
     #[arg(long)]
@@ -43,6 +61,9 @@ pub struct MigrateArgs {
     /// Run the pending files after the baseline and no others, whatever a history says
     #[arg(long, conflicts_with = "third")]
     ignore_history: bool,
+    /// Also run a new file that comes before an applied one, as after the merge of a branch
+    #[arg(long)]
+    out_of_order: bool,
     /// Leave out this file or directory; one * stands for any text; may be repeated
     #[arg(long, value_name = "NAME")]
     skip: Vec<String>,
@@ -73,22 +94,33 @@ fn parse_placeholder(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl MigrateArgs {
-    /// Returns the database and the folder, wherever `status` stands.
-    pub(crate) fn target(&self) -> Result<(&str, &str), CommandError> {
-        match (&*self.database, &*self.dir, self.third.as_deref()) {
-            (STATUS, name, Some(dir))
-            | (name, dir, None | Some(STATUS))
-            | (name, STATUS, Some(dir)) => Ok((name, dir)),
-            _ => Err(CommandError::Usage("write: quire migrate [status] DATABASE DIR".to_owned())),
+    /// Returns the database and the folder, wherever `status` or `repair` stands.
+    pub(crate) fn target(&self) -> Result<Target<'_>, CommandError> {
+        let usage = |text: &str| Err(CommandError::Usage(text.to_owned()));
+        let (mode, name, dir) = match (&*self.database, &*self.dir, self.third.as_deref()) {
+            (name, dir, None) => (Mode::Apply, name, dir),
+            (STATUS, name, Some(dir)) | (name, dir, Some(STATUS)) | (name, STATUS, Some(dir)) => {
+                (Mode::Status, name, dir)
+            }
+            (REPAIR, name, Some(dir)) | (name, dir, Some(REPAIR)) | (name, REPAIR, Some(dir)) => {
+                (Mode::Repair, name, dir)
+            }
+            _ => return usage("write: quire migrate [status|repair] DATABASE DIR"),
+        };
+        match mode {
+            Mode::Status if self.dry_run => usage("status changes nothing: leave out --dry-run"),
+            Mode::Repair if self.json => usage("--json is only for status"),
+            _ => Ok(Target { mode, name, dir }),
         }
     }
 }
 
 pub(crate) async fn run(
     args: &MigrateArgs,
-    (name, dir): (&str, &str),
+    target: Target<'_>,
     functions: Functions,
 ) -> Result<()> {
+    let Target { mode, name, dir } = target;
     let set = DatabaseSet::parse(name)?;
     if set.is_none() {
         DatabaseName::new(name)?;
@@ -97,6 +129,7 @@ pub(crate) async fn run(
         skip: args.skip.clone(),
         is_recursive: args.recursive,
         is_numeric: args.numeric_order,
+        allows_out_of_order: args.out_of_order,
         placeholders: args.placeholder.iter().cloned().collect(),
     };
     let folder = &Folder::read(Path::new(dir), &selection)?;
@@ -108,17 +141,18 @@ pub(crate) async fn run(
         has_foreign_keys: !args.no_foreign_keys,
         // Nobody reads a warning among those of a thousand tenants.
         needs_history: set.is_some(),
+        is_repair: mode == Mode::Repair,
         is_dry: args.dry_run,
         timeout: args.cluster.timeout,
     };
 
     let Some(set) = set else {
-        run_on_one(args, name, &migration, functions).await?;
+        run_on_one(args, target, &migration, functions).await?;
         warn_of_folder(folder);
         return Ok(());
     };
     warn_of_folder(folder);
-    if args.third.is_some() {
+    if mode == Mode::Status {
         set::status(args, &set, folder).await
     } else {
         set::run(args, &set, &migration).await
@@ -127,20 +161,21 @@ pub(crate) async fn run(
 
 async fn run_on_one(
     args: &MigrateArgs,
-    name: &str,
+    Target { mode, name, .. }: Target<'_>,
     migration: &Migration<'_>,
     functions: Functions,
 ) -> Result<()> {
     let folder = migration.folder;
     let client = args.cluster.client()?;
     let exists = sets::exists(&client, name).await?;
-    if args.third.is_some() {
+    if mode == Mode::Status {
         let status = migrate::status(folder, exists.then(|| client.database(name))).await?;
         print_status(&status.entries, args.json)?;
         warn(status.warning.as_slice());
         status.entries.iter().try_for_each(|entry| entry.check(folder))?;
     } else {
         ensure!(exists || name != STATUS, "write: quire migrate status DATABASE DIR");
+        ensure!(exists || mode != Mode::Repair, "the database {name} does not exist");
         let database: Box<dyn Database> = if args.dry_run && !exists {
             Box::new(Local::in_memory_with(functions)?)
         } else {
@@ -165,11 +200,15 @@ async fn run_on_one(
         warn(&report.warnings);
         say(match (args.dry_run && !report.steps.is_empty(), exists) {
             (true, _) => format!("{name}: dry run, nothing was changed"),
+            _ if migration.is_repair && report.steps.is_empty() => {
+                format!("{name}: no applied file has changed")
+            }
+            _ if migration.is_repair => format!("{name}: repaired"),
             (false, true) => format!("{name}: up to date"),
             (false, false) => format!("{name}: created, up to date"),
         });
     }
-    if !exists && (args.dry_run || args.third.is_some()) {
+    if !exists && (args.dry_run || mode == Mode::Status) {
         eprintln!("the database {name} does not exist yet");
     }
     Ok(())
@@ -177,8 +216,14 @@ async fn run_on_one(
 
 fn warn_of_folder(folder: &Folder) {
     warn(&folder.warnings);
-    if !folder.skipped.is_empty() {
-        eprintln!("not run: {}", folder.skipped.join(", ").escape_debug());
+    let mut not_run = folder.skipped.clone();
+    match folder.down_files.as_slice() {
+        [] => {}
+        [only] => not_run.push(only.clone()),
+        all => not_run.push(format!("{} down files", all.len())),
+    }
+    if !not_run.is_empty() {
+        eprintln!("not run: {}", not_run.join(", ").escape_debug());
     }
 }
 
@@ -190,10 +235,12 @@ fn warn(warnings: &[String]) {
 
 fn describe_step(step: &Step, is_dry: bool) -> String {
     let would = if is_dry { "would be " } else { "" };
-    let done = match (step.is_baseline, step.has_down_section) {
-        (true, _) => "recorded, not run",
-        (false, true) => "applied, without its down section",
-        (false, false) => "applied",
+    let done = match step.action {
+        Action::Ran => "applied",
+        Action::RanUpSection => "applied, without its down section",
+        Action::RanNothing => "applied, but it has no statement",
+        Action::Recorded => "recorded, not run",
+        Action::Repaired => "accepted as edited, not run",
     };
     format!("{}: {would}{done}", step.file.escape_debug())
 }

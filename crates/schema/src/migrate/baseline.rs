@@ -140,7 +140,7 @@ impl Takeover {
             let ends = self.show_ends(files);
             return Ok(Some(format!("the histories differ ({ends}), so the baseline decides")));
         }
-        let needs_decision = start.baseline.is_none() && self.has_history() || self.is_ambiguous();
+        let needs_decision = start.baseline.is_none() && self.may_have_files || self.is_ambiguous();
         if start.is_first_run && needs_decision || self.forbids(start) {
             return Err(Error::other(explained()));
         }

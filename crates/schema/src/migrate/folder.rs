@@ -24,6 +24,8 @@ pub struct Selection {
     pub is_recursive: bool,
     /// Orders dates of different widths as plain numbers.
     pub is_numeric: bool,
+    /// Runs a new file even if it comes before an applied one.
+    pub allows_out_of_order: bool,
     /// Value of each placeholder `${NAME}`.
     pub placeholders: BTreeMap<String, String>,
 }
@@ -52,7 +54,10 @@ pub struct Folder {
     pub(super) placeholders: Values,
     /// True when the order by date differs from that by number.
     pub(super) is_reordered: bool,
-    /// Down files, and entries that do not look like a migration.
+    pub(super) is_prisma: bool,
+    pub(super) allows_out_of_order: bool,
+    pub down_files: Vec<String>,
+    /// The other entries that do not run.
     pub skipped: Vec<String>,
     pub warnings: Vec<String>,
 }
@@ -62,6 +67,8 @@ impl Folder {
         let mut folder = Folder {
             journal: Journal::read(dir)?,
             placeholders: selection.placeholders.clone(),
+            is_prisma: dir.join("migration_lock.toml").exists(),
+            allows_out_of_order: selection.allows_out_of_order,
             ..Folder::default()
         };
         folder.check_skipped(dir, selection)?;
@@ -105,7 +112,6 @@ impl Folder {
                 kind => others.push((path, kind)),
             }
         }
-        folder.check_numbers(dir)?;
         folder.add_others(dir, others)?;
         if folder.all().all(|file| file.text.is_none()) {
             return Err(folder.has_no_files(dir));
@@ -115,7 +121,7 @@ impl Folder {
         for file in folder.files.iter_mut().chain(&mut folder.repeatables) {
             file.is_as_written = as_written.contains(&file.name);
         }
-        order::check_journal(&mut folder, selection)?;
+        order::check_journal(&mut folder, selection);
         order::sort(&mut folder, selection);
         folder.warn_of_placeholders();
         folder.warn_of_other_dialect();
@@ -195,15 +201,6 @@ impl Folder {
         }
     }
 
-    /// Returns the end of a message about a file that seems to be out of order.
-    pub(super) fn order_hint(&self) -> &'static str {
-        if self.is_reordered {
-            "; if the dates of different widths were applied as plain numbers, pass --numeric-order"
-        } else {
-            ""
-        }
-    }
-
     /// Refuses a pattern that leaves out nothing, because the file that it means would run. Also
     /// refuses one that may leave out too much.
     fn check_skipped(&self, dir: &Path, selection: &Selection) -> Result<(), Error> {
@@ -275,7 +272,7 @@ impl Folder {
                 self.skipped.extend(left_out);
                 paths.extend(below);
             } else {
-                self.check_unread(&path, &below)?;
+                self.warn_of_unread(&path, &below);
                 paths.push(path);
             }
         }
@@ -283,53 +280,20 @@ impl Folder {
     }
 
     /// Names a migration among the SQL files of a directory that is not read.
-    fn check_unread(&mut self, directory: &str, files: &[String]) -> Result<(), Error> {
+    fn warn_of_unread(&mut self, directory: &str, files: &[String]) {
         let kinds = Kinds::of(files.iter().map(String::as_str));
-        let is_flyway = |path: &&String| match kinds.kind(path) {
-            Kind::Up => number::is_flyway(path),
+        let is_migration = |path: &&String| match kinds.kind(path) {
+            Kind::Up => Number::of(path).is_some(),
             kind => kind == Kind::Repeatable,
         };
-        let is_numbered =
-            |path: &&String| kinds.kind(path) == Kind::Up && Number::of(path).is_some();
-        let advice = |path: &str| {
-            format!(
+        if let Some(path) = files.iter().find(is_migration) {
+            self.warnings.push(format!(
                 "{} is in a directory: pass --recursive to run such files, or --skip {} to leave \
                  them out",
                 path.escape_debug(),
                 directory.escape_debug()
-            )
-        };
-
-        // Only Flyway runs such files, so its database would not be up to date without them.
-        if let Some(path) = files.iter().find(is_flyway) {
-            return Err(Error::File(advice(path)));
+            ));
         }
-        self.warnings.extend(files.iter().find(is_numbered).map(|path| advice(path)));
-        Ok(())
-    }
-
-    /// Refuses two files with one number, unless their tool orders them by more than the number.
-    fn check_numbers(&self, dir: &Path) -> Result<(), Error> {
-        let is_prisma = dir.join("migration_lock.toml").exists();
-        let is_ordered = |name: &str| {
-            self.journal.position(name).is_some() || is_prisma && name.ends_with("/migration.sql")
-        };
-        let mut seen = BTreeMap::new();
-        for file in &self.files {
-            if let Some(other) = seen.insert(&file.number, &file.name)
-                && !(is_ordered(other) && is_ordered(&file.name))
-            {
-                // One of the two may be a down file, and we cannot tell which.
-                return Err(Error::File(format!(
-                    "{} has the same number as {}: if both migrate up, give the one that no \
-                     database has applied a new number; if one of them undoes the other, leave \
-                     that one out with --skip",
-                    file.name.escape_debug(),
-                    other.escape_debug()
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
@@ -345,8 +309,10 @@ impl Folder {
             let number = Number::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
             if number.is_none() {
                 self.warn_of_own_number(&path);
-                self.warn_of_lone_undo(&path);
-                self.skipped.push(path);
+                match kind {
+                    Kind::Down => self.down_files.push(path),
+                    _ => self.skipped.push(path),
+                }
             } else if kind == Kind::Down {
                 // It is refused when it is about to run. A database may have applied it before a
                 // later name made it look like a down file.
@@ -368,20 +334,6 @@ impl Folder {
                 "{name} has a number of its own, but does not run: if it is SQL that migrates up, \
                  write `{name} none` into {}",
                 overrides::FILE
-            ));
-        }
-    }
-
-    /// To Flyway, `U2__b.sql` undoes `V2__b.sql`. Without that file, it may be a migration itself.
-    fn warn_of_lone_undo(&mut self, path: &str) {
-        let Some(rest) = number::file_name(path).strip_prefix('U') else { return };
-        let up = format!("V{rest}");
-        let number = Number::of(&up);
-        if number::is_flyway(&up) && self.files.iter().all(|file| file.number != number) {
-            self.warnings.push(format!(
-                "{} does not run, and undoes no file: if it migrates up, rename it to {}",
-                path.escape_debug(),
-                up.escape_debug()
             ));
         }
     }

@@ -1,6 +1,6 @@
 //! The table `quire_migrations`, described in docs/format.md, and its comparison with a folder.
 //!
-//! *Invariant*: if each entry passes [`Entry::check`], the applied files are the folder's first.
+//! *Invariant*: a row stands for one file: that with its name, or else one with its number and text.
 
 use std::collections::BTreeMap;
 
@@ -32,6 +32,13 @@ pub(super) struct Applied {
     /// Empty for a migration in another language.
     digest: String,
     at: String,
+}
+
+impl Applied {
+    /// A recorded migration in another language may since have been translated to SQL.
+    fn has_text_of(&self, folder: &Folder, file: &File) -> bool {
+        self.digest.is_empty() || self.digest == digest_of(folder, file)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,19 +79,22 @@ impl Entry {
         let name = self.file.escape_debug();
         let cause = match self.state {
             State::Applied | State::Pending => return Ok(()),
-            State::Changed => "has changed after it was applied: restore its text, and put the \
-                               change into a new file"
-                .to_owned(),
+            State::OutOfOrder if folder.allows_out_of_order => return Ok(()),
+            State::Changed => {
+                "has changed after it was applied: if the database needs the change, \
+                 put it into a new file, and restore this one; otherwise accept the \
+                 text with `quire migrate repair DATABASE DIR`"
+                    .to_owned()
+            }
             State::Missing if folder.skipped.iter().any(|it| self.file.starts_with(it)) => {
                 "was applied, but is left out now: pass --recursive and --skip as before".to_owned()
             }
             State::Missing => "was applied, but is missing in the folder: put it back; if it was \
-                               renamed, undo that, because it would run again under a new number"
+                               renamed, undo that: with a new number or text it is another file"
                 .to_owned(),
-            State::OutOfOrder => format!(
-                "is new, but comes before an applied file: give it a higher number{}",
-                folder.order_hint()
-            ),
+            State::OutOfOrder => {
+                "is new, but comes before an applied file: pass --out-of-order to run it".to_owned()
+            }
             State::NotSql => format!(
                 "has a number, but its name is not that of an SQL file that migrates up: if the \
                  database already contains it, cover it with --baseline; if it is not needed, \
@@ -135,6 +145,22 @@ pub(super) async fn insert(tx: &mut dyn Tx, folder: &Folder, file: &File) -> Res
     Ok(())
 }
 
+/// Records the present text of each file that has changed since it ran. Returns their names.
+pub(super) async fn repair(tx: &mut dyn Tx, folder: &Folder) -> Result<Vec<String>, Error> {
+    let comparison = Comparison::of(folder, read(tx).await?);
+    comparison.missing.iter().try_for_each(|entry| entry.check(folder))?;
+
+    let mut repaired = Vec::new();
+    for (file, entry) in folder.files.iter().zip(comparison.files) {
+        if entry.state == State::Changed {
+            let sql = "UPDATE quire_migrations SET digest = ? WHERE file = ?";
+            tx.execute(sql, params![digest_of(folder, file), &file.name]).await?;
+            repaired.push(entry.file);
+        }
+    }
+    Ok(repaired)
+}
+
 /// The digest of a repeatable file covers its values, so a new value runs the file again.
 fn digest_of(folder: &Folder, file: &File) -> String {
     match &file.text {
@@ -152,24 +178,20 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// The number identifies a file, so the rest of its name may change.
     pub(super) fn of(folder: &Folder, applied: Vec<Applied>) -> Comparison {
-        // Names are matched first, because drizzle and Prisma may give two files one number.
         let mut by_name: BTreeMap<String, Applied> =
             applied.into_iter().map(|row| (row.file.clone(), row)).collect();
         let mut rows: Vec<Option<Applied>> =
             folder.all().map(|file| by_name.remove(&file.name)).collect();
 
-        let mut unmatched = BTreeMap::new();
-        for (place, file) in folder.files.iter().enumerate().rev() {
-            // A down file must not pass for its up file, which has the same number.
-            if rows[place].is_none() && file.down != DownSection::ByName {
-                unmatched.insert(&file.number, place);
-            }
-        }
         let mut missing = Vec::new();
         for row in by_name.into_values() {
-            match unmatched.remove(&row.number) {
+            // The number alone may be that of another branch's file, or of the down file.
+            let is_renamed = |(file, own): (&File, &Option<Applied>)| {
+                let is_free = own.is_none() && file.down != DownSection::ByName;
+                is_free && file.number == row.number && row.has_text_of(folder, file)
+            };
+            match folder.files.iter().zip(&rows).position(is_renamed) {
                 Some(place) => rows[place] = Some(row),
                 // Neither a repeatable file nor one in another language makes our databases differ.
                 None if row.number.is_none() || row.digest.is_empty() => {}
@@ -178,9 +200,12 @@ impl Comparison {
         }
 
         let last_applied = rows[..folder.files.len()].iter().rposition(Option::is_some);
+        // A file that is last by its plain number is in order for most tools, whatever its date.
+        let highest = rows.iter().flatten().filter_map(|row| row.number.clone()).max();
+        let is_late = |place, file: &File| Some(place) < last_applied && file.number <= highest;
         let entry = |(place, (file, row)): (usize, (&File, Option<Applied>))| Entry {
             file: file.name.clone(),
-            state: state_of(folder, file, row.as_ref(), Some(place) < last_applied),
+            state: state_of(folder, file, row.as_ref(), is_late(place, file)),
             applied_at: row.map(|row| row.at),
         };
         let missing_entry = |row: Applied| Entry {
@@ -210,10 +235,7 @@ impl Comparison {
 
 fn state_of(folder: &Folder, file: &File, row: Option<&Applied>, precedes_applied: bool) -> State {
     match row {
-        // A recorded migration in another language may since have been translated to SQL.
-        Some(row) if row.digest.is_empty() || row.digest == digest_of(folder, file) => {
-            State::Applied
-        }
+        Some(row) if row.has_text_of(folder, file) => State::Applied,
         Some(_) if file.number.is_none() => State::Pending,
         Some(_) => State::Changed,
         None if file.text.is_none() => State::NotSql,

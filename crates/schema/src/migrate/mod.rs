@@ -34,6 +34,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::alter_column::transaction::WithAlterColumn;
 use crate::as_written;
 use crate::database::retry::{Deadline, RealSleeper, Retries};
 use crate::database::{Database, Tx, end};
@@ -51,6 +52,8 @@ pub use folder::{Folder, Selection};
 pub use history::{Entry, State};
 pub use number::Number;
 
+const UNLISTED: &str = "drizzle runs no file that its journal lacks: --skip leaves out such a file";
+
 /// Settings of one run.
 pub struct Migration<'a> {
     pub folder: &'a Folder,
@@ -64,6 +67,8 @@ pub struct Migration<'a> {
     pub has_foreign_keys: bool,
     /// Refuses a database that has tables but no history. Otherwise that is only a warning.
     pub needs_history: bool,
+    /// Runs no file, and only accepts the present text of the applied ones.
+    pub is_repair: bool,
     /// Rolls back instead of committing.
     pub is_dry: bool,
     /// Limit of the wait for a leader and for the write lock.
@@ -77,12 +82,32 @@ pub struct Report {
     pub warnings: Vec<String>,
 }
 
-/// Pending file that a run has recorded.
+impl Report {
+    /// Gives all files with the same warning one line.
+    fn warn(&mut self, file: &str, warning: &str) {
+        let (file, end) = (file.escape_debug(), format!(": {warning}"));
+        match self.warnings.iter_mut().find(|line| line.ends_with(&end)) {
+            Some(line) => line.insert_str(line.len() - end.len(), &format!(", {file}")),
+            None => self.warnings.push(format!("{file}{end}")),
+        }
+    }
+}
+
+/// File that a run has recorded.
 pub struct Step {
     pub file: String,
+    pub action: Action,
+}
+
+pub enum Action {
+    Ran,
+    RanUpSection,
+    /// The file has no statement.
+    RanNothing,
     /// The file did not run, because the database already contains it.
-    pub is_baseline: bool,
-    pub has_down_section: bool,
+    Recorded,
+    /// The file was edited after it ran, and its new text is accepted.
+    Repaired,
 }
 
 pub struct Status {
@@ -154,6 +179,12 @@ impl Migration<'_> {
     }
 
     async fn apply(&self, tx: &mut dyn Tx) -> Result<Report, Error> {
+        if self.is_repair {
+            let repaired = history::repair(tx, self.folder).await?.into_iter();
+            let steps = repaired.map(|file| Step { file, action: Action::Repaired }).collect();
+            return Ok(Report { steps, warnings: Vec::new() });
+        }
+
         let Plan { pending, lacks_history, warnings } = Plan::make(tx, self).await?;
         let mut report = Report { steps: Vec::new(), warnings };
 
@@ -164,8 +195,7 @@ impl Migration<'_> {
             allow_long_change(tx).await?;
             history::insert(tx, self.folder, file).await?;
             if is_baseline {
-                let file = file.name.clone();
-                report.steps.push(Step { file, is_baseline, has_down_section: false });
+                report.steps.push(Step { file: file.name.clone(), action: Action::Recorded });
                 continue;
             }
             let ran = self.run_file(tx, file, &mut report).await;
@@ -204,17 +234,23 @@ impl Migration<'_> {
         let Body { sql, has_down_section } = Body::of_file(name, text, file.down).within(name)?;
         let unfilled = self.check_placeholders(file, &sql).within(name)?;
 
-        let script = Script::new(tx, name, true).released(file.is_as_written);
+        let mut tx = WithAlterColumn(tx);
+        let script = Script::new(&mut tx, name, true).released(file.is_as_written);
         let ran =
             script.run_migration(&self.folder.fill(file, &sql), self.has_foreign_keys).await?;
 
-        let is_empty = quire_client::sql::is_blank(&sql);
-        let empty =
-            is_empty.then(|| "it has no statement to run, and counts as applied".to_owned());
-        for warning in unfilled.into_iter().chain(empty).chain(ran.warnings) {
-            report.warnings.push(format!("{}: {warning}", name.escape_debug()));
+        for warning in unfilled.into_iter().chain(ran.warnings) {
+            report.warn(name, &warning);
         }
-        report.steps.push(Step { file: name.clone(), is_baseline: false, has_down_section });
+        if file.number.is_some() && self.folder.journal.omits(name) && !file.is_as_written {
+            report.warn(name, UNLISTED);
+        }
+        let action = match (quire_client::sql::is_blank(&sql), has_down_section) {
+            (_, true) => Action::RanUpSection,
+            (true, false) => Action::RanNothing,
+            (false, false) => Action::Ran,
+        };
+        report.steps.push(Step { file: name.clone(), action });
         Ok(ran.keys)
     }
 
@@ -283,6 +319,8 @@ impl Migration<'_> {
         } else if cause.text.contains("no such function") {
             "if the application defines it, let the application migrate an SQLite file, import \
              that, and pass --baseline"
+        } else if self.folder.journal.omits(file) {
+            UNLISTED
         } else {
             return error;
         };

@@ -60,6 +60,13 @@ pub(super) fn spelled(path: &str) -> String {
     }
 }
 
+/// Returns what stands between the number and the next dot: `_a` for `2_a.up.sql` or `2_a/up.sql`.
+pub(super) fn title(path: &str) -> &str {
+    let name = numbered_components(path).last().unwrap_or_default();
+    let rest = name.trim_start_matches(|c| matches!(c, 'V' | 'v' | '.' | '0'..='9'));
+    rest.split_once('.').map_or(rest, |(title, _)| title)
+}
+
 /// Returns the parts of a path that begin with a number. Flyway's versions ignore directories.
 fn numbered_components(path: &str) -> impl Iterator<Item = &str> {
     let path = if is_flyway(path) { file_name(path) } else { path };
@@ -123,18 +130,7 @@ impl Date {
             [first, later @ ..] => ((*first).to_owned(), later),
             [] => return None,
         };
-        Date::from_digits(&digits, later)
-    }
 
-    /// Reads `240131` or `240131120000`. Such a number may as well be a counter.
-    pub(super) fn with_short_year(path: &str) -> Option<Date> {
-        let groups = digit_groups(numbered_components(path).next()?);
-        let digits = groups.first().filter(|digits| matches!(digits.len(), 6 | 10 | 12))?;
-        Date::from_digits(&format!("20{digits}"), &[]).filter(|_| Date::of(path).is_none())
-    }
-
-    /// `digits` begin with YYYYMMDD. `later` are the further parts of the number.
-    fn from_digits(digits: &str, later: &[&str]) -> Option<Date> {
         let (day, time) = digits.split_at_checked(8)?;
         let day: u64 = day.parse().ok()?;
         let is_day = day / 1_000_000 == 20
@@ -149,25 +145,6 @@ impl Date {
         let time = format!("{time:0<TIME_DIGITS$.TIME_DIGITS$}").parse().ok()?;
         is_day.then_some(Date { day, time })
     }
-}
-
-/// Returns the three parts of a date such as `15-02-2024` or `02152024` at the start of a name.
-pub(super) fn date_with_year_last(path: &str) -> Option<[u32; 3]> {
-    let name = numbered_components(path).next().filter(|_| Date::of(path).is_none())?;
-    let mut groups = name.trim_start_matches(['V', 'v']).split(|c: char| !c.is_ascii_digit());
-    let first = groups.next()?;
-    let [one, other, year] = if matches!(first.len(), 8 | 12 | 14) {
-        [&first[..2], &first[2..4], &first[4..8]]
-    } else {
-        [first, groups.next()?, groups.next()?]
-    };
-
-    // `0001_02_2024_report.sql` has a counter, and no date.
-    let day_or_month = |digits: &str| {
-        digits.parse().ok().filter(|part| digits.len() <= 2 && (1..=31).contains(part))
-    };
-    let year = year.parse().ok().filter(|year| (2000..2100).contains(year))?;
-    Some([day_or_month(one)?, day_or_month(other)?, year])
 }
 
 /// Turns seconds or milliseconds since 1970 into YYYYMMDDHHMMSS and milliseconds.

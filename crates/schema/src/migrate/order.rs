@@ -10,11 +10,18 @@ use serde::Deserialize;
 
 use super::entries;
 use super::folder::{File, Folder, Selection};
-use super::number::{self, Date};
+use super::number::{self, Date, Number};
 use crate::as_written;
 use crate::error::{Error, failed};
+use crate::statement::is_listed;
 
 const JOURNAL: &str = "meta/_journal.json";
+
+/// Words of a name that may be the down file of another file with its number.
+const UNDOING: &str = "down downgrade revert rollback undo";
+
+/// Words in which a name may differ from that of its down file, or of its form for another database.
+const VARYING: &str = "add create drop remove mysql postgres postgresql sqlite sqlite3";
 
 /// drizzle's list of the files. It is empty for the folder of another tool.
 #[derive(Default)]
@@ -64,6 +71,11 @@ impl Journal {
         self.positions.get(file).copied()
     }
 
+    /// True when there is a journal, and it does not list this file.
+    pub(super) fn omits(&self, file: &str) -> bool {
+        !self.positions.is_empty() && self.position(file).is_none()
+    }
+
     /// Returns `None` also if several files have this time.
     pub(super) fn file_created_at(&self, millis: i64) -> Option<&str> {
         match self.files.get(&millis)?.as_slice() {
@@ -75,7 +87,9 @@ impl Journal {
 
 pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
     let Folder { files, repeatables, journal, .. } = folder;
-    files.sort_by(|one, other| one.number.cmp(&other.number));
+    // Files with one number keep the order of their names, but `9/V1__a` precedes `10/V1__a`.
+    let directory = |file: &File| file.name.split('/').next().and_then(Number::of);
+    files.sort_by_cached_key(|file| (file.number.clone(), directory(file)));
     if !selection.is_numeric {
         folder.is_reordered = sort_some(files, |file| Date::of(&file.name));
         sort_some(files, |file| journal.position(&file.name));
@@ -85,111 +99,51 @@ pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
     repeatables.sort_by_cached_key(|file| {
         number::file_name(&file.name).trim_end_matches(".sql").replace('_', " ")
     });
+}
 
-    if !selection.is_numeric {
-        check_years_last(folder);
-        check_short_years(folder);
-        check_order_as_text(folder);
+/// Warns of a file that drizzle's journal lists, and that the folder lacks.
+pub(super) fn check_journal(folder: &mut Folder, selection: &Selection) {
+    let present: BTreeSet<&str> = folder.files.iter().map(|file| file.name.as_str()).collect();
+    let is_left_out = |name: &str| selection.skip.iter().any(|it| entries::matches(it, name));
+    let missing = folder.journal.files().find(|name| !present.contains(name) && !is_left_out(name));
+    if let Some(name) = missing.map(str::escape_debug) {
+        folder.warnings.push(format!(
+            "{JOURNAL} lists {name}, which is missing in the folder: put it back; only if no \
+             database needs it, pass --skip {name}"
+        ));
     }
 }
 
-/// Compares drizzle's journal with the folder. drizzle runs exactly the files that it lists.
-pub(super) fn check_journal(folder: &mut Folder, selection: &Selection) -> Result<(), Error> {
-    let Folder { files, journal, .. } = folder;
-    if journal.positions.is_empty() {
+/// Refuses a pending file that may be no migration of its own, but belongs to one with its number.
+pub(super) fn check_shared_number(folder: &Folder, file: &File) -> Result<(), Error> {
+    let is_of_prisma = folder.is_prisma && file.name.ends_with("/migration.sql");
+    if file.number.is_none() || is_of_prisma || folder.journal.position(&file.name).is_some() {
         return Ok(());
     }
 
-    let present: BTreeSet<&String> = files.iter().map(|file| &file.name).collect();
-    let is_left_out = |name: &str| selection.skip.iter().any(|it| entries::matches(it, name));
-    let mut listed = journal.positions.keys();
-    if let Some(name) = listed.find(|name| !present.contains(name) && !is_left_out(name)) {
-        let name = name.escape_debug();
-        return Err(Error::File(format!(
-            "{JOURNAL} lists {name}, which is missing in the folder: put it back; only if no \
-             database needs it, pass --skip {name}"
+    let words = |file: &File| -> Vec<String> {
+        let all = number::title(&file.name).split(['_', '-', ' ']);
+        all.filter(|word| !is_listed(word, VARYING)).map(str::to_lowercase).collect()
+    };
+    let others = folder.files.iter().filter(|other| other.number == file.number);
+    for other in others.filter(|other| other.name != file.name) {
+        let doubt = if folder.journal.position(&other.name).is_some() {
+            "may be left over from a merge, because drizzle's journal lacks it"
+        } else if words(file).iter().any(|word| is_listed(word, UNDOING)) {
+            "may be its down file"
+        } else if file.text == other.text || words(file) == words(other) {
+            "one may be a copy, a variant or the down file of the other"
+        } else {
+            continue;
+        };
+        return Err(Error::other(format!(
+            "{} has the same number as {}, and {doubt}: leave that one out with --skip; {}",
+            file.name.escape_debug(),
+            other.name.escape_debug(),
+            as_written::advice(&file.name)
         )));
     }
-
-    for file in files.iter_mut().filter(|file| journal.position(&file.name).is_none()) {
-        file.objection = Some(format!(
-            "would run, although drizzle does not run it, because it is not in {JOURNAL}: pass \
-             --skip {}; {}",
-            file.name.escape_debug(),
-            as_written::advice(&file.name)
-        ));
-    }
     Ok(())
-}
-
-/// Looks at names such as `15-02-2024_a.sql`. Their numbers do not give the order of their dates.
-/// We cannot sort them, because the day or the month may come first.
-fn check_years_last(folder: &mut Folder) {
-    let dates = folder.files.iter().filter_map(|file| number::date_with_year_last(&file.name));
-    let dates: Vec<[u32; 3]> = dates.collect();
-    let day_first: Vec<[u32; 3]> = dates.iter().map(|&[a, b, year]| [year, b, a]).collect();
-    let month_first: Vec<[u32; 3]> = dates.iter().map(|&[a, b, year]| [year, a, b]).collect();
-
-    let mut readings = vec![day_first, month_first];
-    readings.retain(|reading| reading.iter().all(|[_, month, _]| *month <= 12));
-    let in_order = readings.iter().filter(|reading| reading.is_sorted()).count();
-    if in_order == readings.len() {
-        return;
-    }
-
-    let cure = "begin the names of new files with the year, or accept the order of the numbers \
-                with --numeric-order";
-    if in_order > 0 {
-        let doubt = "files with dates that end with the year may not run in the order of the dates";
-        folder.warnings.push(format!("{doubt}: {cure}"));
-        return;
-    }
-    for file in &mut folder.files {
-        if number::date_with_year_last(&file.name).is_some() {
-            file.objection = Some(format!(
-                "has a date that ends with the year, so the files would not run in the order of \
-                 their dates: {cure}"
-            ));
-        }
-    }
-}
-
-/// Warns if names such as `240301_c.sql` and `240102120000_b.sql` are not in the order of their
-/// dates. We cannot sort them, because they may be no dates.
-fn check_short_years(folder: &mut Folder) {
-    let names = folder.files.iter().map(|file| file.name.as_str());
-    let dated: Vec<(&str, Date)> =
-        names.filter_map(|name| Some((name, Date::with_short_year(name)?))).collect();
-    let Some([(first, _), (second, _)]) = dated.windows(2).find(|pair| pair[0].1 > pair[1].1)
-    else {
-        return;
-    };
-    folder.warnings.push(format!(
-        "{} runs before {}, although it may have a later date: write years with four digits, or \
-         accept the order of the numbers with --numeric-order",
-        first.escape_debug(),
-        second.escape_debug()
-    ));
-}
-
-/// Prisma and Diesel order their directories as texts, so they run `10_b` before `2_c`. A database
-/// that got the files one by one has still had the order of the numbers.
-fn check_order_as_text(folder: &mut Folder) {
-    let directories = folder.files.iter().filter_map(|file| {
-        file.name.strip_suffix("/migration.sql").or(file.name.strip_suffix("/up.sql"))
-    });
-    let directories: Vec<&str> = directories.collect();
-    // Diesel ignores the dashes of a date.
-    let is_swapped = |pair: &&[&str]| pair[0].replace('-', "") > pair[1].replace('-', "");
-    let Some([first, second]) = directories.windows(2).find(is_swapped) else {
-        return;
-    };
-    folder.warnings.push(format!(
-        "{} runs before {}, but Prisma and Diesel may run it later: give the numbers one width, or \
-         accept the order of the numbers with --numeric-order",
-        first.escape_debug(),
-        second.escape_debug()
-    ));
 }
 
 /// Sorts the files that have a key, within the places that they have. Returns true if one moved.

@@ -7,6 +7,7 @@ use super::baseline::{Start, warn_of_tables};
 use super::folder::{File, Folder};
 use super::history::{self, Comparison, State};
 use super::number::{self, Number};
+use super::order;
 use super::takeover::{Advice, Files, Takeover};
 use crate::database::Tx;
 use crate::error::Error;
@@ -30,7 +31,7 @@ impl<'a> Plan<'a> {
         let applied = history::read(tx).await?;
         let is_first_run = applied.is_empty();
         let comparison = Comparison::of(folder, applied);
-        let others = Others::read(tx, folder, &comparison).await?;
+        let mut others = Others::read(tx, folder, &comparison).await?;
 
         // An empty database gets all files, so that one command line serves old and new ones.
         let has_content = !is_first_run || others.takeover.has_content();
@@ -42,6 +43,7 @@ impl<'a> Plan<'a> {
         }
         let mut warnings = Vec::new();
         if !run.ignores_history {
+            others.leave_out_latecomers(&comparison);
             warnings.extend(others.judge(baseline, is_first_run)?);
             if let Some(baseline) = baseline.filter(|_| is_first_run) {
                 others.check_order(baseline)?;
@@ -56,7 +58,7 @@ impl<'a> Plan<'a> {
                     let is_repeated = |text: &str| others.takeover.is_repeated(&file.name, text);
                     is_taken_over && (is_repeated(&folder.fill(file, text)) || is_repeated(text))
                 }
-                _ => Some(place) <= baseline,
+                _ => Some(place) <= baseline && others.pending.binary_search(&place).is_ok(),
             };
             if !is_baseline {
                 entry.check(folder)?;
@@ -64,11 +66,11 @@ impl<'a> Plan<'a> {
             if entry.state == State::Applied {
                 continue;
             }
-            if let Some(objection) = &file.objection
-                && !is_baseline
-                && !file.is_as_written
-            {
-                return Err(Error::other(format!("{} {objection}", file.name.escape_debug())));
+            if !is_baseline && !file.is_as_written {
+                order::check_shared_number(folder, file)?;
+                if let Some(objection) = &file.objection {
+                    return Err(Error::other(format!("{} {objection}", file.name.escape_debug())));
+                }
             }
             pending.push(Pending { file, is_baseline });
         }
@@ -112,6 +114,22 @@ impl<'a> Others<'a> {
         Ok(Others { folder, files, takeover, pending })
     }
 
+    /// A baseline stays in a script. It must not cover a file that a branch has brought since, with
+    /// a lower or a used number, unless the other tool has applied that very file.
+    fn leave_out_latecomers(&mut self, comparison: &Comparison) {
+        let files = &self.folder.files;
+        self.pending.retain(|&place| {
+            let is_number_used = files.iter().zip(&comparison.files).any(|(other, entry)| {
+                entry.applied_at.is_some() && other.number == files[place].number
+            });
+            if is_number_used {
+                return self.takeover.identifies(place);
+            }
+            comparison.files[place].state != State::OutOfOrder
+                || self.takeover.listed.contains(&place)
+        });
+    }
+
     /// Refuses a baseline that covers other files by date than by number, unless a history shows
     /// which of them the database contains.
     fn check_order(&self, baseline: usize) -> Result<(), Error> {
@@ -144,7 +162,12 @@ impl<'a> Others<'a> {
         };
         let start = Start { pending: self.pending.clone(), is_first_run, baseline };
         let judged = self.takeover.judge(&self.files, &start, &advice);
-        judged.map_err(|error| Error::other(format!("{error}{}", self.folder.order_hint())))
+        let hint =
+            "if the dates of different widths were applied as plain numbers, pass --numeric-order";
+        match judged {
+            Err(error) if self.folder.is_reordered => Err(Error::other(format!("{error}; {hint}"))),
+            judged => judged,
+        }
     }
 }
 

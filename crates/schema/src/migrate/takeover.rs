@@ -43,10 +43,14 @@ pub(crate) struct Takeover {
     pub(super) other_tables: Vec<String>,
     /// Tool and table of each history that has rows.
     sources: Vec<String>,
+    /// True unless each history ends before the first file.
+    pub(super) may_have_files: bool,
     /// Positions of the applied files.
     applied: BTreeSet<usize>,
     /// The same for each table by itself, with its name.
     applied_by_table: Vec<(String, BTreeSet<usize>)>,
+    /// Positions of the applied files that have a row of their own.
+    pub(super) listed: BTreeSet<usize>,
     /// Positions of the applied files whose name or checksum a history has.
     identified: BTreeSet<usize>,
     /// Positions of the applied files for which a history has another name or checksum.
@@ -99,6 +103,9 @@ impl Takeover {
         }
 
         self.twins.extend(files.twins(history, &places));
+        let is_earlier =
+            history.key == Key::Version && history.rows.iter().all(|row| files.follow(row));
+        self.may_have_files |= !history.rows.is_empty() && !is_earlier || !self.twins.is_empty();
 
         let mut applied = BTreeSet::new();
         // An unknown version before a known one is no trouble: projects remove their oldest files.
@@ -130,6 +137,7 @@ impl Takeover {
                         self.different.insert(place);
                         continue;
                     }
+                    self.listed.insert(place);
                     if history.proof.identifies(row, path, text) {
                         self.identified.insert(place);
                     }
@@ -140,6 +148,12 @@ impl Takeover {
             }
         }
         self.unknown = self.unknown.take().or(unknown).or_else(|| files.lacking_zero(history));
+        if history.key == Key::Drizzle {
+            // drizzle never applies a file outside its journal, so such a file is no hole.
+            let earlier = 0..applied.last().copied().unwrap_or(0);
+            applied
+                .extend(earlier.filter(|place| files.journal.omits(files.versions.path(*place))));
+        }
         self.applied.extend(&applied);
         if !applied.is_empty() || history.rows.is_empty() {
             self.applied_by_table.push((history.table.clone(), applied));
@@ -300,6 +314,13 @@ impl Takeover {
 }
 
 impl Files<'_> {
+    /// True when all files come after this applied version. A version 0 may be our file 1.
+    fn follow(&self, row: &Row) -> bool {
+        matches!(row.outcome, Outcome::Applied | Outcome::AppliedUpTo)
+            && self.versions.find("1") != Some(0)
+            && self.versions.below(&row.version).is_some_and(|lower| lower.is_empty())
+    }
+
     /// Returns the position of the file of each row.
     fn places(&self, history: &History) -> Vec<Option<usize>> {
         let rows = history.rows.iter();

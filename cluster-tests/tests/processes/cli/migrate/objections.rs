@@ -27,7 +27,7 @@ async fn the_twin_of_an_up_file_never_runs_in_its_place() -> Result<()> {
         assert_eq!(integer(cluster, name, TRACE).await?, 12);
     }
 
-    let files = [("1_a.sql", FIRST), ("2_make.sql", SECOND), ("2_clear.sql", DOWN)];
+    let files = [("1_a.sql", FIRST), ("2_create_u.sql", SECOND), ("2_drop_u.sql", DOWN)];
     let dir = &folder(cluster, "m_twins", &files)?;
     refused(&cluster.quire(&["migrate", "m_twins", dir])?, "leave that one out with --skip")
 }
@@ -70,7 +70,6 @@ async fn an_applied_file_is_not_judged_again() -> Result<()> {
 async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_objections");
     let liquibase = format!("--liquibase formatted sql\n--changeset a:2 context:test\n{DOWN}");
-    let journal = r#"{"entries": [{"when": 1, "tag": "V1__a"}]}"#;
     let second = "V2__b.sql";
     for (sql, beside, words) in [
         ("UPDATE t SET n = :owner", None, "the parameter :owner would be NULL"),
@@ -91,7 +90,6 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
             "tern's template",
         ),
         (DOWN, Some(("V2__b.sql.conf", "shouldExecute=false")), "pass --skip V2__b.sql;"),
-        (DOWN, Some(("meta/_journal.json", journal)), "pass --skip V2__b.sql;"),
     ] {
         let mut files = vec![("V1__a.sql", FIRST), (second, sql)];
         files.extend(beside);
@@ -167,41 +165,6 @@ async fn no_file_undoes_an_earlier_one() -> Result<()> {
     Ok(())
 }
 
-/// March ran before January, because its number is shorter.
-#[tokio::test(flavor = "multi_thread")]
-async fn short_years_in_two_widths_get_a_warning() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_short_years");
-    let files = [("240101_a.sql", FIRST), ("240102120000_b.sql", SECOND), ("240301_c.sql", THIRD)];
-    let dir = &folder(cluster, name, &files)?;
-    let output = cluster.quire(&["migrate", name, dir, "--dry-run"])?;
-    warned(&output, "240301_c.sql runs before 240102120000_b.sql")?;
-
-    ensure!(cluster.quire(&["migrate", name, dir, "--numeric-order"])?.stderr.is_empty());
-    assert_eq!(integer(cluster, name, TRACE).await?, 132);
-    Ok(())
-}
-
-/// March ran before the 15th of February, without a word.
-#[tokio::test(flavor = "multi_thread")]
-async fn dates_that_end_with_the_year_do_not_run_out_of_order() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_year_last");
-    for names in [
-        "01-02-2024_a.sql 15-02-2024_b.sql 03-03-2024_c.sql",
-        "01022024_a.sql 15022024_b.sql 03032024_c.sql",
-        "02_01_2024_a.sql 12_15_2024_b.sql 03_03_2025_c.sql",
-    ] {
-        let files: Vec<_> = names.split(' ').zip([FIRST, SECOND, THIRD]).collect();
-        let dir = &folder(cluster, name, &files)?;
-        refused(&cluster.quire(&["migrate", name, dir])?, "has a date that ends with the year")?;
-        run(cluster, &["migrate", name, dir, "--numeric-order", "--dry-run"])?;
-    }
-
-    let dir = &folder(cluster, name, &[("01-15-2024.sql", FIRST), ("02-01-2024.sql", SECOND)])?;
-    ensure!(cluster.quire(&["migrate", name, dir])?.stderr.is_empty());
-    assert_eq!(integer(cluster, name, TRACE).await?, 12);
-    Ok(())
-}
-
 /// The file seemed to save the child rows, so the rebuild fired the cascade, and rows were lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
@@ -272,7 +235,7 @@ async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
         refused(&cluster.quire(&["migrate", name, dir, "--skip", pattern])?, "matches nothing")?;
     }
     let output = cluster.quire(&["migrate", name, dir, "--skip", "*demo.sql", "--skip", "*.go"])?;
-    warned(&output, "U3__c.sql does not run, and undoes no file")?;
+    warned(&output, "not run: 2_demo.sql, U3__c.sql")?;
     assert_eq!(integer(cluster, name, TRACE).await?, 1);
     Ok(())
 }
@@ -298,10 +261,11 @@ async fn a_property_of_liquibase_without_a_value_warns() -> Result<()> {
 
 /// drizzle writes the schema of an existing database into a comment.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_without_a_statement_warns() -> Result<()> {
+async fn a_file_without_a_statement_is_named() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_commented");
     let dir = &folder(cluster, name, &[("1_a.sql", "/*\nCREATE TABLE t(n);\n*/")])?;
-    warned(&cluster.quire(&["migrate", name, dir])?, "1_a.sql: it has no statement")
+    ensure!(run(cluster, &["migrate", name, dir])?.contains("applied, but it has no statement"));
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -502,14 +502,6 @@ async fn the_checksum_tells_apart_two_files_of_one_time() -> Result<()> {
     refused(&cluster.quire(&["migrate", name, dir])?, "has applied the files up to 0002_b.sql")
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_order_that_prisma_would_not_take_warns() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_text_order");
-    let files = files("1_a/migration.sql 2_b/migration.sql 10_c/migration.sql");
-    let dir = &folder(cluster, name, &files)?;
-    warned(&cluster.quire(&["migrate", name, dir])?, "2_b runs before 10_c")
-}
-
 /// A merge has given an applied migration a later time. The advised baseline let it run again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renumbered_file_of_prisma_counts_as_applied() -> Result<()> {
@@ -546,5 +538,49 @@ async fn a_pending_file_with_an_applied_checksum_implies_no_baseline() -> Result
         run(cluster, &["migrate", name, dir, "--baseline=2", "--ignore-history"])?;
         assert_eq!(integer(cluster, name, TRACE).await?, 12);
     }
+    Ok(())
+}
+
+/// A project has left its old files to the old tool. Its new folder needs no baseline.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_folder_that_begins_after_a_history_runs() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    for (name, history) in [
+        ("m_after_goose", format!("{GOOSE}, (1, 1), (2, 1)")),
+        ("m_after_golang", format!("{GOLANG_MIGRATE} (2, 0)")),
+    ] {
+        run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {history}")])?;
+        let dir = &folder(cluster, name, &[("2_b.sql", SECOND), ("3_c.sql", THIRD)])?;
+        refused(&cluster.quire(&["migrate", name, dir])?, "pass --baseline 2")?;
+        run(cluster, &["migrate", name, dir, "--skip", "2_b.sql"])?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    }
+    Ok(())
+}
+
+/// drizzle's history cannot have a handwritten file. A baseline covers it all the same.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_outside_the_journal_is_no_hole() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_no_hole");
+    let history = format!("{TWO_APPLIED} {DRIZZLE} ('x', 1708710681721), ('y', 1709144284383)");
+    run(cluster, &["sql", "--create", name, &history])?;
+    let mut files = files(PLAIN);
+    files.push(("0001_by_hand.sql", SECOND));
+    run(cluster, &["migrate", name, &folder(cluster, name, &files)?, "--baseline", "2"])?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}
+
+/// A kept baseline records a late file that dbmate has applied, but no second file with a number.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_kept_baseline_covers_only_what_the_tool_has_applied() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_kept");
+    run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {DBMATE} (1), (2), (3)")])?;
+    let files = [("1_a.sql", FIRST), ("3_c.sql", ""), ("2_b.sql", SECOND), ("3_d.sql", THIRD)];
+    for count in 2..=4 {
+        let dir = &folder(cluster, name, &files[..count])?;
+        run(cluster, &["migrate", name, dir, "--baseline=3", "--out-of-order"])?;
+    }
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }

@@ -52,7 +52,8 @@ pub(super) async fn run(
     };
 
     let mut round = Round::new(Some(&api));
-    let mut tally = Tally { is_dry: args.dry_run, ..Tally::default() };
+    let mut tally =
+        Tally { is_dry: args.dry_run, is_repair: migration.is_repair, ..Tally::default() };
     // A name may get another database, and a database another name. Either needs another visit.
     let mut visited: BTreeSet<(DatabaseId, String)> = BTreeSet::new();
     for pass in 1.. {
@@ -94,6 +95,7 @@ fn names(tenants: &[Listed]) -> Vec<&str> {
 #[derive(Default)]
 struct Tally {
     is_dry: bool,
+    is_repair: bool,
     migrated: usize,
     current: usize,
     /// The tenants of this pass that were dropped or renamed.
@@ -123,8 +125,13 @@ impl Tally {
 
 impl std::fmt::Display for Tally {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let migrated = if self.is_dry { "would be migrated" } else { "migrated" };
-        write!(f, "{} {migrated}, {} already up to date", self.migrated, self.current)
+        let would = if self.is_dry { "would be " } else { "" };
+        let (done, rest) = if self.is_repair {
+            ("repaired", "without a changed file")
+        } else {
+            ("migrated", "already up to date")
+        };
+        write!(f, "{} {would}{done}, {} {rest}", self.migrated, self.current)
     }
 }
 
