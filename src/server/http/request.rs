@@ -6,6 +6,7 @@
 //! and an operator can end it.
 
 mod leader;
+mod surrogates;
 mod upgraded;
 
 use std::borrow::Cow;
@@ -277,6 +278,7 @@ pub(super) fn as_text(body: &[u8]) -> Result<&str, Problem> {
 
 fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, Problem> {
     serde_json::from_slice(json)
+        .or_else(|why| serde_json::from_slice(&surrogates::replace_unpaired(json).ok_or(why)?))
         .map_err(|why| as_text(json).err().unwrap_or_else(|| malformed(why)))
 }
 

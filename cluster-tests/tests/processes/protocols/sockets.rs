@@ -261,31 +261,50 @@ async fn a_wrong_message_closes_the_socket_with_its_reason() -> Result<()> {
     http.send("GET /", "").await?.refuses(426, "NO_ROUTE")
 }
 
-/// A program cut a text inside an emoji, and bound it. The socket closed, and so the transactions of
-/// its other streams were lost.
+/// A program binds a wrong value. The socket must stay open, with the transactions of its streams.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_value_fails_only_its_request() -> Result<()> {
     let (_cluster, sockets) = start().await?;
     let bound = |value: Value| json!({ "sql": "INSERT INTO t VALUES(?)", "args": [value] });
-    let cut = bound(json!({ "type": "text", "value": "HALF" }));
-    let batch = json!({ "steps": [{ "stmt": cut }] });
+    let wrong = bound(json!({ "type": "text", "value": 7 }));
+    let batch = json!({ "steps": [{ "stmt": wrong }] });
     for mut socket in sockets {
         socket.rows(1, "BEGIN").await?;
         socket.rows(1, "INSERT INTO t VALUES('before')").await?;
         for request in [
-            json!({ "type": "execute", "stream_id": -2, "stmt": cut }),
+            json!({ "type": "execute", "stream_id": -2, "stmt": wrong }),
             json!({ "type": "execute", "stream_id": 1, "stmt": bound(json!({ "type": "float" })) }),
             json!({ "type": "batch", "stream_id": 1, "batch": batch }),
-            json!({ "type": "store_sql", "sql_id": 1, "sql": "SELECT 'HALF'" }),
+            json!({ "type": "store_sql", "sql_id": 1, "sql": 7 }),
             json!({ "type": "open_cursor", "stream_id": 1, "cursor_id": 3, "batch": batch }),
         ] {
             let message = json!({ "type": "request", "request_id": -1, "request": request });
-            socket.write(message.to_string().replace("HALF", r"\ud83d")).await?;
+            socket.write(message.to_string()).await?;
             fails(socket.answer(-1).await, "the JSON is wrong")?;
         }
         socket.ask(json!({ "type": "close_cursor", "cursor_id": 3 })).await?;
         socket.rows(1, "COMMIT").await?;
         assert_eq!(socket.rows(-2, "DELETE FROM t RETURNING n").await?, "before");
+    }
+    Ok(())
+}
+
+/// A program cuts a text inside an emoji. The half becomes U+FFFD, as in a local database.
+#[tokio::test(flavor = "multi_thread")]
+async fn half_of_an_emoji_is_replaced() -> Result<()> {
+    const WHOLE: &str = "\u{fffd} \u{fffd}😀 \\ud83d \u{fffd}";
+    let cut =
+        |json: Value| json.to_string().replace("CUT", r"\ude00 \uD83D\ud83d\ude00 \\ud83d \ud83d");
+    let (_cluster, sockets) = start().await?;
+    for mut socket in sockets {
+        let args = json!([{ "type": "text", "value": "CUT" }]);
+        let stmt = json!({ "sql": "INSERT INTO t VALUES(? || 'CUT')", "args": args });
+        let request = json!({ "type": "execute", "stream_id": 1, "stmt": stmt });
+        socket
+            .write(cut(json!({ "type": "request", "request_id": -1, "request": request })))
+            .await?;
+        socket.answer(-1).await?;
+        assert_eq!(socket.rows(1, "DELETE FROM t RETURNING n").await?, WHOLE.repeat(2));
     }
     Ok(())
 }
