@@ -3,7 +3,7 @@
 //! written in Rust here. The answers equal SQLite's, except that `regexp` has the syntax of the
 //! crate `regex`.
 //!
-//! `django` and `dates` have the functions that Django expects, and `vector` those of libSQL.
+//! `django` and `dates` have the functions that Django expects. `vector` and `top_k` are libSQL's.
 //!
 //! No function has a side effect, so views may use them. Indexes and generated columns may use the
 //! scalar ones that are not random.
@@ -13,6 +13,7 @@ mod django;
 mod percentile;
 mod scalar;
 mod series;
+mod top_k;
 mod vector;
 
 use std::cell::RefCell;
@@ -104,6 +105,7 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
     dates::register(connection)?;
     django::register(connection)?;
     vector::register(connection)?;
+    top_k::register(connection)?;
     percentile::register(connection)?;
     series::register(connection)
 }

@@ -29,6 +29,7 @@ mod slips;
 pub mod sockets;
 mod texts;
 mod transactions;
+mod vectors;
 
 use std::path::Path;
 use std::process::{Command, Stdio};

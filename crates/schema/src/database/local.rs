@@ -19,7 +19,7 @@ use rusqlite::{Connection, OpenFlags, params_from_iter};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::{Answer, Database, Pieces, Tx};
-use crate::{DatabaseError, foreign_keys_switch};
+use crate::{DatabaseError, foreign_keys_switch, vector_index};
 use quire_client::sql::pragma::Pragma;
 use quire_client::wire::code;
 use quire_client::{Rows, Value};
@@ -225,7 +225,8 @@ fn collect(connection: &Connection, sql: &str, params: Vec<Value>) -> Result<Row
         let text = "PRAGMA foreign_keys has no effect in this transaction: put it into an update";
         return Err(DatabaseError::refused(text));
     }
-    let mut statement = connection.prepare(sql)?;
+    let replaced = vector_index::replacement(connection, sql)?;
+    let mut statement = connection.prepare(replaced.as_deref().unwrap_or(sql))?;
     let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
     let width = columns.len();
     let params = params.into_iter().map(stored).collect::<Result<Vec<Stored>, _>>()?;
