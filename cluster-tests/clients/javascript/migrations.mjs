@@ -99,9 +99,8 @@ async function prismaSql() {
     PRAGMA defer_foreign_keys=OFF;`;
   await adapter.executeScript(migration("TEXT NOT NULL"));
   await check(/TEXT NOT NULL/);
-  const wrapped = adapter.executeScript(`BEGIN; ${migration("TEXT UNIQUE")} COMMIT;`);
-  await assert.rejects(wrapped, { message: /send it before BEGIN/ });
-  await check(/TEXT NOT NULL/);
+  await adapter.executeScript(`BEGIN; ${migration("TEXT DEFAULT 1")} COMMIT;`);
+  await check(/TEXT DEFAULT 1/);
   await db.migrate(migration("TEXT UNIQUE").split(";").slice(0, -1));
   await check(/TEXT UNIQUE/);
   await adapter.dispose();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sqlite::connection::Surplus;
-use crate::sqlite::connection::foreign_keys::dropped_table;
+use crate::sqlite::connection::foreign_keys::{Actions, dropped_table};
 use crate::sqlite::{
     BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError, Value,
 };
@@ -60,8 +60,7 @@ pub(crate) struct Work<S> {
     pub request: Option<Request>,
     /// Set if an error must undo the statement, even with the conflict rule FAIL.
     pub is_whole: bool,
-    /// Set if the client may believe that foreign keys are off.
-    pub foreign_keys_uncertain: bool,
+    pub key_actions: Actions,
     pub cancel: Cancel,
     pub sink: S,
 }
@@ -103,7 +102,7 @@ impl<S> Work<S> {
     /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
     /// refuse the actions of foreign keys.
     pub(crate) fn changes_only_rows(&self) -> bool {
-        self.verb.counts_changes() && self.batch.is_empty() && !self.foreign_keys_uncertain
+        self.verb.counts_changes() && self.batch.is_empty() && self.key_actions == Actions::AsSet
     }
 }
 
@@ -125,7 +124,7 @@ impl<S: RowSink> Work<S> {
             batch: Vec::new(),
             request,
             is_whole: false,
-            foreign_keys_uncertain: false,
+            key_actions: Actions::AsSet,
             cancel: cancel.clone(),
             sink,
         })
@@ -177,7 +176,7 @@ impl<S: RowSink> Work<S> {
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
         // Only `write` has the safeguards that these statements need.
-        if self.foreign_keys_uncertain
+        if self.key_actions == Actions::Refused
             || self.dropped_table().is_some()
             || self.needs_undo(connection)
         {
@@ -201,10 +200,12 @@ impl<S: RowSink> Work<S> {
         self.sink.begin(Delivery::Hold);
         let changes_before = connection.total_changes();
 
-        connection.set_foreign_keys_uncertain(self.foreign_keys_uncertain);
+        connection.set_foreign_keys_uncertain(self.key_actions == Actions::Refused);
         let result = match self.dropped_table() {
             // A migration that rebuilds a table must not delete the rows of its children.
-            Some(table) => connection.keeping_children(&table, || self.run(connection)),
+            Some(table) => {
+                connection.keeping_children(&table, self.key_actions, || self.run(connection))
+            }
             None => self.run(connection),
         };
         // Another session may use the connection next.

@@ -2,15 +2,19 @@
 //! statement gets another session. The rows are in the node's own database, so each leader has them.
 //!
 //! *Invariant*: a row counts for at most [`DOUBT_MAX`]. Beyond [`OWN_ROWS_MAX`] rows, a user has at
-//! most two more for each database.
+//! most three more for each database.
+
+mod new_tables;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::database::CachedRows;
+use crate::member::database::{CachedRows, Database};
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName};
+
+pub(crate) use new_tables::{NEW_TABLES_MAX, NameHash};
 
 /// How long a client may rely on an OFF.
 const DOUBT_MAX: Duration = Duration::from_secs(600);
@@ -37,25 +41,42 @@ const REMOVE_OWN: &str =
     "DELETE FROM foreign_keys_off WHERE database = ?1 AND user = ?2 AND session = ?3";
 const REMOVE_ALL: &str =
     "DELETE FROM foreign_keys_off WHERE database = ?1 AND user = ?2 AND only_drops = ?3";
+const KEEP_FOR_REBUILD: &str = "UPDATE OR REPLACE foreign_keys_off SET only_drops = 2 \
+    WHERE database = ?1 AND user = ?2 AND only_drops = 0";
 
 /// The statements for which a client may believe that foreign keys are off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Doubt {
     /// The OFF has had its effect on a write. Only the rest of a table's rebuild may be missing.
     Drops,
+    /// A lone ON has followed a lone OFF in the middle of a rebuild, so it may be another program's.
+    Rebuild,
     /// No write has used the OFF, so it was meant for later ones.
     Writes,
+}
+
+impl Doubt {
+    const WIDEST_FIRST: [Doubt; 3] = [Doubt::Writes, Doubt::Rebuild, Doubt::Drops];
+
+    /// Returns the value of the column `only_drops`.
+    fn code(self) -> i64 {
+        match self {
+            Doubt::Writes => 0,
+            Doubt::Drops => 1,
+            Doubt::Rebuild => 2,
+        }
+    }
 }
 
 /// The rows of one user and one database. Only the leader may change them.
 pub(crate) struct KeysOff<'a> {
     pub member: &'a Arc<Member>,
-    pub database: DatabaseId,
+    pub database: &'a Arc<Database>,
     pub user: &'a str,
 }
 
 /// Returns the rows of all users, or `None` if there is none. Reads them only after a change.
-pub(crate) async fn rows(member: &Member) -> Result<Option<CachedRows>, Failure> {
+async fn rows(member: &Member) -> Result<Option<CachedRows>, Failure> {
     let Some(system) = member.find_database(&DatabaseName::system()) else { return Ok(None) };
 
     // The version is taken first, so the rows are at least as new.
@@ -74,14 +95,22 @@ pub(crate) async fn rows(member: &Member) -> Result<Option<CachedRows>, Failure>
 
 impl KeysOff<'_> {
     /// Returns the widest doubt that the user's rows cause.
-    pub(crate) fn doubt(&self, rows: &[Vec<Value>]) -> Option<Doubt> {
-        [Doubt::Writes, Doubt::Drops].into_iter().find(|it| self.lasts(rows, *it, Duration::ZERO))
+    pub(crate) async fn doubt(&self) -> Result<Option<Doubt>, Failure> {
+        let Some(rows) = rows(self.member).await? else { return Ok(None) };
+        Ok(Doubt::WIDEST_FIRST.into_iter().find(|doubt| self.lasts(&rows, *doubt, Duration::ZERO)))
     }
 
-    /// Stores an OFF that no write has used. `session` is a random number other than 0.
-    pub(crate) async fn add_unused(&self, session: i64) -> Result<(), Failure> {
+    /// Stores an OFF that no write has used, and the tables that its session has `created` since.
+    /// `session` is a random number other than 0.
+    pub(crate) async fn add_unused(
+        &self,
+        session: i64,
+        created: &[NameHash],
+    ) -> Result<(), Failure> {
         let values = [session, self.time_in(DOUBT_MAX), OWN_ROWS_MAX];
-        self.write(vec![self.statement(ADD_UNUSED, &values)]).await
+        let mut statements = self.addition_of(created, session);
+        statements.push(self.statement(ADD_UNUSED, &values));
+        self.write(statements).await
     }
 
     /// Stores an OFF that a write has used, in place of the row of `session`.
@@ -93,17 +122,37 @@ impl KeysOff<'_> {
         self.write(statements).await
     }
 
-    /// Removes the row of `session`, and all rows that cause `doubt`.
-    pub(crate) async fn remove(&self, session: Option<i64>, doubt: Doubt) -> Result<(), Failure> {
+    /// Removes the row of `session`, and each OFF that a write has used.
+    pub(crate) async fn end_used(&self, session: Option<i64>) -> Result<(), Failure> {
         let mut statements = self.removal_of(session);
-        if self.has(doubt, Duration::ZERO).await? {
-            statements.push(self.statement(REMOVE_ALL, &[i64::from(doubt == Doubt::Drops)]));
+        if self.has(Doubt::Drops, Duration::ZERO).await? {
+            statements.push(self.statement(REMOVE_ALL, &[Doubt::Drops.code()]));
+        }
+        self.write(statements).await
+    }
+
+    /// Removes the row of `session`, and ends each lone OFF. During a rebuild, such an OFF still
+    /// holds for DROP TABLE.
+    pub(crate) async fn end_unused(&self, session: Option<i64>) -> Result<(), Failure> {
+        let mut statements = self.removal_of(session);
+        let doubt = self.doubt().await?;
+        if doubt >= Some(Doubt::Rebuild) && !self.has_new_table().await? {
+            for ended in [Doubt::Writes, Doubt::Rebuild] {
+                statements.push(self.statement(REMOVE_ALL, &[ended.code()]));
+            }
+        } else if doubt == Some(Doubt::Writes) {
+            statements.push(self.statement(KEEP_FOR_REBUILD, &[]));
         }
         self.write(statements).await
     }
 
     fn removal_of(&self, session: Option<i64>) -> Vec<BatchStatement> {
-        session.into_iter().map(|session| self.statement(REMOVE_OWN, &[session])).collect()
+        let Some(session) = session else { return Vec::new() };
+        [REMOVE_OWN, new_tables::REMOVE_OWN].map(|sql| self.statement(sql, &[session])).into()
+    }
+
+    fn database_id(&self) -> DatabaseId {
+        self.database.store().id()
     }
 
     async fn has(&self, doubt: Doubt, longer_than: Duration) -> Result<bool, Failure> {
@@ -113,7 +162,7 @@ impl KeysOff<'_> {
     /// True if one of the user's rows causes `doubt` for longer than this time.
     fn lasts(&self, rows: &[Vec<Value>], doubt: Doubt, longer_than: Duration) -> bool {
         let time = self.time_in(longer_than);
-        rows.iter().any(|row| doubt_of(row, self.database, self.user, time) == Some(doubt))
+        rows.iter().any(|row| doubt_of(row, self.database_id(), self.user, time) == Some(doubt))
     }
 
     /// Returns the seconds since 1970 after `wait`.
@@ -122,7 +171,7 @@ impl KeysOff<'_> {
     }
 
     fn statement(&self, sql: &str, values: &[i64]) -> BatchStatement {
-        let mut params = vec![Value::Integer(self.database.cast_signed()), self.user.into()];
+        let mut params = vec![Value::Integer(self.database_id().cast_signed()), self.user.into()];
         params.extend(values.iter().copied().map(Value::Integer));
         statement(sql, params)
     }
@@ -133,7 +182,12 @@ impl KeysOff<'_> {
             return Ok(());
         }
         let now = Value::Integer(self.time_in(Duration::ZERO));
-        let mut batch = vec![statement(CREATE, Vec::new()), statement(EXPIRE, vec![now])];
+        let mut batch = vec![
+            statement(CREATE, Vec::new()),
+            statement(EXPIRE, vec![now.clone()]),
+            statement(new_tables::CREATE, Vec::new()),
+            statement(new_tables::EXPIRE, vec![now]),
+        ];
         batch.extend(statements);
 
         let system = self.member.open_system_database().await?;
@@ -153,7 +207,7 @@ fn doubt_of(row: &[Value], database: DatabaseId, user: &str, time: i64) -> Optio
     if !is_own || *expires <= time {
         return None;
     }
-    Some(if *only_drops == 0 { Doubt::Writes } else { Doubt::Drops })
+    Doubt::WIDEST_FIRST.into_iter().find(|doubt| doubt.code() == *only_drops)
 }
 
 fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
@@ -194,5 +248,14 @@ mod tests {
 
         assert_eq!(connection.execute(EXPIRE, [end - 1]), Ok(0));
         assert_eq!(connection.execute(EXPIRE, [end]), Ok(3));
+    }
+
+    /// A leader finds the rebuild that an earlier leader has stored.
+    #[test]
+    fn the_second_sample_has_a_rebuild() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let sample = include_str!("../../../cluster-tests/data/foreign-keys-off-2.sql");
+        connection.execute_batch(sample).unwrap();
+        assert_eq!(doubts(&connection, "deploy", WRITTEN), [Doubt::Rebuild]);
     }
 }

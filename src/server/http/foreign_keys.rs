@@ -3,16 +3,20 @@
 //! was meant for, and they would delete or change child rows.
 //!
 //! So the leader stores the OFF, and refuses those writes of the same user. It does not turn foreign
-//! keys off for them: other programs with the same token rely on the keys.
+//! keys off for them: other programs with the same token rely on the keys. Only DROP TABLE runs
+//! without them, because it is a step in the rebuild of a table.
 //!
 //! *Invariant*: an OFF that no write has used is stored before its request ends with success.
 
+use std::sync::Arc;
+
 use crate::member::Failure;
-use crate::member::keys_off::{self, Doubt, KeysOff};
+use crate::member::database::Database;
+use crate::member::keys_off::{Doubt, KeysOff, NEW_TABLES_MAX, NameHash};
 use crate::server::client::Client;
-use crate::sqlite::connection::foreign_keys::dropped_table;
+use crate::sqlite::connection::foreign_keys::{Actions, dropped_table};
 use crate::sqlite::pragma;
-use quire_base::DatabaseId;
+use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
 
 use super::problem::Problem;
@@ -41,6 +45,44 @@ pub(super) struct ClientKeys {
     stored: Said,
     /// Number of the session's row, while it has one.
     row: Option<i64>,
+    /// The tables that were created since the session's own OFF, until that is stored or used.
+    created: Vec<NameHash>,
+    /// Set once the open transaction has created a table under a lone OFF. No other session sees
+    /// that table, so a lone ON may end the stored OFF.
+    is_rebuilding: bool,
+}
+
+/// A statement that gives a name to a stored table.
+#[derive(Clone, Copy)]
+pub(super) enum Naming {
+    Create(NameHash),
+    CreateIfMissing(NameHash),
+    Rename(NameHash),
+}
+
+impl Naming {
+    pub(super) fn of(sql: &str) -> Option<Naming> {
+        // The longest head is CREATE TABLE IF NOT EXISTS schema . name.
+        const HEAD_TOKENS_MAX: usize = 8;
+
+        let verb = Verb::of(sql);
+        if !matches!(verb, Verb::Create | Verb::Alter) {
+            return None;
+        }
+        let words = tokens(sql).filter(|token| *token != ";").take(HEAD_TOKENS_MAX);
+        let head: Vec<&str> = words.take_while(|token| !is_any(token, &["(", "AS"])).collect();
+        let is = |at: usize, word: &str| head.get(at).is_some_and(|token| is_any(token, &[word]));
+        let name = NameHash::of(unquote(head.last()?).as_bytes());
+        match verb {
+            _ if !is(1, "TABLE") => None,
+            Verb::Create if is(2, "IF") => Some(Naming::CreateIfMissing(name)),
+            Verb::Create => Some(Naming::Create(name)),
+            _ => {
+                let rename_at = head.len().checked_sub(3)?;
+                (is(rename_at, "RENAME") && is(rename_at + 1, "TO")).then_some(Naming::Rename(name))
+            }
+        }
+    }
 }
 
 /// Returns the smallest doubt that concerns `sql`, or `None` if it can fire no action.
@@ -68,6 +110,9 @@ impl ClientKeys {
             }
             return;
         };
+        if self.said != Said::UnusedOff {
+            self.created.clear();
+        }
         self.said = match (setting.is_on, self.said) {
             (true, Said::UnusedOff | Said::UsedOff | Said::ClosingOn) => Said::ClosingOn,
             (true, _) => Said::UnusedOn,
@@ -77,6 +122,10 @@ impl ClientKeys {
         if in_transaction {
             self.note_use();
         }
+    }
+
+    pub(super) fn note_no_transaction(&mut self) {
+        self.is_rebuilding = false;
     }
 
     /// True once the client has said ON or OFF.
@@ -97,33 +146,80 @@ impl ClientKeys {
         };
     }
 
-    /// True if the client may believe that foreign keys are off for `sql`.
-    pub(super) async fn doubts(
+    /// Decides how the user's stored OFF bears on `sql`.
+    pub(super) async fn actions(
         &self,
         client: &Client,
-        database: DatabaseId,
+        database: &Arc<Database>,
         sql: &str,
-    ) -> Result<bool, Failure> {
-        let Some(concerned_by) = concerned_by(sql) else { return Ok(false) };
-        match self.said {
-            Said::ClosingOn | Said::UnusedOn | Said::UsedOn => return Ok(false),
-            // This OFF may have ended with its transaction, and is not stored yet.
-            Said::UsedOff if concerned_by == Doubt::Drops => return Ok(true),
-            _ => {}
+    ) -> Result<Actions, Failure> {
+        let Some(concerned_by) = concerned_by(sql) else { return Ok(Actions::AsSet) };
+        if matches!(self.said, Said::ClosingOn | Said::UnusedOn | Said::UsedOn) {
+            return Ok(Actions::AsSet);
         }
 
-        let Some(rows) = keys_off::rows(client.member()).await? else { return Ok(false) };
         let rules = client.context.access.rules();
         let stored =
             KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
-        Ok(stored.doubt(&rows) >= Some(concerned_by))
+        let doubt = stored.doubt().await?;
+        if concerned_by == Doubt::Drops {
+            // A lone ON has ended the OFF if it came before the new table was committed.
+            if doubt >= Some(Doubt::Rebuild)
+                || self.is_rebuilding
+                || Box::pin(stored.has_new_table()).await?
+            {
+                return Ok(Actions::Skipped);
+            }
+            // This OFF may have ended with its transaction, and is not stored yet.
+            if self.said == Said::UsedOff {
+                return Ok(Actions::Refused);
+            }
+        }
+        Ok(if doubt >= Some(concerned_by) { Actions::Refused } else { Actions::AsSet })
+    }
+
+    /// Before a table gets a name, stores whether that table is created since a lone OFF.
+    pub(super) async fn note_naming(
+        &mut self,
+        client: &Client,
+        database: &Arc<Database>,
+        naming: Naming,
+        in_transaction: bool,
+    ) -> Result<(), Failure> {
+        let rules = client.context.access.rules();
+        let stored =
+            KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
+        // If the rows cannot be read, a DROP TABLE that fires an action is refused anyway.
+        let Ok(doubt) = stored.doubt().await else { return Ok(()) };
+        let Ok(new_names) = stored.new_names().await else { return Ok(()) };
+
+        let (Naming::Create(name) | Naming::CreateIfMissing(name) | Naming::Rename(name)) = naming;
+        let creates = !matches!(naming, Naming::Rename(_));
+        let is_off = doubt >= Some(Doubt::Rebuild) || self.is_rebuilding;
+        let may_be_off = is_off || self.said == Said::UnusedOff;
+        let is_relevant = creates && may_be_off || new_names.contains(&name);
+        // A statement does nothing if the name is taken. But a transaction may have freed the name.
+        let may_have_freed = is_off && in_transaction && matches!(naming, Naming::Create(_));
+        if !is_relevant || !may_have_freed && stored.has_any_table(&[name]).await? {
+            return Ok(());
+        }
+
+        if creates && is_off {
+            self.is_rebuilding = true;
+            return stored.add_name(name, self.row).await;
+        }
+        if creates && may_be_off && self.created.len() < NEW_TABLES_MAX {
+            self.created.push(name);
+        }
+        // The stored name was that of an earlier table.
+        if new_names.contains(&name) { stored.remove_name(name).await } else { Ok(()) }
     }
 
     /// Tells the user's other sessions what the client has said.
     pub(super) async fn store(
         &mut self,
         client: &Client,
-        database: DatabaseId,
+        database: &Arc<Database>,
     ) -> Result<(), Problem> {
         if self.said == self.stored {
             return Ok(());
@@ -142,7 +238,11 @@ impl ClientKeys {
         Ok(())
     }
 
-    async fn change_rows(&mut self, client: &Client, database: DatabaseId) -> Result<(), Failure> {
+    async fn change_rows(
+        &mut self,
+        client: &Client,
+        database: &Arc<Database>,
+    ) -> Result<(), Failure> {
         let rules = client.context.access.rules();
         let stored =
             KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
@@ -150,12 +250,12 @@ impl ClientKeys {
             Said::UnusedOff => {
                 let random = || client.member().env().random.next_u64().cast_signed() | 1;
                 let row = *self.row.get_or_insert_with(random);
-                return stored.add_unused(row).await;
+                return stored.add_unused(row, &self.created).await;
             }
             Said::UsedOff => stored.add_used(self.row).await?,
             // The unused OFF of another session stays: its program may still rely on it.
-            Said::ClosingOn => stored.remove(self.row, Doubt::Drops).await?,
-            Said::UnusedOn => stored.remove(self.row, Doubt::Writes).await?,
+            Said::ClosingOn => stored.end_used(self.row).await?,
+            Said::UnusedOn => stored.end_unused(self.row).await?,
             Said::Nothing | Said::UsedOn => return Ok(()),
         }
         self.row = None;

@@ -11,13 +11,14 @@ use serde::de::DeserializeOwned;
 use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::{Client, ClientError, ClientSession, Once, Replica, SessionOptions};
+use crate::sqlite::connection::foreign_keys::Actions;
 use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
 use super::attempt::runner::AttemptRunner;
 use super::counters::Counters;
-use super::foreign_keys::ClientKeys;
+use super::foreign_keys::{ClientKeys, Naming};
 use super::output::Output;
 use super::problem::Problem;
 use super::request::HttpRequest;
@@ -160,13 +161,11 @@ impl JsonSession {
     ) -> Slice {
         self.counters.admit(sql).map_err(Failure::from)?;
         self.keys.follow(sql, in_transaction);
-        // If the rows cannot be read, only the writes that fire an action must wait for a repair.
-        let doubts = self.keys.doubts(self.session.client(), self.session.database_id(), sql);
-        let doubts = doubts.await.unwrap_or(true);
+        let actions = self.key_actions(sql).await?;
 
-        self.session.set_foreign_keys_uncertain(doubts);
+        self.session.set_key_actions(actions);
         let answer = self.start(sql, params, form).await;
-        self.session.set_foreign_keys_uncertain(false);
+        self.session.set_key_actions(Actions::AsSet);
 
         // A script stops at its first error, before its writes and its closing ON.
         if answer.is_err() {
@@ -175,13 +174,28 @@ impl JsonSession {
         answer
     }
 
+    /// Follows the rebuild of a table, and decides how an earlier session's OFF bears on `sql`.
+    async fn key_actions(&mut self, sql: &str) -> Result<Actions, Failure> {
+        let in_transaction = self.session.client_has_transaction();
+        if !in_transaction {
+            self.keys.note_no_transaction();
+        }
+        let may_define = self.session.permission() >= Permission::Schema;
+        let (client, database) = (self.session.client(), self.session.database());
+        if may_define && let Some(naming) = Naming::of(sql) {
+            Box::pin(self.keys.note_naming(client, database, naming, in_transaction)).await?;
+        }
+        // If the rows cannot be read, only the writes that fire an action must wait for a repair.
+        Ok(self.keys.actions(client, database, sql).await.unwrap_or(Actions::Refused))
+    }
+
     /// Stores what the client has said about foreign keys. Call it before a request ends.
     pub(crate) async fn store_keys(&mut self) -> Result<(), Problem> {
         // A caller that cannot write must not hold up the writes of its user.
         if self.session.permission() == Permission::Read {
             return Ok(());
         }
-        let stored = self.keys.store(self.session.client(), self.session.database_id());
+        let stored = self.keys.store(self.session.client(), self.session.database());
         stored.await
     }
 

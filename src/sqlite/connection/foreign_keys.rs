@@ -28,6 +28,18 @@ const IN_DOUBT: &str = "this statement would change the rows of child tables, be
     those rows, send the OFF and this statement in one request, as migrate() of @libsql/client \
     does. To change them, begin the request with PRAGMA foreign_keys = ON";
 
+/// What becomes of the ON DELETE and ON UPDATE actions of a statement.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Actions {
+    /// The connection's setting decides.
+    #[default]
+    AsSet,
+    /// The statement fails if it fires one: the client may believe that foreign keys are off.
+    Refused,
+    /// The statement is a DROP TABLE, and runs with foreign keys off.
+    Skipped,
+}
+
 /// Returns the table of a DROP TABLE statement.
 pub(crate) fn dropped_table(sql: &str) -> Option<String> {
     let mut tokens = tokens(sql).filter(|token| *token != ";");
@@ -69,17 +81,18 @@ impl Connection {
         Ok(before)
     }
 
-    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if a migration tool has
-    /// copied the table, and will put the copy in its place.
+    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if `actions` says so, or
+    /// if a migration tool has copied the table, and will put the copy in its place.
     pub(crate) fn keeping_children<T>(
         &self,
         table: &str,
+        actions: Actions,
         drop: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         self.check_valid()?;
         let find = || self.raw.prepare(FIND_COPY)?.exists((table, !self.is_autocommit()));
         let failed = |error: rusqlite::Error| with_cause(&self.link, error.into());
-        if !self.unjudged(find).map_err(failed)? {
+        if actions != Actions::Skipped && !self.unjudged(find).map_err(failed)? {
             return drop();
         }
         let before = self.set_foreign_keys(false)?;

@@ -58,20 +58,20 @@ async fn a_rebuild_keeps_the_children_at_each_door() -> Result<()> {
     Ok(())
 }
 
+/// MikroORM sends its OFF directly after BEGIN. It must hold until the transaction ends.
 #[tokio::test(flavor = "multi_thread")]
-async fn foreign_keys_off_directly_after_begin_ends_the_transaction() -> Result<()> {
+async fn foreign_keys_off_directly_after_begin_takes_effect() -> Result<()> {
     let (cluster, mut http) = database("begun", FAMILY).await?;
     let mut raw = cluster.raw("begun").await?;
     for (begin, end) in
         [("BEGIN", "COMMIT"), ("BEGIN IMMEDIATE; PRAGMA defer_foreign_keys=1", "END")]
     {
         let script = format!("{begin}; PRAGMA foreign_keys=OFF; {REBUILD}; {end}");
-        let error = raw.run(&script).await.err().map(|error| format!("{error:#}"));
-        ensure!(error.as_ref().is_some_and(|it| it.contains("send it before BEGIN")), "{error:?}");
-        // This client goes on after each error.
+        raw.run(&script).await?;
+        assert_eq!(raw.integer("PRAGMA foreign_keys").await?, 1);
         let requests: Vec<_> = script.split("; ").map(execute).collect();
         let answer = closed(&mut http, "begun", &requests).await?;
-        ensure!(kinds(&answer).ends_with(&format!("ok {}ok", "error ".repeat(6))), "{answer}");
+        ensure!(!kinds(&answer).contains("error"), "{answer}");
         assert_eq!(http.rows("begun", CHILDREN).await?, json!([[2]]));
     }
     raw.run("PRAGMA foreign_keys=OFF; BEGIN; PRAGMA foreign_keys=OFF; COMMIT").await?;

@@ -4,6 +4,8 @@
 //!
 //! On each transport, such a statement must have its effect, or it or the next write must fail.
 
+mod rebuilds;
+
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, Options};
 use serde_json::{Value, json};
@@ -151,16 +153,13 @@ async fn exactly_the_writes_that_fire_an_action_fail() -> Result<()> {
             "DELETE FROM tree WHERE id = 1",
             "INSERT INTO job VALUES (1)",
             "; /* by two triggers */ DELETE FROM names WHERE id = 1",
-            "DROP TABLE parent",
         ]
         .into_iter()
         .enumerate()
         {
             let mut keyed = Http::plain(&http.address).with("idempotency-key", &at.to_string());
-            // DROP TABLE also leaves a label without its parent, and that error comes first.
-            let why = if sql.starts_with("DROP") { "FOREIGN KEY" } else { IN_DOUBT };
-            fails(http.rows(name, sql).await, why)?;
-            fails(keyed.rows(name, sql).await, why)?;
+            fails(http.rows(name, sql).await, IN_DOUBT)?;
+            fails(keyed.rows(name, sql).await, IN_DOUBT)?;
             for begin in ["BEGIN", "BEGIN CONCURRENT"] {
                 let answer = closed(&mut http, name, &[begin, sql, "COMMIT"].map(execute)).await?;
                 assert_eq!(kinds(&answer), "ok error ok ok", "{sql}: {answer}");
@@ -184,7 +183,6 @@ async fn exactly_the_writes_that_fire_an_action_fail() -> Result<()> {
         ] {
             http.rows(name, sql).await?;
         }
-        fails(http.rows(name, "DROP TABLE parent").await, IN_DOUBT)?;
         assert_eq!(http.rows(name, CHILDREN).await?, json!([[1]]));
 
         // A request that says ON gets the actions, and leaves the other requests as they are.

@@ -48,7 +48,6 @@ pub const TOPICS: &[Topic] = &[
     ("rebuild", rebuild),
     ("pragmas", pragmas),
     ("lone-pragma", lone_pragma),
-    ("late-pragma", late_pragma),
     ("comments", comments),
     ("triggers", triggers),
     ("search", search),
@@ -159,13 +158,6 @@ fn lone_pragma(script: &mut Script) {
     script.step(&["PRAGMA foreign_keys = OFF"]).refusal = Some((&[Door::Shell], "foreign_keys"));
     let over_http = &[Door::Query, Door::QueryLines, Door::Pipeline, Door::Cursor];
     script.step(&["DELETE FROM parent"]).refusal = Some((over_http, "child tables"));
-}
-
-/// SQLite ignores this PRAGMA in a transaction, and the DROP would delete the children.
-fn late_pragma(script: &mut Script) {
-    script.family();
-    script.step(&["BEGIN", "PRAGMA foreign_keys = OFF", "DROP TABLE parent", "COMMIT"]).refusal =
-        Some((Door::ALL, "BEGIN"));
 }
 
 fn comments(script: &mut Script) {

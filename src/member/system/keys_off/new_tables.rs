@@ -1,0 +1,113 @@
+//! The tables that a user has created since a lone OFF. Each may be the copy in a rebuild, for as
+//! long as it has its first name.
+//!
+//! A name is stored before its table is created. Only the database says whether the table exists,
+//! so a failed statement or a rollback needs no care.
+//!
+//! *Invariant*: a user has at most [`NEW_TABLES_MAX`] rows for each database.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{DOUBT_MAX, KeysOff};
+use crate::member::{Failure, system};
+use crate::sqlite::{BatchStatement, Value};
+
+/// A rebuild's copy is among the newest tables, so the older ones are forgotten.
+pub(crate) const NEW_TABLES_MAX: usize = 1024;
+
+pub(super) const CREATE: &str = "CREATE TABLE IF NOT EXISTS foreign_keys_new_tables(\
+    database INTEGER, user TEXT, name INTEGER, session INTEGER, expires INTEGER, \
+    PRIMARY KEY(database, user, name))";
+pub(super) const EXPIRE: &str = "DELETE FROM foreign_keys_new_tables WHERE expires <= ?1";
+
+// In these statements, ?1 is the database and ?2 the user.
+pub(super) const REMOVE_OWN: &str =
+    "DELETE FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND session = ?3";
+const REMOVE: &str =
+    "DELETE FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND name = ?3";
+const ADD: &str = "REPLACE INTO foreign_keys_new_tables \
+    SELECT ?1, ?2, value, ?3, ?4 FROM json_each(?5)";
+const TRIM: &str = "DELETE FROM foreign_keys_new_tables WHERE rowid IN (\
+    SELECT rowid FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 \
+    ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
+
+/// The hash of a table's name, which itself can have any length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NameHash(i64);
+
+impl NameHash {
+    pub(crate) fn of(name: &[u8]) -> NameHash {
+        NameHash(xxh3_64(&name.to_ascii_lowercase()).cast_signed())
+    }
+}
+
+impl KeysOff<'_> {
+    /// True if a table that was created since a lone OFF still has its first name.
+    pub(crate) async fn has_new_table(&self) -> Result<bool, Failure> {
+        let names = self.new_names().await?;
+        Ok(!names.is_empty() && self.has_any_table(&names).await?)
+    }
+
+    /// Returns the stored names, whether or not their tables exist.
+    pub(crate) async fn new_names(&self) -> Result<Vec<NameHash>, Failure> {
+        let sql = format!(
+            "SELECT user, name FROM foreign_keys_new_tables WHERE database = {} AND expires > {}",
+            self.database_id().cast_signed(),
+            self.time_in(std::time::Duration::ZERO)
+        );
+        let rows = system::read(self.member, sql).await?;
+        let own_name = |row: &Vec<Value>| match &row[..] {
+            [Value::Text(user), Value::Integer(name)] if user.as_str() == Some(self.user) => {
+                Some(NameHash(*name))
+            }
+            _ => None,
+        };
+        Ok(rows.iter().filter_map(own_name).collect())
+    }
+
+    /// True if the committed schema has one of these tables.
+    pub(crate) async fn has_any_table(&self, names: &[NameHash]) -> Result<bool, Failure> {
+        const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type = 'table'";
+        let (database, account) = (self.database.clone(), self.member.memory().open_account());
+        let read = self.member.env().executor.blocking(move || database.read_all(&account, TABLES));
+        let rows = read.await.ok_or(Failure::NotLeader)??;
+        Ok(rows.iter().flatten().any(|name| {
+            matches!(name, Value::Text(name) if names.contains(&NameHash::of(name.as_bytes())))
+        }))
+    }
+
+    /// Stores a name. If the OFF is that of the creating `session`, the name ends with its row.
+    pub(crate) async fn add_name(
+        &self,
+        name: NameHash,
+        session: Option<i64>,
+    ) -> Result<(), Failure> {
+        self.write(self.addition_of(&[name], session.unwrap_or(0))).await
+    }
+
+    pub(crate) async fn remove_name(&self, name: NameHash) -> Result<(), Failure> {
+        self.write(vec![self.statement(REMOVE, &[name.0])]).await
+    }
+
+    pub(super) fn addition_of(&self, names: &[NameHash], session: i64) -> Vec<BatchStatement> {
+        let list: serde_json::Value = names.iter().map(|name| name.0).collect();
+        let mut add = self.statement(ADD, &[session, self.time_in(DOUBT_MAX)]);
+        add.params.push(list.to_string().into());
+        vec![add, self.statement(TRIM, &[NEW_TABLES_MAX as i64])]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A later leader must find the name that an earlier one has stored, in any case of letters.
+    #[test]
+    fn the_stored_sample_has_the_hash_of_its_name() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let sample = include_str!("../../../../cluster-tests/data/foreign-keys-off-2.sql");
+        connection.execute_batch(sample).unwrap();
+        let name = NameHash::of(b"New_Author");
+        assert_eq!(connection.execute(REMOVE, (7, "deploy", name.0)), Ok(1));
+    }
+}
