@@ -6,12 +6,14 @@
 
 use std::borrow::Cow;
 
-use hyper::http::Uri;
+use hyper::http::request::Parts;
+use hyper::http::{Method, Uri};
 use quire_events::http::OLDEST_FIRST;
+use serde_json::Value;
 
 use super::problem::Problem;
 
-/// Words that a client may have meant, in lower case and without separators, and the advice.
+/// Names that ask for an effect, in lower case and without separators, and the advice.
 type Rule = (&'static [&'static str], &'static str);
 
 const TRIAL: Rule = (&["dryrun", "readonly"], "each request is executed with the caller's role");
@@ -20,58 +22,79 @@ const CHECKED: Rule = (
     "send dry_run, or statements with expect_changes, as JSON in the body",
 );
 const KEPT: Rule = (
-    &["keep", "retention", "seconds", "bytes"],
+    &["keep", "keepseconds", "keepbytes", "retention", "seconds", "bytes"],
     "send keep_seconds and keep_bytes as JSON in the body",
 );
-const ARCHIVED: Rule =
-    (&["keep", "except"], "only PUT takes keep_seconds and except, as JSON in the body");
-const PART: Rule = (&["table", "where"], "it would act on the whole database");
+const ARCHIVED: Rule = (
+    &["keep", "keepseconds", "keephistory", "except"],
+    "only PUT takes keep_seconds and except, as JSON in the body",
+);
+const PART: Rule = (&["table", "tables", "where"], "it would act on the whole database");
 const TARGET: Rule = (&["into", "to", "target"], "it would act on the database in its path");
 const COPY: Rule =
     (&["into", "to", "target", "replace"], "send to, an unused name, as JSON in the body");
 const PAST: Rule =
     (&["asof"], "only `quire sql --as-of` and `quire restore --as-of` reach the past");
-const SWITCH: Rule =
-    (&["enable", "disable", "off"], "PUT turns a setting on, and DELETE turns it off");
+const SWITCHES: &[&str] = &["enable", "enabled", "disable", "disabled", "off"];
+const TURNS_ON: Rule = (SWITCHES, "PUT turns a setting on, and DELETE turns it off");
+const TURNS_OFF: Rule = (SWITCHES, "DELETE turns a setting off, and PUT turns it on");
 const POSITION: Rule = (
     &["after", "since", "from", "position", "oldest", "lasteventid"],
     "give the position as ?after=, or in the header Last-Event-ID",
 );
 const USER: Rule = (
-    &["role", "password", "removepassword"],
+    &["role", "roles", "password", "removepassword"],
     "send roles, password and remove_password as JSON in the body",
 );
 const TOKEN: Rule = (
-    &["role", "database", "db", "valid", "expire", "expiration", "ttl", "authorization", "scope"],
+    &[
+        "role",
+        "roles",
+        "database",
+        "databases",
+        "db",
+        "valid",
+        "validfor",
+        "validforseconds",
+        "expire",
+        "expires",
+        "expiresat",
+        "expiresin",
+        "expiry",
+        "expiration",
+        "ttl",
+        "authorization",
+        "scope",
+    ],
     "send database, role and valid_for_seconds as JSON in the body",
 );
 const KEY: Rule = (&["idempotencykey"], "send the header Idempotency-Key to /db/NAME/query");
 const EVENT_KEY: Rule = (KEY.0, "send the header Idempotency-Key");
 const FILTER: Rule = (
-    &["kind", "limit", "query", "filter", "type", "tag", "tags", "source", "before"],
+    &[
+        "kind",
+        "limit",
+        "query",
+        "filter",
+        "type",
+        "types",
+        "tag",
+        "tags",
+        "source",
+        "sourcetype",
+        "sourceid",
+        "before",
+    ],
     "the options are kind, after, before, order, limit, query, type, tag, source_type and source_id",
 );
 const ORDER: Rule = (
-    &[
-        "order",
-        "sort",
-        "dir",
-        "direction",
-        "asc",
-        "ascending",
-        "desc",
-        "rev",
-        "reverse",
-        "invert",
-        "backward",
-        "forward",
-        "newest",
-        "latest",
-        "recent",
-        "last",
-        "tail",
-    ],
+    &["order", "orderby", "sort", "sortby", "sortorder", "dir", "direction"],
     "only a page of an event log has an order: ?order=asc or ?order=desc",
+);
+const FORWARD: Rule = (&["asc", "ascending", "forward"], ORDER.1);
+const BACKWARD: Rule = (
+    &["desc", "descending", "reverse", "backward", "backwards", "newest", "latest", "last", "tail"],
+    ORDER.1,
 );
 const CHECKPOINT_LIST: Rule = (
     &["name", "part", "log", "logs", "kind", "after", "limit"],
@@ -80,7 +103,18 @@ const CHECKPOINT_LIST: Rule = (
 /// The empty word stands for any option.
 const WHOLE_LOG: Rule = (&[""], "it would drop the log with all its events");
 const APPEND: Rule = (
-    &["expected", "version", "source", "nonesince", "after", "fence", "id", "tag", "tags"],
+    &[
+        "expected",
+        "expectedversion",
+        "version",
+        "source",
+        "nonesince",
+        "after",
+        "fence",
+        "id",
+        "tag",
+        "tags",
+    ],
     "send events, source, none_since and fence as JSON in the body",
 );
 const CHECKPOINT: Rule = (
@@ -96,12 +130,13 @@ const DATABASE: Rule = (&["database", "db"], "name the database in the path: /db
 /// The options of a route.
 pub(super) struct Options {
     known: &'static [&'static str],
-    /// What other options must not resemble.
+    /// The other options that are refused, unless they agree with the request.
     rules: &'static [Rule],
 }
 
 pub(super) const OF_READ: Options = Options { known: &[], rules: &[PAST] };
-pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL, SWITCH] };
+pub(super) const OF_CHANGE: Options = Options { known: &[], rules: &[TRIAL, TURNS_ON] };
+pub(super) const OF_REMOVAL: Options = Options { known: &[], rules: &[TRIAL, TURNS_OFF] };
 pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY, PAST] };
 pub(super) const OF_QUERY: Options = Options { known: &[], rules: &[CHECKED, TRIAL, KEY, PAST] };
 pub(super) const OF_SQL_ON_MAIN: Options =
@@ -117,9 +152,9 @@ pub(super) const OF_WHOLE_DATABASE: Options =
 pub(super) const OF_COPY: Options = Options { known: &[], rules: &[TRIAL, PART, COPY, PAST] };
 
 pub(super) const OF_CHANGE_RECORDING: Options =
-    Options { known: &[], rules: &[TRIAL, SWITCH, KEPT] };
+    Options { known: &[], rules: &[TRIAL, TURNS_ON, KEPT] };
 pub(super) const OF_CHANGE_STREAM: Options =
-    Options { known: &["after", "lastEventId"], rules: &[POSITION, ORDER] };
+    Options { known: &["after", "lastEventId"], rules: &[POSITION, ORDER, FORWARD, BACKWARD] };
 
 pub(super) const OF_LOG_READ: Options = Options {
     known: &[
@@ -136,21 +171,20 @@ pub(super) const OF_LOG_READ: Options = Options {
         "source_type",
         "source_id",
     ],
-    rules: &[POSITION, FILTER, ORDER],
+    rules: &[POSITION, FILTER, ORDER, FORWARD, BACKWARD],
 };
 pub(super) const OF_LOG_DROP: Options =
     Options { known: &["kind"], rules: &[TRIAL, EVENT_KEY, WHOLE_LOG] };
-pub(super) const OF_CHECKPOINT_LIST: Options =
-    Options { known: &["after", "after_part", "limit"], rules: &[CHECKPOINT_LIST, ORDER, PAST] };
+pub(super) const OF_CHECKPOINT_LIST: Options = Options {
+    known: &["after", "after_part", "limit"],
+    rules: &[CHECKPOINT_LIST, ORDER, FORWARD, BACKWARD, PAST],
+};
 pub(super) const OF_LOG_WRITE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, APPEND] };
 pub(super) const OF_CHECKPOINT_READ: Options =
     Options { known: &["part", "log", "kind"], rules: &[CHECKPOINT] };
 pub(super) const OF_CHECKPOINT_WRITE: Options =
     Options { known: OF_CHECKPOINT_READ.known, rules: &[TRIAL, EVENT_KEY, CHECKPOINT] };
 pub(super) const OF_LEASE: Options = Options { known: &[], rules: &[TRIAL, EVENT_KEY, LEASE] };
-
-/// A word shorter than this must match exactly.
-const TYPO_LETTERS_MIN: usize = 4;
 
 /// Returns each name with its value, which may be empty.
 pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
@@ -161,17 +195,10 @@ pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>
 /// unclear option is refused: it never counts as yes.
 pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     let refuse = |why: &str| Problem::bad("BAD_REQUEST", format!("the option {key} {why}"));
-    // `key=` is what a variable without a value leaves, but the parser reads it like `key`.
-    let stands_alone = || uri.query().is_some_and(|query| query.split('&').any(|it| it == key));
 
     let mut found = None;
-    for (_, value) in all(uri).filter(|(name, _)| name == key) {
-        let is_on = match value.to_ascii_lowercase().as_str() {
-            "" if stands_alone() => true,
-            "true" | "1" | "yes" | "on" => true,
-            "false" | "0" | "no" | "off" => false,
-            _ => return Err(refuse("must be true or false")),
-        };
+    for (_, value) in pairs(uri.query().unwrap_or_default()).filter(|(name, _)| name == key) {
+        let is_on = truth(&value).ok_or_else(|| refuse("must be true or false"))?;
         if found.replace(is_on) == Some(!is_on) {
             return Err(refuse("is both true and false"));
         }
@@ -179,9 +206,42 @@ pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
     Ok(found.unwrap_or(false))
 }
 
-/// For a route that takes no body: fails if `body` says anything. Some clients always send JSON.
-pub(super) fn check_no_body(body: &[u8]) -> Result<(), Problem> {
-    if matches!(body.trim_ascii(), b"" | b"{}" | b"null") {
+/// Like [`all`], but a name alone has the value `true`. `name=` stays empty: a variable without a
+/// value leaves that.
+fn pairs(query: &str) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>)> {
+    query.split('&').filter_map(|pair| {
+        let (name, value) = form_urlencoded::parse(pair.as_bytes()).next()?;
+        Some((name, if pair.contains('=') { value } else { "true".into() }))
+    })
+}
+
+fn truth(value: &str) -> Option<bool> {
+    match value.to_ascii_lowercase().as_str() {
+        "true" | "1" | "yes" | "on" => Some(true),
+        "false" | "0" | "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+/// Returns a name as a [`Rule`] spells it.
+fn letters(name: &str) -> String {
+    name.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).collect()
+}
+
+/// Returns whether a switch such as `disabled=no` asks for on.
+fn asks_for_on(name: &str, value: &str) -> Option<bool> {
+    let is_negated = matches!(name, "disable" | "disabled" | "off");
+    truth(value).map(|is_set| is_set != is_negated)
+}
+
+/// For a route that takes no body: fails unless `body` is empty, or repeats what the method and the
+/// path say. Some clients always send JSON.
+pub(super) fn check_no_body(head: &Parts, body: &[u8]) -> Result<(), Problem> {
+    // A longer body is content, and is not worth parsing.
+    const BYTES_MAX: usize = 4096;
+
+    let body = body.trim_ascii();
+    if body.len() <= BYTES_MAX && body_agrees(head, &String::from_utf8_lossy(body)) {
         return Ok(());
     }
     let why = "this request takes no body, and nothing was done: check its method and its path \
@@ -189,18 +249,42 @@ pub(super) fn check_no_body(body: &[u8]) -> Result<(), Problem> {
     Err(Problem::bad("BAD_REQUEST", why))
 }
 
+fn body_agrees(head: &Parts, body: &str) -> bool {
+    let turns_on = head.method != Method::DELETE;
+    let is_in_path = |word: &str| head.uri.path().split('/').skip(1).any(|part| part == word);
+    let agrees = |name: &str, value: &str| match letters(name).as_str() {
+        "name" | "database" | "db" | "id" => is_in_path(value),
+        name if TRIAL.0.contains(&name) => truth(value) == Some(false),
+        name if SWITCHES.contains(&name) || matches!(name, "on" | "value") || is_in_path(name) => {
+            asks_for_on(name, value) == Some(turns_on)
+        }
+        _ => false,
+    };
+    let field_agrees = |name: &str, value: &Value| match value {
+        Value::Null => true,
+        Value::String(text) => agrees(name, text),
+        other => agrees(name, &other.to_string()),
+    };
+
+    match serde_json::from_str::<Value>(body) {
+        Ok(Value::Object(fields)) => fields.iter().all(|(name, value)| field_agrees(name, value)),
+        Ok(Value::Array(items)) => items.is_empty(),
+        Ok(value) => value.as_str() == Some("") || field_agrees("value", &value),
+        Err(_) => pairs(body).all(|(name, value)| agrees(&name, &value)),
+    }
+}
+
 impl Options {
     /// Fails if the URL has an option that the route would ignore to the client's harm.
     pub(super) fn check(&self, uri: &Uri) -> Result<(), Problem> {
-        for (name, value) in all(uri).filter(|(name, _)| !self.known.contains(&name.as_ref())) {
-            let mut letters = name.to_ascii_lowercase();
-            letters.retain(|letter| letter.is_ascii_alphanumeric());
-
-            let is_meant = |words: &[&str]| words.iter().any(|word| resembles(&letters, word));
-            let is_granted =
-                |rule: &Rule| *rule == ORDER && asks_for_oldest_first(&letters, &value);
-            let broken = self.rules.iter().find(|rule| is_meant(rule.0) && !is_granted(rule));
-            if let Some((_, advice)) = broken {
+        let given = pairs(uri.query().unwrap_or_default());
+        for (name, value) in given.filter(|(name, _)| !self.known.contains(&name.as_ref())) {
+            let letters = letters(&name);
+            let is_broken = |rule: &&Rule| {
+                let is_named = rule.0.iter().any(|word| word.is_empty() || *word == letters);
+                is_named && !option_agrees(**rule, &letters, &value.to_ascii_lowercase())
+            };
+            if let Some((_, advice)) = self.rules.iter().find(is_broken) {
                 let name = name.escape_debug();
                 let why =
                     format!("this request has no option {name}, and nothing was done: {advice}");
@@ -211,26 +295,15 @@ impl Options {
     }
 }
 
-/// True for an option that asks for the order that the answer has anyway.
-fn asks_for_oldest_first(name: &str, value: &str) -> bool {
-    let value = value.to_ascii_lowercase();
-    match name {
-        "order" | "orderby" | "sort" | "sortby" | "sortorder" | "dir" | "direction" => {
-            OLDEST_FIRST.contains(&value.as_str())
-        }
-        "desc" | "descending" | "reverse" | "backward" | "backwards" => {
-            matches!(value.as_str(), "false" | "0")
-        }
-        _ => OLDEST_FIRST.contains(&name) && matches!(value.as_str(), "" | "true" | "1"),
+/// True for an option of `rule` that asks for what the request does anyway.
+fn option_agrees(rule: Rule, name: &str, value: &str) -> bool {
+    match rule {
+        TURNS_ON => asks_for_on(name, value) == Some(true),
+        TURNS_OFF => asks_for_on(name, value) == Some(false),
+        ORDER => value.is_empty() || OLDEST_FIRST.contains(&value),
+        FORWARD => truth(value) != Some(false),
+        BACKWARD => value.is_empty() || truth(value) == Some(false),
+        PAST => matches!(value, "" | "now" | "latest"),
+        _ => TRIAL.0.contains(&name) && truth(value) == Some(false),
     }
-}
-
-/// True if `name` begins with `word`, or differs from it by one typing error.
-fn resembles(name: &str, word: &str) -> bool {
-    if word.len() < TYPO_LETTERS_MIN {
-        return name == word || word.is_empty();
-    }
-    // The comparison of lengths spares a long name the search.
-    let has_typo = || name.len().abs_diff(word.len()) <= 1 && strsim::osa_distance(name, word) <= 1;
-    name.starts_with(word) || has_typo()
 }

@@ -16,6 +16,7 @@ use quire_base::memory::Exhausted;
 
 /// libSQL's clients read an error only with exactly this content type.
 pub(crate) const JSON: &str = "application/json";
+pub(crate) const BACKUP: &str = "application/zstd";
 pub(crate) const EVENTS: &str = "text/event-stream";
 
 /// Header with the code of an error, for a member that forwards the answer.

@@ -55,7 +55,7 @@ pub(super) fn post<T: 'static>(handler: impl Handler<T, RouteState>) -> Operatio
 }
 
 pub(super) fn delete<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
-    Operation::new(MethodFilter::DELETE, handler)
+    Operation::new(MethodFilter::DELETE, handler).options(&options::OF_REMOVAL)
 }
 
 impl Operation {

@@ -1,14 +1,15 @@
 //! Long answers for HTTP/1.0, which nginx speaks by default. It has no chunks. An answer without a
 //! length ends with its connection, so a part would pass for the whole.
 //!
-//! *Invariant*: an answer has a length, or shows its own end, or its connection can end with a reset.
+//! *Invariant*: a replica's pages have a length, or their connection can end with a reset. JSON and
+//! backups are always sent, because their readers notice a cut.
 
 use std::io;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, stream};
 use hyper::body::Body as _;
 use hyper::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use hyper::http::response::Parts;
@@ -17,12 +18,12 @@ use crate::server::net::sockets::SocketState;
 use quire_base::memory::Held;
 
 use super::output::BREAK_AFTER;
-use super::problem::{EVENTS, JSON, Problem};
+use super::problem::{BACKUP, EVENTS, Problem};
 
 /// Longest answer that is held in order to learn its length.
 const HELD_BYTES_MAX: usize = 64 << 20;
 
-const TOO_LONG: &str = "its answer is too long for HTTP/1.0. Use HTTP/1.1: in nginx, set \
+const TOO_LONG: &str = "the answer is too long for HTTP/1.0. Use HTTP/1.1: in nginx, set \
     `proxy_http_version 1.1`";
 
 /// Makes sure that the client can tell a whole `response` from a part. `held` is charged for its
@@ -51,26 +52,44 @@ pub(super) async fn show_end(
 
         if let Some(socket) = plain {
             socket.reset_unless_shut_down();
-        } else if !is_one_document(&head, &bytes) {
-            return Problem::unknown(TOO_LONG).into_response();
+        } else if !is_json(&head) && head.headers.get(CONTENT_TYPE).is_none_or(|it| it != BACKUP) {
+            return Problem::bad("REFUSED", TOO_LONG).into_response();
         }
         let all = stream::iter([Ok(charged(bytes, held))]).chain(rest);
-        return Response::from_parts(head, Body::from_stream(all));
+        return Response::from_parts(head, Body::from_stream(with_late_ends(all)));
     }
     Response::from_parts(head, Body::from(charged(bytes, held)))
 }
 
-/// True for one value of JSON, of which no part parses. A cursor of libSQL has the same content
-/// type, but a value on each line.
-fn is_one_document(head: &Parts, start: &[u8]) -> bool {
-    head.headers.get(CONTENT_TYPE).is_some_and(|it| it == JSON) && !start.contains(&b'\n')
+/// True for a document, and for lines. Only these can be the answer to a write.
+fn is_json(head: &Parts) -> bool {
+    head.headers.get(CONTENT_TYPE).is_some_and(|it| it.as_bytes().ends_with(b"json"))
+}
+
+/// Sends the end of each piece only with the next one. After a failure between two pieces, the last
+/// line of JSON then lacks its bracket.
+fn with_late_ends(
+    pieces: impl Stream<Item = Result<Bytes, axum::Error>>,
+) -> impl Stream<Item = Result<Bytes, axum::Error>> {
+    let mut end = Bytes::new();
+    pieces.chain(stream::iter([Ok(Bytes::new())])).flat_map(move |mut piece| {
+        let earlier_end = match &mut piece {
+            Ok(piece) => {
+                let at = piece.len().saturating_sub("}\n".len());
+                std::mem::replace(&mut end, piece.split_off(at))
+            }
+            Err(_) => Bytes::new(),
+        };
+        stream::iter([Ok(earlier_end), piece])
+    })
 }
 
 /// Answers with the `bytes` that came before a failure.
 fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Held) -> Response {
     // Turso's SDK takes any number of whole pages for all, whatever the length says.
-    if head.headers.get(CONTENT_TYPE).is_none_or(|it| !it.as_bytes().ends_with(b"json")) {
-        return Problem::unknown("its answer has broken off").into_response();
+    if !is_json(&head) {
+        let why = "the answer has broken off: try again";
+        return Problem::unavailable("UNAVAILABLE", why).into_response();
     }
 
     // JSON ends with its error. It promises one more byte, so that the transfer fails too.

@@ -307,7 +307,7 @@ pub(super) async fn backward(cluster: &Cluster, api: &Api) -> Result<()> {
     for options in ["order=ascending", "sort=ASC", "order_by=position", "reverse=false", "asc"] {
         same(api.numbers(&format!("{options}&limit=2")).await?, [1, 2])?;
     }
-    let refused = "asc=0 order=newest order= Order=desc sort=desc _sort_desc=seq dir=b direction=back \
+    let refused = "asc=0 order=newest Order=desc sort=desc dir=b direction=back \
                    reverse desc=1 backwards=true order_by=time last=1 before=2 order=desc&after=1";
     for options in refused.split(' ') {
         api.fails(&format!("GET logs/orders?{options}"), "", "400 BAD_REQUEST").await?;

@@ -441,11 +441,15 @@ async fn a_long_answer_of_http_1_0_has_a_length_under_tls() -> Result<()> {
         ask(&format!("SELECT json(iif(value < 50000, 1, '{{')) {rows}"), "json").await?;
     ensure!(failed.contains("malformed JSON") && lacking == Some(1), "{lacking:?}");
 
-    // A cut document does not parse, but some of the lines would pass for all.
+    // What is too long to hold has no length. After a failure, its last line does not parse.
     let (document, _) = ask(TOO_LONG_TO_HOLD, "json").await?;
     ensure!(document.len() > 64 << 20 && document.trim_end().ends_with(":0}"), "{document:.200}");
-    let (refusal, _) = ask(TOO_LONG_TO_HOLD, "x-ndjson").await?;
-    ensure!(refusal.contains("proxy_http_version 1.1"), "{refusal:.200}");
+    let failing = "SELECT zeroblob(100000), json(iif(value < 520, 1, '{')) \
+                   FROM generate_series(1, 520)";
+    let (lines, _) = ask(failing, "x-ndjson").await?;
+    let last = lines.lines().last().context("a line")?;
+    ensure!(last.contains("malformed JSON"), "{last:.200}");
+    ensure!(serde_json::from_str::<serde_json::Value>(last).is_err(), "{last:.200}");
     Ok(())
 }
 

@@ -147,7 +147,7 @@ fn page_json(events: Vec<Event>, next: Option<Position>, head: u64) -> String {
 
 fn is_backward(options: Options<'_>) -> Result<bool, Refusal> {
     match options.one("order")?.map(|order| order.to_ascii_lowercase()).as_deref() {
-        None => Ok(false),
+        None | Some("") => Ok(false),
         Some(order) if OLDEST_FIRST.contains(&order) => Ok(false),
         Some("desc") => Ok(true),
         Some(_) => Err(Refusal::bad("the option order must be asc or desc")),

@@ -97,7 +97,7 @@ impl HttpRequest {
         here: impl Fn() -> F,
     ) -> Answer {
         if !self.head.method.is_safe() && self.body.get().is_none() {
-            check_no_body(self.read_body().await?)?;
+            check_no_body(&self.head, self.read_body().await?)?;
         }
         self.at_leader_repeating(|| Repeat::Never, here).await
     }

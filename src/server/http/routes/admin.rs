@@ -8,6 +8,7 @@ use crate::access::{Accounts, Need, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::backup::schedule;
 use crate::member::{Failure, losses};
 use crate::server::admin::{Operation, databases};
+use crate::server::http::options::check_no_body;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
@@ -57,7 +58,8 @@ pub(super) async fn create_database(call: HttpRequest) -> Answer {
     let creation = Operation::create_database(name.as_str());
     call.client.require(creation.need).await?;
     // Some clients send an object without meaning. Any other body was meant as the content.
-    if !matches!(call.read_body().await?.trim_ascii_start(), [] | [b'{', ..] | b"null") {
+    let body = call.read_body().await?;
+    if !body.trim_ascii_start().starts_with(b"{") && check_no_body(&call.head, body).is_err() {
         let why = "this path takes no body: send an SQLite file to /db/NAME/file";
         return Err(Problem::bad("BAD_REQUEST", why));
     }

@@ -82,7 +82,7 @@ pub(super) async fn drop_log(Variables(Id { id }): Variables<Id>, call: HttpRequ
     }
 
     let key = Key::of(&call)?;
-    check_no_body(call.read_body().await?)?;
+    check_no_body(&call.head, call.read_body().await?)?;
     call.at_leader(|| async {
         let query = call.head.uri.query().unwrap_or_default();
         call.catch_up().await?;
@@ -174,7 +174,7 @@ pub(super) async fn release_lease(
 async fn change_without_body(call: HttpRequest, parse: impl Parse) -> Answer {
     call.client.require(Need::On(call.database()?.as_str(), Permission::Write)).await?;
     call.take_permit()?;
-    check_no_body(call.read_body().await?)?;
+    check_no_body(&call.head, call.read_body().await?)?;
     serve(call, Permission::Write, parse).await
 }
 

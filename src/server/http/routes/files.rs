@@ -23,7 +23,7 @@ use crate::backup::{self, Header};
 use crate::member::{Failure, copies};
 use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
-use crate::server::http::problem::{Answer, Problem, json};
+use crate::server::http::problem::{Answer, BACKUP, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use quire_base::memory::Held;
@@ -69,7 +69,7 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
     let mut header = header_of(&member, &snapshot, &name);
     header.is_imported = as_backup && is_imported(&member, store.id()).await;
     let (content_type, suffix) =
-        if as_backup { ("application/zstd", "db.zst") } else { ("application/vnd.sqlite3", "db") };
+        if as_backup { (BACKUP, "db.zst") } else { ("application/vnd.sqlite3", "db") };
     let mut headers = vec![
         (CONTENT_DISPOSITION.as_str(), format!("attachment; filename=\"{name}.{suffix}\"")),
         ("quire-version", header.version.to_string()),

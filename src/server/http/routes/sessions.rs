@@ -55,7 +55,7 @@ pub(super) async fn end(
     call: HttpRequest,
 ) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    check_no_body(call.read_body().await?)?;
+    check_no_body(&call.head, call.read_body().await?)?;
     let (Ok(node), Ok(session)) = (node.parse::<NodeId>(), session.parse::<u64>()) else {
         return Err(Problem::bad("BAD_REQUEST", "the ids of a member and a session are numbers"));
     };

@@ -58,10 +58,8 @@ async fn expired_changes_are_not_served() -> Result<()> {
 async fn an_option_that_would_be_ignored_is_refused_unless_harmless() -> Result<()> {
     let (_cluster, mut http) = database("options", "CREATE TABLE t(n)").await?;
     for (line, advice) in [
-        ("PUT /db/options/changes?keeps=7d", "keep_seconds"),
+        ("PUT /db/options/changes?keep=7d", "keep_seconds"),
         ("PUT /db/options/changes?_=1&Keep-Bytes=5", "keep_bytes"),
-        ("PUT /db/options/changes?kepe=7d", "keep_seconds"),
-        ("GET /db/options/changes?afer=oldest", "?after="),
         ("GET /db/options/changes?since=0", "?after="),
         ("DELETE /db/options?dry_run", "is executed"),
         ("POST /db/options/query?dry_run", "as JSON in the body"),
