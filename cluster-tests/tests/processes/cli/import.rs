@@ -1,6 +1,7 @@
 //! `quire import` and the shell's `.import`. Good files arrive unchanged. A bad file is refused in
 //! one line, and changes nothing. The drill `import` has a large file, and kills.
 
+mod advice;
 mod doubts;
 mod dumps;
 mod exports;

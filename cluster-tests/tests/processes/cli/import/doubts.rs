@@ -251,7 +251,7 @@ async fn a_date_loses_nothing() -> Result<()> {
 
     let zoned = "import --strict --date-format %F_%R_%Z";
     let times = "a\n2026-01-31_10:00_PST\n2026-01-31_10:00_UTC\n";
-    desk.check(NEW, zoned, times, Err("--zone PST=-08:00")).await?;
+    desk.check(NEW, zoned, times, Err("--strict allows no warning")).await?;
     let rows = "'2026-01-31T10:00:00-08:00' '2026-01-31 10:00:00'";
     desk.check(NEW, &format!("{zoned} --zone PST=-08:00"), times, Ok((rows, ""))).await
 }

@@ -23,6 +23,7 @@ async fn a_dump_may_have_any_layout() -> Result<()> {
         format!("\n-- the shop\n{ROWS}").into_bytes(),
         format!(".dbconfig defensive off\r\n{ROWS}").into(),
         utf16(ROWS),
+        format!("BEGIN; {ROWS}\nDELETE FROM sqlite_sequence;\nCOMMIT;").into(),
         insert(",").into(),
         insert("; INSERT INTO t VALUES").into(),
         insert("; -- ';\r\n/* ; */ INSERT INTO t VALUES").into(),

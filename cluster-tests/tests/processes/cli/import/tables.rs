@@ -193,7 +193,7 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
         ("name,qty\ntea,1\nqty,name\n2,salt\n", Err("line 3 repeats the header in another order")),
         ("a\n1\nn/a\n", Ok(("'1' 'n/a'", "warning: column a: the type is TEXT"))),
         ("a\n31/01/2026\n", Ok(("'31/01/2026'", "warning: column a: dates stayed"))),
-        ("a,b\n x,1\n", Ok(("' x',1", "warning: column a: values kept the blanks"))),
+        ("a,b\n x,1\n", Ok(("' x',1", "note: column a: values kept the blanks"))),
         ("tea,1\nsalt,2\n", Ok((CLEAN, "no header, new table t(c1 TEXT, c2 INTEGER)"))),
         ("country,2025\nPeru,2\n", Err("--header or --no-header")),
         ("name\nDoe, Jane\nRoe, Ann\n", Err("may be a title")),

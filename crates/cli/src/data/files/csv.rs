@@ -155,6 +155,8 @@ fn guess(
         None
     } else if fit.has_float || seen.digits.has_negative {
         Some(TextCause::WordsOrCodes)
+    } else if seen.has_codes() {
+        Some(TextCause::Codes)
     } else {
         Some(TextCause::Words)
     };
@@ -168,6 +170,8 @@ enum TextCause {
     Words,
     /// Also such values, because the others have fractions or signs and so are no codes.
     WordsOrCodes,
+    /// Telephone numbers, postal codes and the like.
+    Codes,
     TruthWords,
 }
 
@@ -175,6 +179,7 @@ impl TextCause {
     fn remark(self, text: &str, decimal: Option<Decimal>) -> Option<Remark> {
         match (self, spelling::number(text.trim(), decimal)) {
             (TextCause::TruthWords, _) => Some(Remark::TruthWords),
+            (TextCause::Codes, None) => Some(Remark::KeptCodes),
             (_, None) => Some(Remark::MadeText),
             (TextCause::WordsOrCodes, Some(number)) if number.may_be_code => Some(Remark::MadeText),
             _ => None,
@@ -232,8 +237,10 @@ impl Target {
             remarks.add(doubt, Some(at), record.line, text);
         }
 
-        if let (None, Some(cause), Value::Text(_)) = (remark, self.text_cause, &value) {
-            remark = cause.remark(text, self.reading.decimal);
+        // The note about blanks must not hide a warning, unless the user has accepted such values.
+        let is_open = remark.is_none_or(|it| it == Remark::Padded && !options.accept.contains(&it));
+        if let (true, Some(cause), Value::Text(_)) = (is_open, self.text_cause, &value) {
+            remark = cause.remark(text, self.reading.decimal).or(remark);
         }
         self.watch.see(record.line, text, (&value, remark), remarks)?;
         Ok(value)

@@ -41,6 +41,20 @@ pub(super) fn has_parts(text: &str, form: &str) -> bool {
     parse_with_zone(text, form).is_some()
 }
 
+pub(super) fn fits(text: &str, form: &str) -> bool {
+    by_form(text, form, &Options::default()).is_some()
+}
+
+/// True when `form` would read `text` if two of day, month and short year changed places.
+pub(super) fn fits_in_other_order(text: &str, form: &str) -> bool {
+    let form = form.replace("%-", "%").replace("%e", "%d").replace("%F", "%Y-%m-%d");
+    let form = form.replace("%D", "%m/%d/%y").replace("%x", "%m/%d/%y");
+    [("%d", "%m"), ("%d", "%y"), ("%m", "%y")].into_iter().any(|(one, other)| {
+        let parts: Vec<String> = form.split(one).map(|part| part.replace(other, one)).collect();
+        fits(text, &parts.join(other))
+    })
+}
+
 /// True for a date without separators, such as `20260131` or `20260131140500`.
 pub(super) fn is_compact(text: &str) -> bool {
     let has_year = text.starts_with("19") || text.starts_with("20");

@@ -37,7 +37,7 @@ pub(super) struct Digits {
     /// True after a point that can, as in `12.500`.
     has_group: bool,
     has_group_with_zero: bool,
-    /// The first such number that is no integer if the point is the decimal mark.
+    /// The first such number that is neither an integer nor the usual spelling of a float.
     group_as_fraction: Option<Example>,
     /// A bit for each length of a fraction.
     fraction_lengths: u32,
@@ -61,7 +61,7 @@ impl Digits {
         if plain.may_group_by_point() {
             self.has_group = true;
             self.has_group_with_zero |= text.ends_with('0');
-            if plain.fraction != b"000" {
+            if plain.fraction != b"000" && text.ends_with('0') {
                 self.group_as_fraction.get_or_insert_with(|| (line, excerpt(text)));
             }
         } else {
@@ -69,8 +69,8 @@ impl Digits {
         }
     }
 
-    /// Returns true if the points of this column may group thousands. Fails if they are read as
-    /// decimal marks although the column is for integers.
+    /// Returns true if the points of this column may group thousands. Fails for `12.500` in a
+    /// column for integers. `1.125` may be a float that SQLite has stored there.
     pub(super) fn may_be_thousands(&self, column: &Column, hints: PointHints) -> Result<bool> {
         if !self.has_group || self.has_decimal_point || !column.takes_numbers() {
             return Ok(false);
@@ -247,8 +247,8 @@ impl Watch {
     }
 }
 
-/// Notices a form that fits only some dates of a column. It has then probably swapped day and
-/// month in those.
+/// Notices a form that has swapped day and month: it fits some dates of a column, and would fit
+/// others in another order.
 #[derive(Clone)]
 struct Dates {
     column: String,
@@ -258,7 +258,6 @@ struct Dates {
     is_likely: bool,
     is_named_code: bool,
     forms: Vec<String>,
-    accepts_zones: bool,
     accepts_misfits: bool,
     /// The first date of each shape that a form fits, and that none fits.
     fitting: HashMap<String, Example>,
@@ -274,7 +273,6 @@ impl Dates {
             is_likely: column.is_date,
             is_named_code: ["code", "number", "version"].iter().any(|end| name.ends_with(end)),
             forms: dates::forms(column, options).map(str::to_owned).collect(),
-            accepts_zones: options.accept.contains(&Remark::Zone),
             accepts_misfits: options.accept.contains(&Remark::OtherDate),
             fitting: HashMap::new(),
             misfits: HashMap::new(),
@@ -292,14 +290,6 @@ impl Dates {
 
     /// Returns the remark for the value.
     fn see(&mut self, line: u64, text: &str, remark: Option<Remark>) -> Result<Option<Remark>> {
-        if remark == Some(Remark::Zone) && !self.accepts_zones {
-            bail!(
-                "{} in line {line} would lose its time zone: give each zone its offset, as in \
-                 --zone PST=-08:00, or use --accept zone to store local times",
-                excerpt(text)
-            );
-        }
-
         let has_parts = || self.forms.iter().any(|form| dates::has_parts(text, form));
         let is_unread = !remark.is_some_and(Remark::is_of_date)
             && !text.is_empty()
@@ -313,6 +303,12 @@ impl Dates {
             _ => return Ok(remark),
         };
         if examples.len() == SHAPES_MAX || !text.contains(|c: char| c.is_ascii_digit()) {
+            return Ok(remark);
+        }
+
+        // A value such as 00/00/0000 says nothing against the form.
+        let is_swapped = || self.forms.iter().any(|form| dates::fits_in_other_order(text, form));
+        if remark == Some(Remark::OtherDate) && !is_swapped() {
             return Ok(remark);
         }
 

@@ -108,7 +108,7 @@ pub(super) fn read(
         && !is_marked_text
         && let Some(boolean) = truth_word(trimmed)
     {
-        return (Value::Integer(boolean.into()), None);
+        return (Value::Integer(boolean.into()), Some(Remark::TruthNumbers));
     }
     // The shell writes these.
     if kind == Kind::Number

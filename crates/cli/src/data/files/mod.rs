@@ -13,6 +13,7 @@
 //! | `header` | which field fills which column |
 //! | `spelling` | numbers and dates as people write them |
 //! | `dates` | rewrites dates by the user's forms |
+//! | `date_forms` | proposes the forms that fit the dates of a column |
 //! | `booleans` | the user's words for true and false |
 //! | `dialects` | backslash escapes, and `NaN` in JSON |
 //! | `field` | turns a CSV field into a value, and back |
@@ -32,6 +33,7 @@
 pub mod booleans;
 pub mod column;
 pub mod csv;
+mod date_forms;
 mod dates;
 pub mod dialects;
 mod doubts;

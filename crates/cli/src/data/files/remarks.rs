@@ -1,4 +1,4 @@
-//! What the user is told about a file: one line for each kind of remark and each column.
+//! What the user is told about a file: one line for each kind of remark.
 //!
 //! *Invariant*: each warning names an option that settles it. `--accept` settles any of them, and
 //! keeps the result.
@@ -10,6 +10,10 @@ use clap::ValueEnum;
 use crate::process::shell_word;
 
 use super::column::Column;
+use super::{date_forms, dates};
+
+/// Most columns that one line names.
+const NAMED_MAX: usize = 5;
 
 /// A kind of note or warning. `--accept` takes the names of the warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -24,6 +28,10 @@ pub enum Remark {
     Date,
     #[value(skip)]
     TruthWords,
+    #[value(skip)]
+    TruthNumbers,
+    #[value(skip)]
+    KeptCodes,
     #[value(skip)]
     NestedValue,
     #[value(skip)]
@@ -140,6 +148,8 @@ impl Remark {
             Remark::TruthWords => {
                 ("true and false stayed text", "--type {column}=BOOLEAN stores 1 and 0")
             }
+            Remark::TruthNumbers => ("true and false became 1 and 0", "a TEXT column keeps them"),
+            Remark::KeptCodes => ("values that look like codes stayed text", ""),
             Remark::NestedValue => ("lists of objects were stored as JSON text", ""),
             Remark::SkippedLine => ("lines were left out", ""),
             Remark::LastZero => ("fractions lost the zeros at their end", AS_TEXT),
@@ -293,10 +303,7 @@ impl Remark {
                 "--escapes keeps them as empty texts",
             ),
 
-            Remark::OtherDate => (
-                "dates stayed in a form that SQLite cannot read",
-                "--date-format names their form, as in --date-format {column}=%d/%m/%Y",
-            ),
+            Remark::OtherDate => ("dates stayed in a form that SQLite cannot read", ""),
             Remark::DayCount => (
                 "values look like a spreadsheet's numbers for dates",
                 "--date-format {column}=spreadsheet converts them",
@@ -305,7 +312,10 @@ impl Remark {
                 "years of two digits were read as 1970 to 2069",
                 "--first-year names the earliest year, as in --first-year 1930",
             ),
-            Remark::Zone => ("times lost the name of their zone", ""),
+            Remark::Zone => (
+                "times lost the name of their zone",
+                "--zone gives each name its offset, as in --zone PST=-08:00",
+            ),
             Remark::TwoForms => (
                 "dates fit two forms, and were read by the first",
                 "name the column of each form, and give this one only one: --date-format {column}=FORM",
@@ -402,18 +412,20 @@ impl Finding {
     }
 
     pub fn is_warning(&self, accepted: &[Remark]) -> bool {
-        self.remark.to_possible_value().is_some() && !accepted.contains(&self.remark)
+        // Kept blanks lose nothing, but scripts may name them in `--accept`.
+        let is_note = self.remark.to_possible_value().is_none() || self.remark == Remark::Padded;
+        !is_note && !accepted.contains(&self.remark)
     }
 
     pub fn line(&self, accepted: &[Remark]) -> String {
         let Finding { remark, what, advice } = self;
         let advice = if advice.is_empty() { String::new() } else { format!("; {advice}") };
         match remark.to_possible_value() {
-            None => format!("note: {what}{advice}"),
-            Some(_) if accepted.contains(remark) => format!("note: {what}"),
-            Some(name) => {
+            Some(name) if self.is_warning(accepted) => {
                 format!("warning: {what}{advice}; if it is right, use --accept {}", name.get_name())
             }
+            _ if accepted.contains(remark) => format!("note: {what}"),
+            _ => format!("note: {what}{advice}"),
         }
     }
 }
@@ -424,6 +436,8 @@ struct Occurrences {
     count: u64,
     first_line: u64,
     first_text: String,
+    /// For dates that stayed as they were: the forms that fit all of them.
+    date_forms: Vec<String>,
 }
 
 #[derive(Debug, Default)]
@@ -435,8 +449,14 @@ impl Remarks {
             count: 0,
             first_line: line,
             first_text: text[..text.floor_char_boundary(2 * EXCERPT_BYTES)].to_owned(),
+            date_forms: match remark {
+                Remark::OtherDate => date_forms::fitting(text.trim()),
+                _ => Vec::new(),
+            },
         };
-        self.0.entry((remark, column)).or_insert_with(first).count += 1;
+        let occurrences = self.0.entry((remark, column)).or_insert_with(first);
+        occurrences.count += 1;
+        occurrences.date_forms.retain(|form| dates::fits(text.trim(), form));
     }
 
     /// Gives the remarks of one kind about whole rows another kind.
@@ -472,30 +492,59 @@ impl Remarks {
     }
 
     pub fn findings(&self, columns: &[Column]) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for (&(remark, column), Occurrences { count, first_line, first_text }) in &self.0 {
-            let mut detail = format!("{count}, first in line {first_line}");
-            if !first_text.is_empty() {
-                detail = format!("{detail}: {}", excerpt(first_text));
-            }
-
-            let mut finding = Finding::new(remark, &detail);
-            finding.advice = finding.advice.replace("{count}", &count.to_string());
-            if let Some(at) = column {
-                let name = &columns[at].name;
-                finding.what = format!("column {name}: {}", finding.what);
-                finding.advice = finding
-                    .advice
-                    .replace("{text}", &shell_word(first_text.trim()))
-                    .replace("{column}", &shell_word(name));
-            } else if finding.advice.contains("{column}") {
-                // The types of a dump stand in its own SQL.
-                "a TEXT column keeps values that are in quotes".clone_into(&mut finding.advice);
-            }
-            findings.push(finding);
+        let mut by_kind = BTreeMap::<Remark, Vec<Place<'_>>>::new();
+        for (&(remark, column), found) in &self.0 {
+            let column = column.map(|at| columns[at].name.as_str());
+            by_kind.entry(remark).or_default().push(Place { column, found });
         }
-        findings
+        by_kind.iter().map(|(remark, places)| summary(*remark, places)).collect()
     }
+}
+
+/// Where remarks of one kind were made: in a column, or about whole rows.
+struct Place<'a> {
+    column: Option<&'a str>,
+    found: &'a Occurrences,
+}
+
+/// Makes one finding of all `places`. The first of them is its example.
+fn summary(remark: Remark, places: &[Place<'_>]) -> Finding {
+    let Occurrences { first_line, first_text, .. } = places[0].found;
+    let count: u64 = places.iter().map(|place| place.found.count).sum();
+    let mut detail = format!("{count}, first in line {first_line}");
+    if !first_text.is_empty() {
+        detail = format!("{detail}: {}", excerpt(first_text));
+    }
+    let Finding { what, advice, .. } = Finding::new(remark, &detail);
+
+    let names: Vec<&str> = places.iter().filter_map(|place| place.column).collect();
+    let what = match names.len() {
+        0 => what,
+        1 => format!("column {}: {what}", names[0]),
+        2..=NAMED_MAX => format!("columns {}: {what}", names.join(", ")),
+        all => {
+            let named = names[..NAMED_MAX].join(", ");
+            format!("columns {named} and {} more: {what}", all - NAMED_MAX)
+        }
+    };
+
+    let advice = match names.first() {
+        Some(_) if remark == Remark::OtherDate => {
+            let advise = |place: &Place<'_>| {
+                Some(date_forms::advice(place.column?, &place.found.date_forms))
+            };
+            places.iter().take(NAMED_MAX).filter_map(advise).collect::<Vec<_>>().join("; ")
+        }
+        Some(name) => advice
+            .replace("{text}", &shell_word(first_text.trim()))
+            .replace("{column}", &shell_word(name)),
+        // The types of a dump stand in its own SQL.
+        None if advice.contains("{column}") => {
+            "a TEXT column keeps values that are in quotes".to_owned()
+        }
+        None => advice.replace("{count}", &count.to_string()),
+    };
+    Finding { remark, what, advice }
 }
 
 const EXCERPT_BYTES: usize = 60;

@@ -197,6 +197,18 @@ pub(super) fn is_like_number(text: &str) -> bool {
     }) && !is_date(text)
 }
 
+/// True for digits that are no amount, whatever their unit and decimal mark: `007`, `A12`,
+/// `+49 30 1234`, `10.0.0.1`.
+pub(super) fn is_code(text: &str) -> bool {
+    let bare = text.trim_end_matches(|c: char| !c.is_ascii_digit());
+    let bare = bare.trim_start_matches(|c: char| !c.is_alphanumeric() && !"+.".contains(c));
+    let is_amount = |mark| number(bare, Some(mark)).is_some_and(|number| !number.may_be_code);
+    // Blanks may also separate the columns of a file.
+    let blanks = bare.matches(' ').count();
+    let is_list = bare.contains(',') || blanks > 5 || blanks > 0 && bare.contains('.');
+    !(bare.is_empty() || is_list || is_amount(Decimal::Point) || is_amount(Decimal::Comma))
+}
+
 pub(super) fn is_date(text: &str) -> bool {
     is_iso_date(text) || is_other_date(text)
 }

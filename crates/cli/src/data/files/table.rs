@@ -180,7 +180,10 @@ impl CsvFile {
             if width != self.width {
                 let is_short = width < self.width_min && !options.pad;
                 if is_short || record.used_width() > self.width {
-                    return Err(self.wrong_width(&record, &mut records));
+                    // Notes stand below rows. Without any, the short lines are the data.
+                    let notes =
+                        first_width.and_then(|_| self.lines_of_notes(&record, &mut records));
+                    return Err(self.wrong_width(&record, notes));
                 }
             }
             if may_repeat && self.has_names_of_header(&record) {
@@ -211,7 +214,12 @@ impl CsvFile {
         for line in gap.map_or(0..0, |gap| gap..record.line + 1) {
             remarks.add(Remark::EmptyRow, None, line, "");
         }
-        let width_min = if options.pad { 1 } else { self.width_min };
+        let width_min = match first_width {
+            _ if options.pad => 1,
+            // If several short lines are all that the file has, they may be its rows.
+            None if options.skip_last > 1 => self.width_min.min(2),
+            _ => self.width_min,
+        };
         let totals_line = totals.line;
         skipped::last_lines(&mut records, width_min, totals, &mut remarks);
         for line in notes.unwrap_or_default() {
@@ -273,8 +281,9 @@ impl CsvFile {
         separators > 0 && separators == text.matches('\n').count() * (self.width - 1)
     }
 
-    /// Returns the refusal of a row, with the option that fits it. `rest` has the rows after it.
-    fn wrong_width(&self, record: &Record, rest: &mut Records<'_>) -> anyhow::Error {
+    /// Returns the refusal of a row, with the option that fits it. `notes` is the number of lines
+    /// from there to the end, if they may be notes.
+    fn wrong_width(&self, record: &Record, notes: Option<u64>) -> anyhow::Error {
         let options = &self.options;
         let is_bare = |at: &usize| !record.field(*at).1;
         let bare = || (0..record.width()).filter(is_bare).map(|at| record.field(at).0.trim());
@@ -294,12 +303,15 @@ impl CsvFile {
                 .to_owned()
         } else if record.width() > self.width {
             "put a value with the separator in quotes, or name more columns".to_owned()
-        } else if let Some(lines) = self.lines_of_notes(record, rest) {
-            format!(
-                "use --skip-last {} if the file ends with notes, or --pad if values are missing \
-                 and the file is not cut short",
-                lines + options.skip_last
-            )
+        } else if let Some(lines) = notes {
+            let skip =
+                format!("--skip-last {} if the file ends with notes", lines + options.skip_last);
+            let pad = "--pad if values are missing and the file is not cut short";
+            if is_note(record.field(0).0) {
+                format!("use {skip}, or {pad}")
+            } else {
+                format!("use {pad}, or {skip}")
+            }
         } else {
             "use --pad if its last values are missing".to_owned()
         };

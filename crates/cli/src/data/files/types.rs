@@ -29,6 +29,7 @@ pub(super) struct Seen {
     pub has_quoted_null: bool,
     pub digits: Digits,
     pub like_numbers: u64,
+    codes: u64,
     /// The values as they read with the user's decimal mark, and with a comma.
     pub plain: Fit,
     pub comma: Fit,
@@ -114,6 +115,8 @@ impl Seen {
         self.truth_words += u64::from(field::truth_word(text).is_some());
         self.blobs += u64::from(matches!(literal, Some(Value::Blob(_))));
         self.like_numbers += u64::from(plain.is_some() || spelling::is_like_number(text));
+        // Longer texts are prose, and not worth the time.
+        self.codes += u64::from(text.len() <= 32 && spelling::is_code(text));
         self.plain.add(plain);
         if !finds.decimal_comma || !text.contains(|c: char| !c.is_ascii_alphanumeric() && c != '-')
         {
@@ -152,6 +155,11 @@ impl Seen {
 
     pub(super) fn has_only_truth_words(&self) -> bool {
         self.truth_words == self.values
+    }
+
+    /// True when codes are too many to be slips among amounts.
+    pub(super) fn has_codes(&self) -> bool {
+        10 * self.codes >= self.values
     }
 
     pub(super) fn is_mostly_in_quotes(&self) -> bool {

@@ -272,7 +272,7 @@ fn temporary_tables(sqlite: &Connection) -> Result<Option<Finding>> {
 
 /// Warns of each index of FTS5 that does not fit its external content. `.dump` gives new rowids to
 /// the content, and keeps the old ones in the index. `PRAGMA integrity_check` does not see that.
-fn stale_indexes(sqlite: &Connection) -> Result<Vec<Finding>> {
+fn stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
     const INDEXES: &str =
         "SELECT name FROM sqlite_schema WHERE sql LIKE 'CREATE VIRTUAL TABLE%fts5%content%=%'";
     let mut query = sqlite.prepare(INDEXES)?;
@@ -286,7 +286,8 @@ fn stale_indexes(sqlite: &Connection) -> Result<Vec<Finding>> {
         let code = sqlite.execute_batch(&check).err().and_then(|error| error.sqlite_error_code());
         code == Some(rusqlite::ErrorCode::DatabaseCorrupt)
     };
-    Ok(names.iter().filter(is_stale).map(|name| Finding::new(Remark::StaleIndex, name)).collect())
+    let stale: Vec<&str> = names.iter().filter(is_stale).map(String::as_str).collect();
+    Ok((!stale.is_empty()).then(|| Finding::new(Remark::StaleIndex, &stale.join(", "))))
 }
 
 /// Fails if the beginning of a long statement is wrong. After a stray quote, the rest of the dump
@@ -333,6 +334,11 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
             }
             _ => {}
         }
+        // SQLite keeps its table of counters after the last table with AUTOINCREMENT is dropped.
+        let lacks_counters = error.to_string().starts_with("no such table: sqlite_sequence");
+        if lacks_counters && empties_counters(text) {
+            return Ok(());
+        }
         if error.to_string().contains("already exists") && creates_shadow_table(sqlite, text) {
             return Ok(());
         }
@@ -353,6 +359,11 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
     Ok(())
 }
 
+fn empties_counters(statement: &str) -> bool {
+    let words: Vec<String> = lexer::tokens(statement).take(3).map(lexer::unquote).collect();
+    words.join(" ").eq_ignore_ascii_case("DELETE FROM sqlite_sequence")
+}
+
 /// True when a statement creates a table that a virtual table has made for itself.
 fn creates_shadow_table(sqlite: &Connection, statement: &str) -> bool {
     const SHADOW: &str = "SELECT 1 FROM pragma_table_list WHERE type = 'shadow' AND name = ?";
@@ -362,7 +373,8 @@ fn creates_shadow_table(sqlite: &Connection, statement: &str) -> bool {
 }
 
 fn execute(sqlite: &Connection, text: &str) -> rusqlite::Result<()> {
-    let mut statements = rusqlite::Batch::new(sqlite, text);
+    let replaced = quire_schema::vector_index::replacement(sqlite, text)?;
+    let mut statements = rusqlite::Batch::new(sqlite, replaced.as_deref().unwrap_or(text));
     while let Some(mut statement) = statements.next()? {
         // SQLite would store NULL for each parameter.
         if statement.parameter_count() > 0 {
