@@ -4,11 +4,14 @@
 //!
 //! *Invariant*: a footprint may claim more than a run of the statement does, but never less.
 
+mod keyed;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::Layout;
+use keyed::Keyed;
 
 /// A longer statement or program is not examined.
 const SQL_BYTES_MAX: usize = 64 << 10;
@@ -58,6 +61,8 @@ pub(super) struct Footprint {
     /// Tables in which it reads or overwrites any other rows: in their order, by an index, or by
     /// rowids that it computes.
     pub scanned: BTreeSet<TableId>,
+    /// Set if the only scan is that of one key in an index.
+    pub keyed: Option<Keyed>,
     /// The table of an UPDATE that only adds to one row. It depends on whether that row exists.
     pub added_to: Option<TableId>,
     pub may_read_clock: bool,
@@ -81,7 +86,7 @@ pub(super) enum Rowid {
 pub(super) struct Roots {
     /// By the root page of the table or of one of its indexes.
     tables: BTreeMap<i64, TableId>,
-    /// The code of a virtual table may read any other table.
+    /// The code of a virtual table may read any other table. With a vector index, `vector_top_k` does.
     has_virtual_table: bool,
 }
 
@@ -89,12 +94,14 @@ impl Roots {
     pub(super) fn read(raw: &rusqlite::Connection) -> rusqlite::Result<Roots> {
         let mut roots = Roots { tables: BTreeMap::new(), has_virtual_table: false };
         let mut query = raw.prepare(
-            "SELECT rootpage, tbl_name FROM main.sqlite_schema WHERE type IN ('table', 'index')",
+            "SELECT rootpage, tbl_name, ifnull(instr(sql, 'libsql_vector_idx'), 0) \
+             FROM main.sqlite_schema WHERE type IN ('table', 'index')",
         )?;
         let mut rows = query.raw_query();
         while let Some(row) = rows.next()? {
             let page: i64 = row.get(0)?;
-            roots.has_virtual_table |= page == 0;
+            let is_vector_index: bool = row.get(2)?;
+            roots.has_virtual_table |= page == 0 || is_vector_index;
             roots.tables.insert(page, TableId::of(row.get_ref(1)?.as_str()?));
         }
         Ok(roots)
@@ -159,6 +166,9 @@ impl Footprint {
             footprint.looked_up.clear();
             footprint.scanned.clear();
             footprint.added_to = footprint.written.first().copied();
+        }
+        if footprint.written.is_empty() && footprint.scanned.len() == 1 && !has_virtual_table {
+            footprint.keyed = Keyed::read(raw, roots, &program)?;
         }
         Ok(Some(footprint))
     }

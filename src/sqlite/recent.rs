@@ -10,10 +10,14 @@
 //! *Invariant*: the record may show a use that never was, but a use that it lacks is no later than
 //! `unknown_until`.
 
+mod keys;
+
 use std::collections::BTreeMap;
 
 use super::footprint::{Footprint, Rowid, TableId};
 use super::{Value, ValueRef};
+use keys::KeyUse;
+pub(super) use keys::Search;
 
 /// Limit of each of the two generations of rows.
 const ROWS_MAX: usize = 4096;
@@ -28,6 +32,7 @@ pub(super) struct RecentUse {
     older_rows: Rows,
     older_until: u64,
     unknown_until: u64,
+    pub keys: KeyUse,
     /// The writers that may have read the clock.
     clock: Uses,
     /// The table and the version of the last statement, if it is an addition without a row so far.
@@ -46,6 +51,8 @@ struct RowUse {
 struct TableUse {
     /// The last version that has [scanned](Footprint::scanned) the table.
     scanned: u64,
+    /// The last version with a [keyed](Footprint::keyed) query, which `scanned` leaves out.
+    searched: u64,
     /// The versions with a statement that can change the table.
     writes: Uses,
     /// The last version that has changed rows of the table.
@@ -87,6 +94,18 @@ impl RecentUse {
         }
         for table in &footprint.written {
             self.table(*table, version).writes.note(version);
+        }
+        if footprint.has_hidden_effects {
+            // A DELETE of all rows shows only as a scan.
+            let changed =
+                if footprint.written.is_empty() { &footprint.scanned } else { &footprint.written };
+            for table in changed {
+                self.keys.note_write(*table, None, version);
+            }
+        }
+        if let Some(search) = search_of(footprint, params, version) {
+            self.table(search.table, version).searched = version;
+            return self.keys.note_search(search);
         }
         for (table, rowid) in reads_of(footprint, params) {
             match rowid {
@@ -155,7 +174,8 @@ impl RecentUse {
     }
 
     /// Returns true if it can matter that this statement, of the transaction of `version`, comes
-    /// after the commits since its `snapshot`. The record must have its own statements, too.
+    /// after the commits since its `snapshot`. The record must have its own statements, too. The caller
+    /// must also test the [pairs](KeyUse::pairs) of keyed queries.
     pub(super) fn order_matters(
         &self,
         footprint: &Footprint,
@@ -163,6 +183,10 @@ impl RecentUse {
         snapshot: u64,
         version: u64,
     ) -> bool {
+        if self.keys.is_whole_since(snapshot) && search_of(footprint, params, version).is_some() {
+            return false;
+        }
+
         // A value may have changed and changed back. The transaction's rowids may lie in between.
         let was_changed = |(table, rowid)| self.writes(table, rowid).other_than(version) > snapshot;
         footprint.has_hidden_effects
@@ -187,11 +211,17 @@ impl RecentUse {
         let Some(used) = self.tables.get(&table) else { return false };
 
         // "The newest row" would be another one than the last that was committed.
-        let is_scanned = used.scanned > snapshot;
+        let is_scanned = used.scanned > snapshot
+            || used.searched > snapshot && !self.keys.is_whole_since(snapshot);
         // One transaction has seen a row that the other has changed, but in the opposite order.
         let shares_a_row = used.writer == version && used.rival > snapshot;
         is_scanned || shares_a_row
     }
+}
+
+fn search_of(footprint: &Footprint, params: &[Value], version: u64) -> Option<Search> {
+    let keyed = footprint.keyed.as_ref()?;
+    Some(Search { table: keyed.table, test: keyed.test.clone(), key: keyed.key(params)?, version })
 }
 
 /// Returns the rows that a statement reads or overwrites. `None` stands for any row of the table.

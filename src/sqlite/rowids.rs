@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 use super::Value;
 use super::footprint::{Footprint, TableId};
-use super::recent::RecentUse;
+use super::recent::{RecentUse, Search};
 
 /// Once this many tables have counters, a new one drops all counters without reserved numbers.
 const TABLES_MAX: usize = 1024;
@@ -215,6 +215,7 @@ impl Rowids {
             state.recent.note_read(table, write.rowid, write.version);
         }
         state.recent.note_write(table, write.rowid, write.version);
+        state.recent.keys.note_write(table, write.is_insert.then_some(write.rowid), write.version);
         if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
             counter.note_written(write.rowid);
         }
@@ -234,6 +235,15 @@ impl Rowids {
     /// See [`RecentUse::has_read_clock`].
     pub(super) fn has_read_clock(&self, snapshot: u64, version: u64) -> bool {
         self.state.lock().recent.has_read_clock(snapshot, version)
+    }
+
+    /// Returns the keyed queries and the rowids that they must not find. `None` if some may.
+    pub(super) fn keyed_pairs(
+        &self,
+        snapshot: u64,
+        version: u64,
+    ) -> Option<Vec<(Arc<Search>, i64)>> {
+        self.state.lock().recent.keys.pairs(snapshot, version)
     }
 
     /// See [`RecentUse::order_matters`].

@@ -2,6 +2,7 @@
 //! `random::differential::concurrent` compares many more of them with SQLite.
 
 mod conflicts;
+mod keys;
 mod rowids;
 mod skipped;
 

@@ -21,6 +21,7 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 use quire_base::sql::Verb;
 
 use super::super::footprint::{Footprint, Roots};
+use super::super::recent::Search;
 use super::transcript::Transcript;
 use super::{Connection, SqlError, Value};
 
@@ -68,6 +69,20 @@ fn uses_rows(sql: &str) -> bool {
     verb == Verb::Select || verb.counts_changes()
 }
 
+/// True if one of the rowids has the key of its search.
+fn finds_any(raw: &rusqlite::Connection, pairs: &[(Arc<Search>, i64)]) -> rusqlite::Result<bool> {
+    for alike in pairs.chunk_by(|(one, _), (next, _)| one.test == next.test) {
+        let Some((first, _)) = alike.first() else { continue };
+        let mut test = raw.prepare(&first.test)?;
+        for (search, rowid) in alike {
+            if test.exists((*rowid, &search.key))? {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
 impl Connection {
     /// Reports a client's statement before it runs, if its transaction may overtake another.
     #[inline]
@@ -111,7 +126,13 @@ impl Connection {
                 return Ok(true);
             }
         }
-        Ok(false)
+
+        let Some(pairs) = reporter.rowids.keyed_pairs(snapshot, version) else { return Ok(true) };
+        match self.ask(|| Ok(self.unjudged(|| finds_any(&self.raw, &pairs))?)) {
+            // The table or its column has been renamed meanwhile.
+            Err(error) if error.code == ffi::SQLITE_ERROR => Ok(true),
+            found => found,
+        }
     }
 
     /// Returns the footprint of `sql`, or `None` if the statement may use any table in any way.
