@@ -11,6 +11,7 @@ mod library;
 mod replicas;
 mod rolling;
 mod stored;
+mod uses;
 mod versions;
 
 use std::collections::BTreeSet;

@@ -115,7 +115,7 @@ impl Members {
         Ok(text)
     }
 
-    async fn repeat(&self, file: &Path) -> Result<()> {
+    pub(super) async fn repeat(&self, file: &Path) -> Result<()> {
         for line in std::fs::read_to_string(file)?.lines() {
             let call: Call = serde_json::from_str(line)?;
             // Only the leader knows some keys, and others need a timely answer of each member.
