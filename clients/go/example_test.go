@@ -13,7 +13,7 @@ import (
 
 // This program runs against the cluster that `quire up` starts.
 func Example() {
-	shop, err := sql.Open("quire", "quire://127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003/shop")
+	shop, err := sql.Open("quire", "quire://127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003/teashop")
 	if err != nil {
 		log.Fatal(err)
 	}

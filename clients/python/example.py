@@ -5,7 +5,7 @@ import sys
 
 import quire
 
-url = sys.argv[1] if len(sys.argv) > 1 else "quire://127.0.0.1:9001,127.0.0.1:9002/shop"
+url = sys.argv[1] if len(sys.argv) > 1 else "quire://127.0.0.1:9001,127.0.0.1:9002/teashop"
 
 with contextlib.closing(quire.connect(url)) as shop:
     shop.row_factory = quire.Row
