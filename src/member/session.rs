@@ -45,8 +45,10 @@ use crate::sqlite::{Cancel, Connection, Ran, Request, RowSink, Surplus, Value};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::{Freshness, Permission, limits};
+use quire_schema::nodes::BACKGROUND_UPDATE;
 
 use super::database::{Borrowed, Database};
+use super::databases::queue::Writer;
 use super::executor::InlinePermit;
 use super::leader::drain::OpenTransaction;
 use super::write::SlotGuard;
@@ -64,7 +66,7 @@ pub(crate) use usage::Usage;
 use work::Work;
 pub(crate) use work::shape_of;
 
-/// Reason for the rollback of a transaction that has reached one of its time limits.
+/// Start of the reason for the rollback of a transaction that has blocked others for too long.
 pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
 
 /// Answer to a query, with the sink that holds its rows.
@@ -126,6 +128,8 @@ pub struct Session {
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
+    /// On whose behalf the running statement waits for the write slot.
+    writer: Writer,
     client_transaction: ClientTransaction,
     /// Makes a stopping leader wait for the open transaction.
     counted: Option<OpenTransaction>,
@@ -174,6 +178,7 @@ impl Session {
             foreign_keys: ForeignKeyState::default(),
             is_single_request: false,
             busy_timeout,
+            writer: Writer::Client,
             client_transaction: ClientTransaction::default(),
             counted: None,
             state_lost: false,
@@ -226,7 +231,7 @@ impl Session {
         self.database.store().id()
     }
 
-    pub(crate) fn database(&self) -> &Database {
+    pub(crate) fn database(&self) -> &Arc<Database> {
         &self.database
     }
 
@@ -244,8 +249,7 @@ impl Session {
     }
 
     /// Marks the session as one request, which is one transaction without a BEGIN of the client.
-    /// A failed [`Session::query`] then changes nothing, even with the conflict rule FAIL. And
-    /// `PRAGMA foreign_keys` takes effect anywhere.
+    /// A failed [`Session::query`] then changes nothing, even with the conflict rule FAIL.
     pub(crate) fn serve_single_request(&mut self) {
         self.is_single_request = true;
     }
@@ -295,33 +299,6 @@ impl Session {
     pub fn exempt_transaction(&mut self) -> bool {
         self.is_exempt = self.in_transaction() && self.permission >= Permission::Schema;
         self.is_exempt
-    }
-
-    /// Waits until the open transaction has delayed other sessions for too long, in total or while
-    /// its client is idle. `idle` is the value that [`Session::waited`] had when the client's last
-    /// statement ended.
-    pub async fn blocks_others_too_long(&mut self, idle: Duration) {
-        let options = self.member.options();
-        match self.own_slot() {
-            Some(slot) if self.in_transaction() && !self.is_exempt => {
-                let max = idle.saturating_add(options.idle_writer_max);
-                slot.until_waited(max.min(options.transaction_max)).await;
-            }
-            _ => std::future::pending().await,
-        }
-    }
-
-    /// Returns true if other sessions have waited for the open transaction for `transaction_max` or
-    /// longer.
-    pub fn is_overdue(&self) -> bool {
-        self.holds_write_slot()
-            && !self.is_exempt
-            && self.waited() >= self.member.options().transaction_max
-    }
-
-    /// Returns the time that other sessions have waited for this transaction.
-    pub fn waited(&self) -> Duration {
-        self.own_slot().map_or(Duration::ZERO, SlotGuard::waited)
     }
 
     /// Rolls the open transaction back. The client gets errors until it ends the transaction, too.
@@ -412,9 +389,7 @@ impl Session {
             let work = Work::new(piece.text, given, surplus, self.request, cancel, sink);
 
             // A long script must not hold the slot beyond the time limit of its transaction.
-            if self.is_overdue() {
-                self.expire(WAITED_TOO_LONG);
-            }
+            self.expire_if_overdue();
             ran = self.run(work, pending).await?.ran();
         }
         Ok(ran)
@@ -435,7 +410,7 @@ impl Session {
             let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
             work.is_whole =
                 self.is_single_request && had_no_transaction && work.verb.counts_changes();
-            work.foreign_keys_uncertain = self.foreign_keys.are_uncertain();
+            work.key_actions = self.foreign_keys.actions;
             work
         });
 
@@ -482,6 +457,7 @@ impl Session {
     ) -> Result<T, Failure> {
         // A request id is valid for one request only.
         self.request = None;
+        self.writer = Writer::Client;
 
         if let Some(connection) = self.own_connection() {
             // A statement that was only prepared can see pending versions, too.
@@ -515,6 +491,8 @@ impl Session {
         mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Answer<S>, Failure> {
+        let is_background = work.sql.starts_with(BACKGROUND_UPDATE);
+        self.writer = if is_background { Writer::Background } else { Writer::Client };
         self.contention.note_statement(work.verb);
         self.leave_old_epoch()?;
         if !self.client_transaction.admit(&work.sql)? {

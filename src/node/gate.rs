@@ -36,7 +36,9 @@ use quire_base::{DatabaseId, DatabaseName, MemberInfo, NodeId, address};
 use quire_client::{Client, Dial, Options, ReadLevel};
 use quire_config::{Config, WhenBehind};
 use quire_disk::Disk;
-use quire_schema::nodes::{self, HEARTBEAT_EVERY, NodeRow, OFFLINE_MIN, name_of_member};
+use quire_schema::nodes::{
+    self, BACKGROUND_UPDATE, HEARTBEAT_EVERY, NodeRow, OFFLINE_MIN, name_of_member,
+};
 use quire_schema::{
     self, Cluster, EXTENSIONS, Error, Extensions, FileSystem, Gate, MODULE, Module, Notify,
     Registration, Replicated, Signal, Status, Watch, read_extensions, stray_extensions,
@@ -359,9 +361,7 @@ impl NodeGate {
     async fn read_here<T: DeserializeOwned>(&self, level: ReadLevel, sql: &str) -> Option<Vec<T>> {
         let here = self.client.at(&self.member.config().address).ok()?;
         let database = here.database(&self.database).read_level(level).timeout(LOOK_MAX);
-        // In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
-        let old: Vec<i64> = database.query_as(quire_schema::OLD_NAMES_QUERY, ()).await.ok()?;
-        let sql = if old == [1] { sql.replace("quire_", "") } else { sql.to_owned() };
+        let sql = with_present_names(&database, sql).await?;
         database.query_as(&sql, ()).await.ok()
     }
 
@@ -432,6 +432,7 @@ impl NodeGate {
 
     /// Writes heartbeats and removes the rows of removed members, while this node leads.
     async fn keep_nodes(&self) {
+        const ROWS: &str = "SELECT id, name, address FROM quire_nodes";
         let mut every = tokio::time::interval(HEARTBEAT_EVERY);
         every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -440,28 +441,63 @@ impl NodeGate {
             if !asked || self.member.leading_term().is_err() {
                 continue;
             }
-            let now = i64::try_from(self.member.env().clock.unix().as_secs()).unwrap_or(i64::MAX);
-            let written = self
-                .cluster
-                .transaction(|mut tx| async move {
-                    // Reads the members inside the closure. A retry of the transaction runs the
-                    // closure again, possibly much later, and needs the current members.
-                    let (alive, members) = self.alive();
-                    if self.member.leading_term().is_err() {
-                        return Ok(Vec::new());
-                    }
-                    keep_rows(&mut *tx, &alive, &members, now).await
-                })
-                .await;
-            for id in written.iter().flatten() {
-                tracing::info!(
-                    node = id,
-                    "the row of a removed member was deleted from quire_nodes"
-                );
+
+            let rows = self.read_here::<(i64, String, String)>(ReadLevel::Local, ROWS).await;
+            let (alive, members) = self.alive();
+            let mut beating = Vec::new();
+            let mut is_outdated = false;
+            for (row_id, name, address) in rows.unwrap_or_default() {
+                let id = row_id.cast_unsigned();
+                if name == name_of_member(id) {
+                    is_outdated |= members.get(&id) != Some(&address);
+                    beating.extend(alive.contains(&id).then_some(row_id));
+                }
             }
-            if let Err(error) = written {
-                tracing::debug!(%error, "the heartbeats of the nodes were not written");
+
+            if is_outdated {
+                self.correct_nodes().await;
             }
+            if !beating.is_empty() {
+                self.write_heartbeats(&beating).await;
+            }
+        }
+    }
+
+    /// Writes in the background, because no heartbeat is worth a client's transaction.
+    async fn write_heartbeats(&self, ids: &[i64]) {
+        let now = self.member.env().clock.unix().as_secs();
+        let ids = ids.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");
+        let sql = format!(
+            "{BACKGROUND_UPDATE} quire_nodes SET heartbeat = datetime({now}, 'unixepoch') \
+             WHERE id IN ({ids})"
+        );
+
+        let database = self.client.database(&self.database).timeout(LOOK_MAX);
+        let Some(sql) = with_present_names(&database, &sql).await else { return };
+        if let Err(error) = database.execute(&sql, ()).await {
+            tracing::debug!(%error, "the heartbeats of the nodes were not written");
+        }
+    }
+
+    /// Writes like a client, because an outdated row can keep a gate closed.
+    async fn correct_nodes(&self) {
+        let removed = self
+            .cluster
+            .transaction(|mut tx| async move {
+                // Reads the members inside the closure. A retry of the transaction runs the
+                // closure again, possibly much later, and needs the current members.
+                let (_, members) = self.alive();
+                if self.member.leading_term().is_err() {
+                    return Ok(Vec::new());
+                }
+                keep_rows(&mut *tx, &members).await
+            })
+            .await;
+        for id in removed.iter().flatten() {
+            tracing::info!(node = id, "the row of a removed member was deleted from quire_nodes");
+        }
+        if let Err(error) = removed {
+            tracing::debug!(%error, "the rows of the nodes were not corrected");
         }
     }
 
@@ -478,6 +514,12 @@ impl NodeGate {
         let members: BTreeMap<NodeId, String> = members.iter().map(listed).collect();
         (members.keys().copied().filter(heard).collect(), members)
     }
+}
+
+/// In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
+async fn with_present_names(database: &quire_client::Database, sql: &str) -> Option<String> {
+    let old: Vec<i64> = database.query_as(quire_schema::OLD_NAMES_QUERY, ()).await.ok()?;
+    Some(if old == [1] { sql.replace("quire_", "") } else { sql.to_owned() })
 }
 
 /// Returns a remark for the log, if the cause of an error ends without an operator.
@@ -509,13 +551,11 @@ fn explain(error: &Error, was_replaced: bool) -> Option<String> {
     }
 }
 
-/// Updates the rows of nodes that registered themselves: corrects addresses, writes heartbeats, and
-/// deletes the rows of removed members. Returns the ids of the removed members.
+/// Updates the rows of nodes that registered themselves: corrects addresses, and deletes the rows
+/// of removed members. Returns the ids of the removed members.
 async fn keep_rows(
     tx: &mut dyn quire_schema::Tx,
-    alive: &BTreeSet<NodeId>,
     members: &BTreeMap<NodeId, String>,
-    now: i64,
 ) -> Result<Vec<NodeId>, Error> {
     let mut rows = nodes::with_pending(tx).await?;
     // A node that registers itself is named `node-ID`. The application manages all other rows.
@@ -533,9 +573,6 @@ async fn keep_rows(
     }
     for row in &moved {
         nodes::update(tx, row.id, &row.name, &listed(row)).await?;
-    }
-    for row in rows.iter().filter(|row| alive.contains(&row.id)) {
-        nodes::heartbeat(tx, &listed(row), now).await?;
     }
     Ok(gone.into_iter().map(|row| row.id).collect())
 }

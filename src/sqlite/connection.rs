@@ -27,6 +27,7 @@ use quire_base::threads::note_blocking;
 use quire_base::{Permission, limits};
 use quire_client::wire::code::INTERRUPTED;
 use quire_client::wire::{Value, ValueRef};
+use quire_schema::vector_index::CreateIndex;
 use quire_store::pages::PagesError;
 
 mod answer_hash;
@@ -74,7 +75,7 @@ pub use batch::BatchStatement;
 pub use changes::CHANGES_TABLES;
 pub use error::SqlError;
 pub use imported::AllRows;
-pub(crate) use once::{ATTEMPTS_TABLE, ID_TABLES};
+pub(crate) use once::ID_TABLES;
 pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
 pub(crate) use replay::{OtherWriters, Replayed};
@@ -312,6 +313,10 @@ impl Connection {
 
         if let Some(instead) = self.switch_foreign_keys(sql)? {
             return Ok(Cow::Borrowed(instead));
+        }
+        if let Some(index) = CreateIndex::parse(sql) {
+            // This may load the schema, which the budget of steps must not interrupt.
+            return Ok(Cow::Owned(self.stop.uncounted(|| index.for_sqlite(&self.raw))?));
         }
         let Some(replaced) = pragma::replace(sql) else { return Ok(Cow::Borrowed(sql)) };
         if let Some(timeout) = replaced.busy_timeout {

@@ -8,6 +8,7 @@
 mod embedded;
 mod ended;
 mod failover;
+mod holders;
 mod imports;
 mod many;
 mod quiet;

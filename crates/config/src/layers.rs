@@ -116,7 +116,15 @@ fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
 }
 
 pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Config, ConfigError> {
-    let has_transaction = values.iter().any(|value| value.key == "timeouts.transaction");
+    let is_given = |key: &str| values.iter().any(|value| value.key == key);
+    let has_transaction = is_given("timeouts.transaction");
+    // A limit that the operator has chosen is exact, even if it equals the default.
+    for limit in ["idle_writer", "transaction"] {
+        if is_given(&format!("timeouts.{limit}")) {
+            set(&mut table, &format!("timeouts.extend_{limit}"), Value::Boolean(false));
+        }
+    }
+
     for Override { key, value, place } in values {
         let known = known_value(&table, &key, &place)?;
         // An id is a number or a text.
@@ -350,6 +358,17 @@ mod tests {
         assert_eq!(config.id, Some(1));
         assert_eq!(config.join, ["127.0.0.1:8", "127.0.0.1:9"]);
         assert_eq!(config.log.format, super::super::LogFormat::Json);
+    }
+
+    #[test]
+    fn a_given_limit_is_not_extended_even_if_it_equals_the_default() {
+        for (line, extended) in
+            [("idle_writer = '3s'", (false, true)), ("transaction = '30s'", (true, false))]
+        {
+            let config = Config::from_file(&file(&format!("[timeouts]\n{line}\n")).1).unwrap();
+            let timeouts = config.timeouts;
+            assert_eq!((timeouts.extend_idle_writer, timeouts.extend_transaction), extended);
+        }
     }
 
     #[test]

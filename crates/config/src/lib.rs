@@ -234,6 +234,13 @@ pub struct Timeouts {
     /// the node rolls it back. Default 30 s, or `idle_writer` if that is longer.
     #[serde(with = "text::duration")]
     pub transaction: Duration,
+    /// True when an idle transaction may outlast the default `idle_writer`, until a waiting writer
+    /// would give up. Default true, unless a file, a variable or a flag sets `idle_writer`.
+    pub extend_idle_writer: bool,
+    /// True when a transaction may outlast the default `transaction`, for ten minutes in all or
+    /// until a writer with a longer timeout than that default would give up. Default true, unless
+    /// a file, a variable or a flag sets `transaction`.
+    pub extend_transaction: bool,
     /// Time that any transaction may be idle, even if it keeps no writer waiting, before the node
     /// rolls it back. Zero, or `none` in text, means no limit. Default none.
     #[serde(with = "text::duration_or_none")]
@@ -440,6 +447,8 @@ impl Default for Timeouts {
             idle_writer: limits::IDLE_WRITER_MAX,
             import: limits::IMPORT_IDLE_MAX,
             transaction: limits::TRANSACTION_MAX,
+            extend_idle_writer: true,
+            extend_transaction: true,
             idle_transaction: Duration::ZERO,
             statement: None,
             bootstrap: None,

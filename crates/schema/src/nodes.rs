@@ -27,6 +27,10 @@ pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
 #[deprecated(note = "the gate does not use the table `services`")]
 pub const SERVICES_OFFLINE_THRESHOLD: Duration = Duration::from_secs(120);
 
+/// Start of an UPDATE for which a node ends no other transaction.
+#[doc(hidden)]
+pub const BACKGROUND_UPDATE: &str = "UPDATE /* in the background */";
+
 /// Interval of the heartbeats that Quire writes.
 #[doc(hidden)]
 pub const HEARTBEAT_EVERY: Duration = Duration::from_secs(4);

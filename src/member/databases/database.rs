@@ -23,6 +23,7 @@ use quire_base::{DatabaseName, Env, Permission, ReadLevel, limits};
 use quire_store::pages::{Removal, Store};
 
 use super::concurrency::Concurrency;
+use super::queue::Writer;
 use super::write::{SlotGuard, WriteSlot};
 use crate::member::{Failure, MemberOptions};
 
@@ -210,13 +211,14 @@ impl Database {
     }
 
     /// Waits for the write slot. Fails if the database has lost its name meanwhile.
-    pub async fn take_slot(
+    pub(crate) async fn take_slot(
         &self,
+        writer: Writer,
         session: u64,
         timeout: Duration,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
-        let slot = self.slot.take(session, timeout, cancel).await;
+        let slot = self.slot.take_as(writer, session, timeout, cancel).await;
         if self.is_outdated() { Err(Failure::NotLeader) } else { slot }
     }
 

@@ -7,6 +7,7 @@ mod concurrency;
 pub(crate) mod database;
 pub(super) mod import;
 mod open;
+pub(super) mod queue;
 pub(crate) mod write;
 
 use std::sync::Arc;

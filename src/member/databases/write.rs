@@ -4,12 +4,10 @@
 //! A transaction returns the slot as soon as it has published its delta. The next transaction runs
 //! on top of that delta at once. Only the client's answer waits for the quorum.
 //!
-//! The slot measures how long other sessions have waited for its holder. That time decides when the
-//! node rolls an idle transaction back. It does not grow while the queue is empty.
+//! The slot's [`Queue`] decides how long a holder may keep others waiting.
 //!
 //! *Invariant*: the slot has at most one holder. Each waiting session has its own timeout.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +21,7 @@ use quire_base::memory::Account;
 use quire_base::planted::{Bug, planted};
 use quire_store::pages::Store;
 
+use super::queue::{Exceeded, Limit, Queue, Writer};
 use crate::member::Failure;
 
 /// Opens the connection for autocommit statements. Each epoch needs a new one.
@@ -46,49 +45,14 @@ pub struct SlotUse {
     pub waiting: Vec<Turn>,
 }
 
-struct Ticket {
-    number: u64,
-    turn: Turn,
-    sender: oneshot::Sender<SlotGuard>,
-}
-
-#[derive(Default)]
-struct Queue {
-    holder: Option<Turn>,
-    waiting: VecDeque<Ticket>,
-    tickets: u64,
-    /// Number of holders that have given the slot back.
-    turns: u64,
-    /// Unused connection for autocommit statements, with its epoch.
-    warm: Option<(u64, Box<Connection>)>,
-    /// Time that other sessions have waited for this holder, without the wait that began at
-    /// `since`.
-    waited: Duration,
-    /// Start of the current wait for this holder. `None` while no session waits.
-    since: Option<Duration>,
-}
-
-impl Queue {
-    fn waited(&self, now: Duration) -> Duration {
-        self.waited + self.since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
-    }
-
-    /// Starts or stops the measurement of waiting time after a change of the queue.
-    fn follow_waiting(&mut self, now: Duration) {
-        if self.waiting.is_empty() {
-            (self.waited, self.since) = (self.waited(now), None);
-        } else if self.since.is_none() {
-            self.since = Some(now);
-        }
-    }
-}
-
 struct SlotState {
     line: Mutex<Queue>,
+    /// Unused connection for autocommit statements, with its epoch.
+    warm: Mutex<Option<(u64, Box<Connection>)>>,
     store: Arc<Store>,
     connect: Connect,
     clock: Arc<dyn Clock>,
-    /// Notified when a session begins to wait.
+    /// Notified when a change of the queue may shorten the holder's time.
     contended: Notify,
 }
 
@@ -115,18 +79,9 @@ impl SlotState {
     /// Gives the slot to the next session in the queue, or leaves it free.
     fn pass_to_next(self: &Arc<SlotState>) {
         loop {
-            let next = {
-                let now = self.clock.monotonic();
-                let mut line = self.line.lock();
-                line.turns += 1;
-                let next = line.waiting.pop_front();
-                line.holder = next.as_ref().map(|next| Turn { since: now, ..next.turn });
-                (line.waited, line.since) = (Duration::ZERO, None);
-                line.follow_waiting(now);
-                next
-            };
-            let Some(Ticket { sender, .. }) = next else { return };
-            match sender.send(SlotGuard { shared: self.clone(), holds: true }) {
+            let next = self.line.lock().advance(self.clock.monotonic());
+            let Some(next) = next else { return };
+            match next.sender.send(SlotGuard { shared: self.clone(), holds: true }) {
                 Ok(()) => return,
                 // The session no longer waits, so the loop tries the next session. Disarm the
                 // guard, or its drop would call this function a second time.
@@ -146,7 +101,7 @@ impl SlotGuard {
         permission: quire_base::Permission,
     ) -> Option<(u64, Box<Connection>)> {
         let epoch = self.shared.store.epoch();
-        let warm = self.shared.line.lock().warm.take();
+        let warm = self.shared.warm.lock().take();
         // A connection of an earlier epoch may have seen versions that were dropped.
         let good = warm.filter(|(of, _)| *of == epoch || planted(Bug::ConnectionReused));
         let (of, connection) = match good {
@@ -163,30 +118,62 @@ impl SlotGuard {
         connection.link().allow_write(false);
         connection.put_aside();
         if connection.is_autocommit() {
-            self.shared.line.lock().warm = Some((epoch, connection));
+            *self.shared.warm.lock() = Some((epoch, connection));
         }
     }
 
-    pub fn waited(&self) -> Duration {
-        self.shared.line.lock().waited(self.shared.clock.monotonic())
+    /// Returns the waiting time of others that counts against the limit `idle`.
+    pub(crate) fn waited(&self, idle: Limit) -> Duration {
+        self.shared.line.lock().waited(idle, self.shared.clock.monotonic())
     }
 
-    /// Returns when the total time that other sessions have waited for this holder reaches `max`.
-    pub async fn until_waited(&self, max: Duration) {
-        loop {
+    /// Returns true if the holder must give way, although it is not idle.
+    pub(crate) fn is_overdue(&self, total: Limit) -> bool {
+        let left = self.shared.line.lock().check_total(total, self.shared.clock.monotonic());
+        left == Some(Duration::ZERO)
+    }
+
+    /// Returns when the holder must give way. It counts as idle until this future is dropped.
+    pub(crate) async fn idle_until_exceeded(&self, idle: Limit, total: Limit) -> Exceeded {
+        let mut pause = Pause { shared: &self.shared, ends_grace: false };
+        let exceeded = loop {
             let contended = self.shared.contended.notified();
-            let (waited, is_waiting) = {
-                let line = self.shared.line.lock();
-                (line.waited(self.shared.clock.monotonic()), line.since.is_some())
+            let (idle_left, total_left) = {
+                let mut line = self.shared.line.lock();
+                let now = self.shared.clock.monotonic();
+                let left = (line.check_idle(idle, now), line.check_total(total, now));
+                pause.ends_grace = line.has_grace();
+                left
             };
-            if waited >= max {
-                return;
+
+            if idle_left == Some(Duration::ZERO) {
+                break Exceeded::IdleWriter;
             }
-            if is_waiting {
-                tokio::time::sleep(max.saturating_sub(waited)).await;
-            } else {
-                contended.await;
+            if total_left == Some(Duration::ZERO) {
+                break Exceeded::Transaction;
             }
+            match idle_left.into_iter().chain(total_left).min() {
+                Some(left) => _ = tokio::time::timeout(left, contended).await,
+                None => contended.await,
+            }
+        };
+
+        // The grace lasts through the rollback, so that no waiter gives up just before its turn.
+        pause.ends_grace = false;
+        exceeded
+    }
+}
+
+/// Ends the grace of an idle holder when its client goes on.
+struct Pause<'a> {
+    shared: &'a SlotState,
+    ends_grace: bool,
+}
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        if self.ends_grace {
+            self.shared.line.lock().end_grace(self.shared.clock.monotonic());
         }
     }
 }
@@ -194,13 +181,13 @@ impl SlotGuard {
 impl WriteSlot {
     /// Creates a free slot. `connect` opens a connection that is valid for one epoch of `store`.
     pub fn new(clock: Arc<dyn Clock>, store: Arc<Store>, connect: Connect) -> WriteSlot {
-        let (line, contended) = (Mutex::default(), Notify::new());
-        WriteSlot { shared: Arc::new(SlotState { line, store, connect, clock, contended }) }
+        let (line, warm, contended) = (Mutex::default(), Mutex::default(), Notify::new());
+        WriteSlot { shared: Arc::new(SlotState { line, warm, store, connect, clock, contended }) }
     }
 
     /// Closes the connection for autocommit statements, unless a holder uses it.
     pub(super) fn close_idle(&self) {
-        let warm = self.shared.line.lock().warm.take();
+        let warm = self.shared.warm.lock().take();
         drop(warm);
     }
 
@@ -214,41 +201,48 @@ impl WriteSlot {
     }
 
     pub fn used_by(&self) -> SlotUse {
-        let line = self.shared.line.lock();
-        SlotUse {
-            holder: line.holder,
-            waited: line.waited(self.shared.clock.monotonic()),
-            waiting: line.waiting.iter().map(|ticket| ticket.turn).collect(),
-        }
+        self.shared.line.lock().usage(self.shared.clock.monotonic())
     }
 
-    /// Waits for the slot, at most for `timeout` and until `cancel`.
+    /// Waits for the slot, for `timeout` and until `cancel`. The time by which the queue extends a
+    /// holder's limit does not count.
     pub async fn take(
         &self,
         session: u64,
         timeout: Duration,
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
+        self.take_as(Writer::Client, session, timeout, cancel).await
+    }
+
+    pub(super) async fn take_as(
+        &self,
+        writer: Writer,
+        session: u64,
+        timeout: Duration,
+        cancel: &Cancel,
+    ) -> Result<SlotGuard, Failure> {
         let (sender, mut receiver) = oneshot::channel();
         let turn = Turn { session, since: self.shared.clock.monotonic() };
-        let queued = {
+        let (queued, wakes_holder) = {
             let mut line = self.shared.line.lock();
             if line.holder.is_none() {
                 line.holder = Some(turn);
                 return Ok(SlotGuard { shared: self.shared.clone(), holds: true });
             }
-            line.tickets += 1;
-            let number = line.tickets;
-            line.waiting.push_back(Ticket { number, turn, sender });
-            line.follow_waiting(turn.since);
-            Queued { shared: &self.shared, number }
+            let wakes_holder = line.heeds_newcomers();
+            let number = line.join(turn, writer, timeout, sender);
+            (Queued { shared: &self.shared, number }, wakes_holder)
         };
-        self.shared.contended.notify_waiters();
+        if wakes_holder {
+            self.shared.contended.notify_waiters();
+        }
+
         let failure = tokio::select! {
             biased;
             turn = &mut receiver => return turn.map_err(|_| Failure::NotLeader),
             () = cancel.cancelled() => Failure::Interrupted,
-            () = tokio::time::sleep(timeout) => Failure::Busy,
+            () = queued.time_out(timeout) => Failure::Busy,
         };
         drop(queued);
         // The slot may have arrived at the last moment. Then the session takes it.
@@ -262,10 +256,24 @@ struct Queued<'a> {
     number: u64,
 }
 
+impl Queued<'_> {
+    async fn time_out(&self, timeout: Duration) {
+        let mut wait = timeout;
+        loop {
+            tokio::time::sleep(wait).await;
+            wait = self.shared.line.lock().further_wait(self.number, self.shared.clock.monotonic());
+            if wait.is_zero() {
+                return;
+            }
+        }
+    }
+}
+
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
-        let mut line = self.shared.line.lock();
-        line.waiting.retain(|ticket| ticket.number != self.number);
-        line.follow_waiting(self.shared.clock.monotonic());
+        let has_left = self.shared.line.lock().leave(self.number, self.shared.clock.monotonic());
+        if has_left {
+            self.shared.contended.notify_waiters();
+        }
     }
 }

@@ -1,7 +1,10 @@
-//! Ends a transaction that waits for its client for too long.
+//! Ends a transaction that is idle, or blocks other writers, for too long.
 
 use std::time::Duration;
 
+use quire_base::limits;
+
+use super::super::databases::queue::{Exceeded, Limit};
 use super::{Session, WAITED_TOO_LONG};
 
 /// Reason in the client's errors after `timeouts.idle_transaction` has ended its transaction.
@@ -15,13 +18,70 @@ impl Session {
         let max = self.member.config().timeouts.idle_transaction;
         let is_limited = !max.is_zero() && self.in_transaction() && !self.is_exempt;
 
-        let blocks = self.blocks_others_too_long(waited);
-        let has_blocked = if is_limited {
-            tokio::time::timeout(max, blocks).await.is_ok()
+        let blocks = self.idle_until_exceeded(waited);
+        let exceeded = if is_limited {
+            tokio::time::timeout(max, blocks).await.ok()
         } else {
-            blocks.await;
-            true
+            Some(blocks.await)
         };
-        self.expire(if has_blocked { WAITED_TOO_LONG } else { IDLE_TOO_LONG });
+        self.expire(&exceeded.map_or_else(|| IDLE_TOO_LONG.to_owned(), reason));
     }
+
+    /// Rolls the transaction back if it [is overdue](Session::is_overdue), and then returns true.
+    pub(crate) fn expire_if_overdue(&mut self) -> bool {
+        self.is_overdue() && self.expire(&reason(Exceeded::Transaction))
+    }
+
+    /// Waits until the open transaction has delayed other sessions for too long, in total or while
+    /// its client is idle. `idle` is the value that [`Session::waited`] had when the client's last
+    /// statement ended.
+    pub async fn blocks_others_too_long(&mut self, idle: Duration) {
+        self.idle_until_exceeded(idle).await;
+    }
+
+    /// Returns true if other sessions have waited too long for the open transaction in total.
+    pub fn is_overdue(&self) -> bool {
+        !self.is_exempt && self.own_slot().is_some_and(|slot| slot.is_overdue(self.total_limit()))
+    }
+
+    /// Returns the time that other sessions have waited for this transaction.
+    pub fn waited(&self) -> Duration {
+        self.own_slot().map_or(Duration::ZERO, |slot| slot.waited(self.idle_limit()))
+    }
+
+    async fn idle_until_exceeded(&mut self, waited_before: Duration) -> Exceeded {
+        let total = self.total_limit();
+        let mut idle = self.idle_limit();
+        idle.waited_max = idle.waited_max.saturating_add(waited_before);
+
+        match self.own_slot() {
+            Some(slot) if self.in_transaction() && !self.is_exempt => {
+                slot.idle_until_exceeded(idle, total).await
+            }
+            _ => std::future::pending().await,
+        }
+    }
+
+    // A program that embeds a node sets a limit without its `extend_` key. So only the default
+    // values are extensible.
+
+    fn idle_limit(&self) -> Limit {
+        let waited_max = self.member.options().idle_writer_max;
+        let may_extend = self.member.config().timeouts.extend_idle_writer;
+        Limit { waited_max, is_extensible: may_extend && waited_max == limits::IDLE_WRITER_MAX }
+    }
+
+    fn total_limit(&self) -> Limit {
+        let waited_max = self.member.options().transaction_max;
+        let may_extend = self.member.config().timeouts.extend_transaction;
+        Limit { waited_max, is_extensible: may_extend && waited_max == limits::TRANSACTION_MAX }
+    }
+}
+
+fn reason(exceeded: Exceeded) -> String {
+    let setting = match exceeded {
+        Exceeded::IdleWriter => "their busy timeout, or timeouts.idle_writer",
+        Exceeded::Transaction => "timeouts.transaction",
+    };
+    format!("{WAITED_TOO_LONG} ({setting})")
 }

@@ -113,7 +113,8 @@ impl Session {
 
         let clock = &self.member.env().clock;
         let metrics = self.member.metrics();
-        let mut taking = pin!(self.database.take_slot(self.number, self.busy_timeout, cancel));
+        let taking = self.database.take_slot(self.writer, self.number, self.busy_timeout, cancel);
+        let mut taking = pin!(taking);
         let mut waited = Duration::ZERO;
         let slot = match poll_immediate(&mut taking).await {
             Some(slot) => slot,

@@ -1,14 +1,13 @@
 //! Leaves the tables of request ids out of a client's list of tables.
 //!
-//! A follower gives ids to the writes of clients that know nothing of them. Their tools drop, empty
-//! or compare all tables that they find, and would fail on the node's tables.
+//! Drivers and followers give ids to the writes of programs that know nothing of them. Their tools
+//! drop, empty or compare all tables that they find, and would fail on the node's tables.
 //!
 //! *Invariant*: a query keeps its columns. It stays as it is if it could notice the change.
 
 use std::borrow::Cow;
 
-use super::Protocol;
-use crate::sqlite::connection::{ATTEMPTS_TABLE, ID_TABLES};
+use crate::sqlite::connection::ID_TABLES;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Verb};
 
@@ -23,17 +22,12 @@ const OF_TABLES: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
 const TOKENS_MAX: usize = 10_000;
 
 /// Returns `sql`, with a filter before each list of tables that it reads.
-pub(super) fn without_request_ids(sql: &str, protocol: Protocol) -> Cow<'_, str> {
-    let hidden: &[&str] = match protocol {
-        Protocol::Http => &ID_TABLES,
-        // These clients have always seen the table of their own ids.
-        Protocol::Dqlite => &[ATTEMPTS_TABLE],
-    };
+pub(super) fn without_request_ids(sql: &str) -> Cow<'_, str> {
     match Verb::of(sql) {
         Verb::Select | Verb::With if may_name_list(sql) && sql::is_read_only(sql) => {
-            filtered(sql, hidden).map_or(sql.into(), Cow::Owned)
+            filtered(without_schema(sql).as_deref().unwrap_or(sql)).map_or(sql.into(), Cow::Owned)
         }
-        Verb::Pragma => table_list(sql, hidden).map_or(sql.into(), Cow::Owned),
+        Verb::Pragma => table_list(sql).map_or(sql.into(), Cow::Owned),
         _ => sql.into(),
     }
 }
@@ -47,7 +41,7 @@ fn may_name_list(sql: &str) -> bool {
 }
 
 /// Returns the query that stands for `PRAGMA table_list` or `PRAGMA main.table_list`.
-fn table_list(sql: &str, hidden: &[&str]) -> Option<String> {
+fn table_list(sql: &str) -> Option<String> {
     let rest = tokens(sql::skip_blank(sql)).skip(1).filter(|token| *token != ";");
     let words: Vec<&str> = rest.take(4).collect();
     let of_schema = match words[..] {
@@ -57,13 +51,32 @@ fn table_list(sql: &str, hidden: &[&str]) -> Option<String> {
         }
         _ => return None,
     };
-    let is_shown = is_shown("name", hidden);
+    let is_shown = is_shown("name");
     Some(format!("SELECT * FROM main.pragma_table_list WHERE {is_shown}{of_schema}"))
 }
 
+/// Removes the schema from `SELECT .. FROM main.sqlite_master`, which ORMs send. To see all tables,
+/// a user reads `main.sqlite_schema`.
+fn without_schema(sql: &str) -> Option<String> {
+    let words: Vec<&str> = tokens(sql).take(TOKENS_MAX).collect();
+    // The text of a subquery can be the name of a column.
+    if Verb::of(sql) != Verb::Select || words.iter().skip(1).any(|word| is_any(word, &["SELECT"])) {
+        return None;
+    }
+
+    let from = words.iter().position(|word| is_any(word, &["FROM"]))?;
+    let [schema, ".", list, ..] = words[from + 1..] else { return None };
+    if !is_any(&unquote(schema), &["main"]) || !is_any(&unquote(list), &["sqlite_master"]) {
+        return None;
+    }
+
+    let offset = |token: &str| token.as_ptr().addr().checked_sub(sql.as_ptr().addr());
+    Some(format!("{} {}", sql.get(..offset(schema)?)?, sql.get(offset(list)?..)?))
+}
+
 /// Returns the condition that `column` names no hidden table.
-fn is_shown(column: &str, hidden: &[&str]) -> String {
-    format!("{column} NOT IN ('{}')", hidden.join("', '"))
+fn is_shown(column: &str) -> String {
+    format!("{column} NOT IN ('{}')", ID_TABLES.join("', '"))
 }
 
 /// True when a column may belong to `sqlite_schema` under its other name, as in
@@ -94,7 +107,7 @@ fn may_get_rowid(words: &[&str]) -> bool {
         && words.windows(3).any(is_only_source)
 }
 
-fn filtered(sql: &str, hidden: &[&str]) -> Option<String> {
+fn filtered(sql: &str) -> Option<String> {
     let sql = sql::skip_blank(sql);
     let words: Vec<&str> = tokens(sql).take(TOKENS_MAX + 1).collect();
     if words.len() > TOKENS_MAX || may_use_other_name(&words) {
@@ -133,7 +146,7 @@ fn filtered(sql: &str, hidden: &[&str]) -> Option<String> {
 
     let columns = if needs_rowid { "rowid AS rowid, *" } else { "*" };
     let filter = |(list, column): &(&str, &str)| {
-        let is_shown = is_shown(column, hidden);
+        let is_shown = is_shown(column);
         format!("{list} AS NOT MATERIALIZED (SELECT {columns} FROM main.{list} WHERE {is_shown})")
     };
     let read = LISTS.iter().zip(is_read).filter(|(_, is_read)| *is_read);

@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use crate::access::{Denied, Need};
 use crate::member::database::Database;
-use crate::member::session::{Answer, Outlook, WAITED_TOO_LONG};
+use crate::member::session::{Answer, Outlook};
 use crate::member::{Failure, Session, lease_reads};
 use crate::server::admin::Operation;
 use crate::sqlite::Retention;
 use crate::sqlite::connection::Described;
+use crate::sqlite::connection::foreign_keys::Actions;
 use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
 use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, sql};
 
@@ -256,7 +257,7 @@ impl ClientSession {
         sink: S,
     ) -> Result<Answer<S>, ClientError> {
         let began = self.before_statement(sql, once)?;
-        let filtered = without_request_ids(sql, self.client.protocol);
+        let filtered = without_request_ids(sql);
         let answer = self.session.query(&filtered, params, cancel, sink).await;
         self.count_call(sql, began, answer.as_ref().map(|answer| answer.ran().rows));
         self.after_statement(sql, answer)
@@ -418,8 +419,7 @@ impl ClientSession {
 
     /// Rolls back a transaction that has blocked other sessions for too long.
     pub(crate) fn roll_back_if_overdue(&mut self) {
-        if self.is_overdue() {
-            self.roll_back(WAITED_TOO_LONG);
+        if self.session.expire_if_overdue() {
             self.finish();
         }
     }
@@ -464,8 +464,8 @@ impl ClientSession {
         self.session.set_level(level);
     }
 
-    pub(crate) fn set_foreign_keys_uncertain(&mut self, doubts: bool) {
-        self.session.set_foreign_keys_uncertain(doubts);
+    pub(crate) fn set_key_actions(&mut self, actions: Actions) {
+        self.session.set_key_actions(actions);
     }
 
     pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {

@@ -78,8 +78,6 @@ macro_rules! table {
 const OF_CLIENTS: Table = table!("_quire_requests");
 const OF_FOLLOWERS: Table = table!("_quire_attempts");
 
-pub(crate) const ATTEMPTS_TABLE: &str = OF_FOLLOWERS.name;
-
 /// Names of the tables of request ids.
 pub(crate) const ID_TABLES: [&str; 2] = [OF_CLIENTS.name, OF_FOLLOWERS.name];
 

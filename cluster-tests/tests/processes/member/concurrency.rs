@@ -179,7 +179,8 @@ async fn a_busy_timeout_of_zero_gets_a_slot_that_is_free() -> Result<()> {
     Ok(())
 }
 
-const IDLE: &str = "the transaction was rolled back because other sessions waited too long for it";
+const IDLE: &str = "the transaction was rolled back because other sessions waited too long for it \
+                    (their busy timeout, or timeouts.idle_writer)";
 
 fn told_lost() -> Option<(u64, String)> {
     failure(TRANSACTION_ENDED, &format!("{IDLE}: send ROLLBACK first"))
@@ -244,7 +245,8 @@ async fn a_busy_transaction_reaches_its_time_limit() -> Result<()> {
         ensure!(Instant::now() < deadline, "the transaction goes on");
     }
     writing.await??;
-    assert_eq!(busy.exec("COMMIT").await?.failure(), failure(TRANSACTION_ENDED, IDLE));
+    let (code, why) = busy.exec("COMMIT").await?.failure().context("it has committed")?;
+    ensure!(code == TRANSACTION_ENDED && why.contains("waited too long"), "{code}: {why}");
     Ok(())
 }
 

@@ -18,7 +18,7 @@ use crate::database::transaction::run;
 use crate::database::{Replicated, Tx};
 use crate::error::{DatabaseError, DatabaseErrorKind, Error};
 use crate::gate::{Own, join};
-use crate::nodes::HEARTBEAT_EVERY;
+use crate::nodes::{BACKGROUND_UPDATE, HEARTBEAT_EVERY};
 use crate::{Gate, Registration, Retries, Status, Work, with_present_names};
 use quire_client::wire::DatabaseVersion;
 use quire_client::{Begin, params};
@@ -168,7 +168,8 @@ impl Cluster {
         let driver = &database.driver().timeout(HEARTBEAT_EVERY);
         let tx = driver.begin_with(Begin::Deferred).await.map_err(DatabaseError::from)?;
         let mut tx = with_present_names(Box::new(tx)).await?;
-        let sql = tx.gate_sql("UPDATE quire_nodes SET heartbeat = CURRENT_TIMESTAMP WHERE id = ?");
+        let change = tx.gate_sql("quire_nodes SET heartbeat = CURRENT_TIMESTAMP WHERE id = ?");
+        let sql = format!("{BACKGROUND_UPDATE} {change}");
         let has_lost_row = self.has_lost_row(&mut *tx).await;
         tx.rollback().await?;
 
@@ -216,8 +217,8 @@ async fn keep_beating(inner: Weak<Inner>) {
     }
 }
 
-/// Runs the write of a heartbeat. A node ends an idle transaction that others wait for, and no
-/// heartbeat is worth that. So it queues only while the database is seen to commit.
+/// Runs the write of a heartbeat. A node before 0.17 ends an idle transaction even for a background
+/// write, and no heartbeat is worth that. So it queues only while the database is seen to commit.
 async fn write_politely(
     driver: &quire_client::Database,
     sql: &str,

@@ -1,0 +1,295 @@
+//! The queue of a write slot. It decides when the holder must give way, and when a waiter gives up.
+//!
+//! A node cannot tell a frozen client from one that waits for a payment service. So a holder that
+//! reaches an extensible limit is not ended at once:
+//!
+//! - An idle holder gets a *grace*, until the first waiting client would give up.
+//! - A working holder gets *overtime*, until the first *patient* client would give up. A patient
+//!   client has a timeout longer than the limit. The others fail meanwhile, as they do in SQLite.
+//!
+//! *Invariant*: no client times out during a grace, and no patient one during overtime. Afterwards
+//! they get that time back. A background write ends no holder.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use futures::channel::oneshot;
+
+use quire_base::limits;
+
+use super::write::{SlotGuard, SlotUse, Turn};
+
+/// A holder is ended this long before a waiter would give up.
+const MARGIN: Duration = Duration::from_millis(100);
+
+/// Longest time that clients wait for a holder in all, with its overtime.
+const EXTENDED_MAX: Duration = Duration::from_secs(10 * 60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Writer {
+    Client,
+    /// A write of Quire's own that can be left out, such as a heartbeat.
+    Background,
+}
+
+/// Time that others may wait for a holder.
+#[derive(Clone, Copy)]
+pub(crate) struct Limit {
+    pub waited_max: Duration,
+    pub is_extensible: bool,
+}
+
+/// The limit for which a holder must give way.
+#[derive(Clone, Copy)]
+pub(crate) enum Exceeded {
+    IdleWriter,
+    Transaction,
+}
+
+pub(super) struct Ticket {
+    number: u64,
+    turn: Turn,
+    writer: Writer,
+    timeout: Duration,
+    /// Waiting time that does not count, because an extension has caused it.
+    credit: Duration,
+    pub sender: oneshot::Sender<SlotGuard>,
+}
+
+impl Ticket {
+    fn is_client(&self) -> bool {
+        self.writer == Writer::Client
+    }
+
+    fn is_patient(&self) -> bool {
+        self.is_client() && self.timeout > limits::TRANSACTION_MAX
+    }
+
+    fn deadline(&self) -> Duration {
+        self.turn.since.saturating_add(self.timeout)
+    }
+
+    /// Returns how much longer this waiter lets a holder go on.
+    fn tolerates(&self, now: Duration) -> Duration {
+        // With the whole credit, each connection of a frozen pool would cost another timeout.
+        let credit = self.credit.min(limits::IDLE_WRITER_MAX);
+        self.deadline().saturating_add(credit).saturating_sub(now + MARGIN)
+    }
+}
+
+#[derive(Default)]
+struct Stopwatch {
+    earlier: Duration,
+    running_since: Option<Duration>,
+}
+
+impl Stopwatch {
+    fn read(&self, now: Duration) -> Duration {
+        self.earlier + self.running_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
+    }
+
+    fn set_running(&mut self, runs: bool, now: Duration) {
+        self.earlier = self.read(now);
+        self.running_since = runs.then_some(now);
+    }
+
+    /// Returns the time until the watch shows `max`, or `None` if it stands below that.
+    fn until(&self, max: Duration, now: Duration) -> Option<Duration> {
+        let left = max.saturating_sub(self.read(now));
+        (left.is_zero() || self.running_since.is_some()).then_some(left)
+    }
+}
+
+struct Grace {
+    /// Time that clients had waited when the grace began.
+    waited_before: Duration,
+    /// Set when a client has left the queue, for example at a deadline that only it knows. If all
+    /// clients did that, a frozen holder would otherwise stay.
+    has_lost_client: bool,
+}
+
+/// What the present holder has cost the others.
+#[derive(Default)]
+struct Tenure {
+    clients_waited: Stopwatch,
+    anyone_waited: Stopwatch,
+    grace: Option<Grace>,
+    overtime_since: Option<Duration>,
+    /// A holder may wake from a grace only to freeze. Clients stay until that would show.
+    watched_until: Duration,
+}
+
+/// All points in time are on the monotonic clock.
+#[derive(Default)]
+pub(super) struct Queue {
+    pub holder: Option<Turn>,
+    /// Number of holders that have given the slot back.
+    pub turns: u64,
+    waiting: VecDeque<Ticket>,
+    tickets: u64,
+    tenure: Tenure,
+    /// Time by which the writes that a grace has held up should be done.
+    caught_up_at: Duration,
+}
+
+impl Queue {
+    pub(super) fn usage(&self, now: Duration) -> SlotUse {
+        SlotUse {
+            holder: self.holder,
+            waited: self.tenure.clients_waited.read(now),
+            waiting: self.waiting.iter().map(|ticket| ticket.turn).collect(),
+        }
+    }
+
+    // ---- waiters
+
+    /// Adds a waiter, and returns the number of its ticket.
+    pub(super) fn join(
+        &mut self,
+        turn: Turn,
+        writer: Writer,
+        timeout: Duration,
+        sender: oneshot::Sender<SlotGuard>,
+    ) -> u64 {
+        self.tickets += 1;
+        let number = self.tickets;
+        let credit = self.caught_up_at.saturating_sub(turn.since);
+        self.waiting.push_back(Ticket { number, turn, writer, timeout, credit, sender });
+        self.follow_waiting(turn.since);
+        number
+    }
+
+    /// Removes a waiter. Returns false if it has got the slot already.
+    pub(super) fn leave(&mut self, number: u64, now: Duration) -> bool {
+        let Some(ticket) = self.position(number).and_then(|at| self.waiting.remove(at)) else {
+            return false;
+        };
+        if let Some(grace) = &mut self.tenure.grace {
+            grace.has_lost_client |= ticket.is_client();
+        }
+        self.follow_waiting(now);
+        true
+    }
+
+    /// For a waiter whose own timeout has passed: returns the time after which it asks again, or
+    /// zero if it must give up.
+    pub(super) fn further_wait(&self, number: u64, now: Duration) -> Duration {
+        let Some(ticket) = self.position(number).and_then(|at| self.waiting.get(at)) else {
+            // The slot is on its way to this waiter.
+            return MARGIN;
+        };
+        if !ticket.is_client() || now >= ticket.deadline().saturating_add(EXTENDED_MAX) {
+            return Duration::ZERO;
+        }
+
+        let Tenure { grace, overtime_since, watched_until, .. } = &self.tenure;
+        if grace.is_some() || (overtime_since.is_some() && ticket.is_patient()) {
+            return MARGIN;
+        }
+        let gives_up = ticket.deadline().saturating_add(ticket.credit).max(*watched_until);
+        gives_up.saturating_sub(now).min(MARGIN)
+    }
+
+    fn position(&self, number: u64) -> Option<usize> {
+        self.waiting.binary_search_by_key(&number, |ticket| ticket.number).ok()
+    }
+
+    fn follow_waiting(&mut self, now: Duration) {
+        let has_client = self.waiting.iter().any(Ticket::is_client);
+        self.tenure.clients_waited.set_running(has_client, now);
+        self.tenure.anyone_waited.set_running(!self.waiting.is_empty(), now);
+    }
+
+    // ---- the holder
+
+    /// Makes the first waiter the holder, and returns its ticket.
+    pub(super) fn advance(&mut self, now: Duration) -> Option<Ticket> {
+        self.end_grace(now);
+        self.end_overtime(now);
+        self.tenure = Tenure::default();
+        self.turns += 1;
+
+        let next = self.waiting.pop_front();
+        self.holder = next.as_ref().map(|next| Turn { since: now, ..next.turn });
+        if next.is_none() {
+            self.caught_up_at = Duration::ZERO;
+        }
+        self.follow_waiting(now);
+        next
+    }
+
+    /// True when one more waiter can shorten the holder's time.
+    pub(super) fn heeds_newcomers(&self) -> bool {
+        let Tenure { clients_waited, grace, overtime_since, .. } = &self.tenure;
+        clients_waited.running_since.is_none() || grace.is_some() || overtime_since.is_some()
+    }
+
+    /// Returns the waiting time that counts against the limit of an idle holder.
+    pub(super) fn waited(&self, idle: Limit, now: Duration) -> Duration {
+        self.idle_watch(idle).read(now)
+    }
+
+    /// A background write may begin a grace, because that ends no holder. A client with a short
+    /// timeout then gets past a holder that has long been frozen.
+    fn idle_watch(&self, idle: Limit) -> &Stopwatch {
+        if idle.is_extensible { &self.tenure.anyone_waited } else { &self.tenure.clients_waited }
+    }
+
+    /// Returns the time that an idle holder has left, or `None` if no waiter limits it. Begins the
+    /// grace when that is due.
+    pub(super) fn check_idle(&mut self, limit: Limit, now: Duration) -> Option<Duration> {
+        let left = self.idle_watch(limit).until(limit.waited_max, now)?;
+        if !left.is_zero() || !limit.is_extensible {
+            return Some(left);
+        }
+
+        let waited_before = self.tenure.clients_waited.read(now);
+        let grace =
+            self.tenure.grace.get_or_insert(Grace { waited_before, has_lost_client: false });
+        if grace.has_lost_client {
+            return Some(Duration::ZERO);
+        }
+        let clients = self.waiting.iter().filter(|ticket| ticket.is_client());
+        clients.map(|ticket| ticket.tolerates(now)).min()
+    }
+
+    /// Returns the time that the holder has left in all, or `None` if no waiter limits it. Begins
+    /// the overtime when that is due.
+    pub(super) fn check_total(&mut self, limit: Limit, now: Duration) -> Option<Duration> {
+        let left = self.tenure.clients_waited.until(limit.waited_max, now)?;
+        if !left.is_zero() || !limit.is_extensible {
+            return Some(left);
+        }
+
+        self.tenure.overtime_since.get_or_insert(now);
+        let at_most = self.tenure.clients_waited.until(EXTENDED_MAX, now);
+        let patient = self.waiting.iter().filter(|ticket| ticket.is_patient());
+        patient.map(|ticket| ticket.tolerates(now)).chain(at_most).min()
+    }
+
+    pub(super) fn has_grace(&self) -> bool {
+        self.tenure.grace.is_some()
+    }
+
+    pub(super) fn end_grace(&mut self, now: Duration) {
+        let Some(grace) = self.tenure.grace.take() else { return };
+        if !self.waiting.iter().any(Ticket::is_client) {
+            return;
+        }
+
+        // A latecomer gets the whole time too: without the grace, those before it would be done.
+        let added = self.tenure.clients_waited.read(now).saturating_sub(grace.waited_before);
+        for ticket in &mut self.waiting {
+            ticket.credit = (ticket.credit + added).max(MARGIN);
+        }
+        self.caught_up_at = self.caught_up_at.max(now) + added;
+        self.tenure.watched_until = now + limits::IDLE_WRITER_MAX + MARGIN;
+    }
+
+    fn end_overtime(&mut self, now: Duration) {
+        let Some(since) = self.tenure.overtime_since.take() else { return };
+        for ticket in self.waiting.iter_mut().filter(|ticket| ticket.is_patient()) {
+            ticket.credit += now.saturating_sub(since.max(ticket.turn.since));
+        }
+    }
+}
