@@ -49,7 +49,7 @@ class AwaitingConnection(Connection):
         self._worker = ThreadPoolExecutor(1, thread_name_prefix="quire")
         self._process = os.getpid()
 
-    def cursor(self, factory: Any = None) -> Cursor:
+    def cursor(self, factory: Any = None) -> Cursor:  # type: ignore[override]
         return super().cursor(factory or AwaitingCursor)
 
     def close(self) -> None:

@@ -43,7 +43,26 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_reset_after_fork)
 
 
-class Connection:
+class _Absent:
+    """Hides an inherited attribute, so that `hasattr` tells a program what it can use."""
+
+    def __init__(self, name: str):
+        self._name = name
+
+    def __get__(self, instance, owner=None):
+        raise AttributeError(f"a connection to Quire has no attribute {self._name!r}")
+
+
+class _LikeSqlite3(sqlite3.Connection):
+    """Passes the `isinstance` by which programs recognise SQLite. It opens no local database."""
+
+
+for _name in vars(sqlite3.Connection):
+    if not _name.startswith("_"):
+        setattr(_LikeSqlite3, _name, _Absent(_name))
+
+
+class Connection(_LikeSqlite3):
     """Connection to one database of a cluster. `url` is `quire://host:port,host:port/database`.
 
     The arguments are those of `sqlite3.connect`, and:
@@ -68,6 +87,7 @@ class Connection:
         isolation_level: str | None = "",
         check_same_thread: bool = False,
         cached_statements: int = 128,
+        uri: bool = False,
         autocommit: bool | int = LEGACY_TRANSACTION_CONTROL,
         failover_timeout: float = 30.0,
         foreign_keys: bool = False,
@@ -81,11 +101,10 @@ class Connection:
         ssl_context: ssl.SSLContext | None = None,
     ):
         given, database, options = parse_url(url)
-        if detect_types & sqlite3.PARSE_DECLTYPES:
-            raise NotSupportedError("the node sends no declared types: use PARSE_COLNAMES")
         self.row_factory: Callable | None = None
         self.text_factory = str
         self._parses_names = bool(detect_types & sqlite3.PARSE_COLNAMES)
+        self._parses_types = bool(detect_types & sqlite3.PARSE_DECLTYPES)
         self._isolation_level = _check_isolation_level(isolation_level)
         self._autocommit = _check_autocommit(autocommit)
         self._thread = threading.get_ident() if check_same_thread else None
@@ -96,9 +115,20 @@ class Connection:
         files = dict(ca_file=ca_file, cert_file=cert_file, key_file=key_file, token_file=token_file)
         files = options | {key: path for key, path in files.items() if path is not None}
         credentials = Credentials(**files, token=token, ssl_context=ssl_context)
-        cluster = Cluster(given, failover_timeout, create, credentials, read)
+        cluster = Cluster(given, failover_timeout, create, credentials, read, self._parses_types)
         self._session: Session | None = self._open_session(cluster, database, settings)
         _connections.add(self)
+        if self._parses_types:
+            self._check_declared_types()
+
+    def _check_declared_types(self) -> None:
+        """Fails on a node that sends no types, before the program has written anything."""
+        try:
+            Cursor(self).execute("SELECT 1")
+            self._use(Session.rollback)
+        except sqlite3.Error:
+            self.close()
+            raise
 
     def _open_session(self, cluster: Cluster, database: str, settings: list[str]) -> Session:
         return Session(cluster, database, settings)
@@ -236,7 +266,7 @@ class Connection:
                 self.rollback()
 
     def create_function(self, *arguments, **keywords) -> None:
-        """Accepts a function that the node has, with a warning. SQL calls the node's own."""
+        """SQL calls the node's function of this name. If there is none, that statement fails."""
         functions.create_function(self, *arguments, **keywords)
 
     def create_aggregate(self, *arguments, **keywords) -> None:
@@ -245,10 +275,13 @@ class Connection:
     def create_window_function(self, *arguments, **keywords) -> None:
         functions.create_window_function(self, *arguments, **keywords)
 
+    def create_collation(self, name: str, callback, /) -> None:
+        functions.create_collation(name)
+
     def _refuse_callback(self, *arguments, **keywords):
         raise NotSupportedError("SQL runs on the node, so it cannot call Python functions")
 
-    create_collation = set_authorizer = set_progress_handler = _refuse_callback
+    set_authorizer = set_progress_handler = _refuse_callback
 
     def _get_session(self) -> Session:
         if self._thread not in (None, threading.get_ident()):
@@ -401,11 +434,19 @@ class Cursor:
 
     def _set_columns(self, names: tuple[str, ...]) -> None:
         self._converters = [None] * len(names)
+        if self.connection._parses_types:
+            parts = [name.rpartition(wire.TYPE_SEPARATOR) for name in names]
+            if not all(separator for _, separator, _ in parts):
+                raise NotSupportedError("PARSE_DECLTYPES needs nodes of Quire 0.17 or later")
+            # Only the first word counts, as in "decimal(10, 2)".
+            types = [declared.replace("(", " ").partition(" ")[0] for _, _, declared in parts]
+            self._converters = [sqlite3.converters.get(name.upper()) for name in types]
+            names = [name for name, _, _ in parts]
         if self.connection._parses_names:
             # A column is named "name [type]".
             parts = [name.partition("[") for name in names]
             types = [rest.partition("]")[0].upper() for _, _, rest in parts]
-            self._converters = [sqlite3.converters.get(name) for name in types]
+            self._converters = list(map(sqlite3.converters.get, types, self._converters))
             names = [name.removesuffix(" ") if bracket else name for name, bracket, _ in parts]
         self.description = tuple((name, *[None] * 6) for name in names) or None
 

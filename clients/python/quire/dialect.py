@@ -35,6 +35,10 @@ class QuireDialect(SQLiteDialect_pysqlite):
     def import_dbapi(cls):
         return quire
 
+    # SQLAlchemy 1.4 knows only this name. Later versions warn of it.
+    if not hasattr(SQLiteDialect_pysqlite, "import_dbapi"):
+        dbapi = import_dbapi
+
     @classmethod
     def get_pool_class(cls, url):
         return pool.QueuePool

@@ -1,6 +1,7 @@
 """`create_function` and its kin. SQL runs on the node, so only the node's functions can be used.
 
-Invariant: no callback is dropped in silence. Each call ends in a warning or in an error.
+Invariant: the node's function never replaces a callback in silence. If the node has none, only
+the statements that call it fail, because libraries register many that a program never uses.
 """
 
 import warnings
@@ -18,8 +19,10 @@ _REPLACED_FOR_UNICODE = ("like", "lower", "upper")
 _TYPES = {"function": "s", "aggregate": "aw", "window function": "w"}
 # A negative number stands for any number of arguments.
 _FIND = """
-    SELECT 1 FROM pragma_function_list
-    WHERE name = ?1 COLLATE NOCASE AND (narg = ?2 OR narg < 0 OR ?2 = -1) AND instr(?3, type)"""
+    SELECT instr(?3, type) FROM pragma_function_list
+    WHERE name = ?1 COLLATE NOCASE AND (narg = ?2 OR narg < 0 OR ?2 = -1)"""
+_COLLATIONS = ("binary", "nocase", "rtrim")
+_REASON = "SQL runs on the node, so it cannot call Python functions"
 
 
 def create_function(
@@ -38,17 +41,24 @@ def create_window_function(
     _accept(connection, "window function", name, num_params, aggregate_class)
 
 
+def create_collation(name: str) -> None:
+    if name.lower() in _COLLATIONS:
+        raise NotSupportedError(f"{_REASON}, and the node's collation {name} cannot be replaced")
+
+
 def _accept(connection: "Connection", kind: str, name: str, count: int, callback: object) -> None:
     if not isinstance(name, str) or not isinstance(count, int):
         raise TypeError("give the function's name as str, and its number of arguments as int")
+    found = connection._use(lambda session: session.query(_FIND, name, count, _TYPES[kind]))
+    if not found:
+        return
+
     if callback is None:
         raise NotSupportedError(f"SQL runs on the node, so {name}() cannot be removed")
-
-    reason = "SQL runs on the node, so it cannot call Python functions"
     if name.lower() in _REPLACED_FOR_UNICODE:
-        raise NotSupportedError(f"{reason}, and the node's {name}() knows the case of ASCII letters only")
-    if not connection._use(lambda session: session.query(_FIND, name, count, _TYPES[kind])):
-        raise NotSupportedError(f"{reason}, and the node has no {kind} {name}() of {count} arguments")
+        raise NotSupportedError(f"{_REASON}, and the node's {name}() knows the case of ASCII letters only")
+    if not any(is_of_kind for (is_of_kind,) in found):
+        raise NotSupportedError(f"{_REASON}, and the node's {name}() is no {kind}")
 
     # The warning names the line of the program, so Python shows it once, and not for each connection.
     message = f"SQL will call the node's own {name}(), and not this callback: check that both agree"

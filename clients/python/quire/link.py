@@ -114,9 +114,10 @@ class Link:
         """Sends no last message of TLS. After a fork, that message would end the parent's link."""
         self._socket.close()
 
-    def greet(self, create: bool) -> tuple[int, str]:
+    def greet(self, create: bool, wants_types: bool = False) -> tuple[int, str]:
         """Sends the first requests. Returns id and address of the leader that the node knows."""
-        self._send(wire.HANDSHAKE + self._auth_frame + wire.encode_hello(create) + wire.ASK_LEADER)
+        greeting = wire.encode_hello(create, wants_types)
+        self._send(wire.HANDSHAKE + self._auth_frame + greeting + wire.ASK_LEADER)
         if self._auth_frame and self._read_frame()[0] != wire.EMPTY:
             raise wire.Malformed("the server knows no tokens: it runs an earlier version")
         kind, hello = self._read_frame()
@@ -267,6 +268,7 @@ class Cluster:
         create: bool = True,
         credentials: Credentials | None = None,
         read: str | None = None,
+        wants_types: bool = False,
     ):
         if read not in (None, *wire.READ_LEVELS):
             raise sqlite3.ProgrammingError(f"read={read!r} is not valid: use linearizable or lease")
@@ -275,6 +277,7 @@ class Cluster:
         self.failover_timeout = failover_timeout
         self.create = create
         self.read = read
+        self.wants_types = wants_types
         # Any thread may set this. A call that waits for the node notices it after the next silence.
         self.is_cancelled = False
         self._credentials = credentials or Credentials()
@@ -303,7 +306,7 @@ class Cluster:
                 with contextlib.ExitStack() as cleanup:
                     link = Link(address, self._credentials, _PROBE_SECONDS)
                     cleanup.callback(link.close)
-                    leader_id, leader = link.greet(self.create)
+                    leader_id, leader = link.greet(self.create, self.wants_types)
                     if leader_id == link.node_id != 0:
                         cleanup.pop_all()
                         self._move(address, to_front=True)
@@ -329,7 +332,7 @@ class Cluster:
         """Asks on a new connection. Returns 0 if the node knows no leader, `None` if it fails."""
         try:
             with contextlib.closing(Link(address, self._credentials, _CHECK_SECONDS)) as link:
-                return link.greet(self.create)[0]
+                return link.greet(self.create, self.wants_types)[0]
         except _GREETING_FAILURES:
             return None
 

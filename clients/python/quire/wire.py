@@ -31,6 +31,9 @@ READ_LEVELS = "linearizable", "lease"
 
 # Flag of Hello: Open fails if the database is missing.
 _HELLO_NO_CREATE = 4
+# Flag of Hello: the name of each column is followed by the separator and its declared type.
+_HELLO_DECLARED_TYPES = 8
+TYPE_SEPARATOR = "\x1f"
 
 # Type codes of values.
 _INTEGER, _FLOAT, _TEXT, _BLOB, _NULL = 1, 2, 3, 4, 5
@@ -154,8 +157,10 @@ def encode_read_level(level: str) -> bytes:
     return _encode_frame(_READ_LEVEL, _U64.pack(READ_LEVELS.index(level)) + _ZERO)
 
 
-def encode_hello(create: bool) -> bytes:
+def encode_hello(create: bool, wants_types: bool = False) -> bytes:
     flags = 0 if create else _HELLO_NO_CREATE
+    if wants_types:
+        flags |= _HELLO_DECLARED_TYPES
     return _encode_frame(_HELLO, _U64.pack(_VERSION_WANTED) + _U64.pack(flags))
 
 

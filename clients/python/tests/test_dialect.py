@@ -87,7 +87,7 @@ class Dialect(NodeTest):
         reflected = sa.MetaData()
         reflected.reflect(engine)
         self.assertEqual(list(reflected.tables), ["item"])
-        self.assertIn(("_quire_requests",), self.query("SELECT name FROM sqlite_schema"))
+        self.assertIn(("_quire_requests",), self.query("SELECT name FROM main.sqlite_schema"))
 
 
 @needs("sqlalchemy")

@@ -1,4 +1,4 @@
-"""A program registers its SQL functions at each connect. It must start if the node has them."""
+"""A program registers its SQL functions at each connect. It must start all the same."""
 
 import quire
 
@@ -22,13 +22,20 @@ class Functions(NodeTest):
         answer = shop.execute("SELECT 'tea' REGEXP 'e', percentile(value, 25) FROM generate_series(1, 4)")
         self.assertEqual(answer.fetchall(), [(1, 1.75)])
 
-    def test_any_other_function_is_refused(self):
+    def test_a_missing_function_fails_only_its_statement(self):
+        shop = self.connect()
+        shop.create_function("shout", 1, str.upper)
+        shop.create_function("regexp", 3, print)
+        shop.create_aggregate("longest", 1, object)
+        shop.create_collation("backward", print)
+        for call in ["shout('a')", "regexp(1, 2, 3)", "longest(1)", "'a' < 'b' COLLATE backward"]:
+            self.assertRaises(quire.OperationalError, shop.execute, f"SELECT {call}")
+
+    def test_a_function_that_the_node_would_answer_differently_is_refused(self):
         shop = self.connect()
         for register, arguments, reason in [
-            (shop.create_function, ("it's", 1, print), "no function it's"),
-            (shop.create_function, ("regexp", 3, print), "of 3 arguments"),
-            (shop.create_function, ("median", 1, print), "no function median"),
-            (shop.create_aggregate, ("floor", 1, object), "no aggregate floor"),
+            (shop.create_function, ("median", 1, print), "is no function"),
+            (shop.create_aggregate, ("floor", 1, object), "is no aggregate"),
             (shop.create_function, ("LOWER", 1, str.lower), "ASCII"),
             (shop.create_window_function, ("median", 1, None), "cannot be removed"),
             (shop.create_collation, ("nocase", print), "cannot call Python"),

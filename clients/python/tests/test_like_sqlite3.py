@@ -299,9 +299,6 @@ class Connections(NodeTest):
         for url in ["shop.db", "quire://a:1", "quire://a:x/shop", "quire://a:1/shop?timeout=5s"]:
             self.assertRaises(quire.ProgrammingError, quire.connect, url)
         self.assertRaises(quire.ProgrammingError, quire.connect, self.url + "\0other")
-        with self.assertRaises(quire.NotSupportedError):
-            self.connect(detect_types=quire.PARSE_DECLTYPES)
-        self.assertRaises(quire.NotSupportedError, self.connect().create_function, "f", 0, int)
 
     def test_create_false_creates_no_database(self):
         def manage(*arguments):

@@ -41,6 +41,9 @@ use super::statements::Statements;
 /// Heartbeat timeout in the answer to the Client request, as in dqlite. It is not enforced.
 const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
 
+/// Flag of Hello: the columns of a query come with their declared types.
+const HELLO_DECLARED_TYPES: u64 = 8;
+
 /// Id of a connection's open database. There is at most one.
 const DATABASE_ID: u64 = 0;
 
@@ -80,6 +83,8 @@ pub(crate) struct DqliteConnection {
     legacy: bool,
     /// Version of Quire's extensions that Hello agreed on. 0 if the client has sent no Hello.
     version: u64,
+    /// Set by [`HELLO_DECLARED_TYPES`].
+    wants_types: bool,
     /// True if the client has given itself an id, as dqlite's Python client does.
     has_client_id: bool,
     /// True if such a client had a transaction when its present request began.
@@ -116,6 +121,7 @@ impl DqliteConnection {
             is_refused: false,
             legacy: handshake == Handshake::Legacy,
             version: 0,
+            wants_types: false,
             has_client_id: false,
             is_python_transaction: false,
             options: SessionOptions { creates: true, ..SessionOptions::default() },
@@ -290,6 +296,7 @@ impl DqliteConnection {
         self.options.replica =
             if has(HELLO_FOLLOWER_READS) { Replica::Any } else { Replica::Leader };
         self.options.creates = !has(HELLO_NO_CREATE);
+        self.wants_types = has(HELLO_DECLARED_TYPES);
         if let Some(session) = self.session().filter(|_| has(HELLO_NO_TIME_LIMIT)) {
             session.exempt_transaction();
         }

@@ -18,6 +18,9 @@ use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
 
+/// Stands between a column's name and its declared type.
+const TYPE_SEPARATOR: char = '\x1f';
+
 /// It is boxed, or each future on the way of a query would copy it.
 pub(crate) struct RowsSink {
     /// Memory that is charged to the client's account for the messages in `out`.
@@ -35,6 +38,8 @@ pub(crate) struct RowsSink {
     delivery: Delivery,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
+    /// Set when the client wants each column's declared type after its name.
+    pub names_types: bool,
 }
 
 impl RowsSink {
@@ -51,6 +56,7 @@ impl RowsSink {
             full: false,
             delivery: Delivery::Hold,
             takes_nul,
+            names_types: false,
         })
     }
 
@@ -99,8 +105,18 @@ impl RowSink for Box<RowsSink> {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
         let columns: smallvec::SmallVec<[_; 8]> = columns.iter().collect();
         self.names_bytes = columns.iter().map(|column| column.name.len()).sum();
-        self.make_room(&[])?;
-        self.encoder = RowsEncoder::new(columns.iter().map(|column| column.name.as_bytes()));
+        if self.names_types {
+            let types = columns.iter().map(|column| column.declared.unwrap_or_default());
+            self.names_bytes += types.clone().map(|declared| 1 + declared.len()).sum::<usize>();
+            self.make_room(&[])?;
+            let names: Vec<String> = std::iter::zip(&columns, types)
+                .map(|(column, declared)| format!("{}{TYPE_SEPARATOR}{declared}", column.name))
+                .collect();
+            self.encoder = RowsEncoder::new(names.iter().map(String::as_bytes));
+        } else {
+            self.make_room(&[])?;
+            self.encoder = RowsEncoder::new(columns.iter().map(|column| column.name.as_bytes()));
+        }
         self.declared = columns.iter().map(|column| Declared::of(column.declared)).collect();
         Ok(())
     }

@@ -1,0 +1,71 @@
+"""Sends a program that insists on a SQLite file to a database of a cluster.
+
+Invariant: a path that is not mapped opens its file, with the arguments unchanged.
+"""
+
+import os
+import sqlite3
+import urllib.parse
+from collections.abc import Mapping
+from typing import Any
+
+from .connection import Connection
+from .credentials import parse_url
+
+# The parameters of `sqlite3.connect` after the database.
+_POSITIONAL = (
+    "timeout",
+    "detect_types",
+    "isolation_level",
+    "check_same_thread",
+    "factory",
+    "cached_statements",
+    "uri",
+)
+
+
+def redirect(urls: Mapping[Any, str], **options: Any) -> None:
+    """Makes `sqlite3.connect` open a `quire://` URL in place of each path in `urls`.
+
+    Call it before you import the program. `options` are those of `quire.connect`, and take
+    precedence over the program's own.
+    """
+    for url in urls.values():
+        parse_url(url)
+    by_path = {os.path.realpath(os.fsdecode(path)): url for path, url in urls.items()}
+    open_file = sqlite3.connect
+
+    def connect(database: Any, *arguments: Any, **keywords: Any) -> Any:
+        given = dict(zip(_POSITIONAL, arguments, strict=False)) | keywords
+        path, mode = _split_uri(os.fsdecode(database))
+        url = by_path.get(os.path.realpath(path))
+        if url is None or mode == "memory":
+            return open_file(database, *arguments, **keywords)
+        return _open(url, mode, given | options)
+
+    for module in (sqlite3, sqlite3.dbapi2):
+        vars(module)["connect"] = connect
+
+
+def _split_uri(name: str) -> tuple[str, str]:
+    """Returns the path and the mode. Many builds of SQLite read URIs even without `uri=True`."""
+    if not name.startswith("file:"):
+        return name, "rwc"
+    uri = urllib.parse.urlsplit(name)
+    return urllib.parse.unquote(uri.path), dict(urllib.parse.parse_qsl(uri.query)).get("mode", "rwc")
+
+
+def _open(url: str, mode: str, options: dict[str, Any]) -> Connection:
+    factory = options.pop("factory", Connection)
+    if factory is sqlite3.Connection:
+        factory = Connection
+    elif not issubclass(factory, Connection):
+        # The program's class then reaches our methods through `super()`.
+        factory = type(factory.__name__, (factory, Connection), {})
+    if mode != "rwc":
+        options["create"] = False
+
+    connection: Connection = factory(url, **options)
+    if mode == "ro":
+        connection.execute("PRAGMA query_only = ON")
+    return connection

@@ -1,0 +1,83 @@
+"""A program that was written for `sqlite3` and a file runs unchanged, with the same results."""
+
+import contextlib
+import json
+import sqlite3
+from unittest import mock
+
+import quire
+
+from .support import NodeTest, make_directory, needs, publish_entry_points
+
+
+class DropIn(NodeTest):
+    @needs("sqlalchemy")
+    def test_the_usual_hook_turns_foreign_keys_on(self):
+        import sqlalchemy
+
+        publish_entry_points()
+        addresses, name = self.url.removeprefix("quire://").split("/")
+        engine = sqlalchemy.create_engine(f"sqlite+quire:///{name}?host={addresses.split(',')[0]}")
+        self.addCleanup(engine.dispose)
+
+        @sqlalchemy.event.listens_for(engine, "connect")
+        def enforce_keys(connection, _):
+            if isinstance(connection, sqlite3.Connection):
+                connection.execute("PRAGMA foreign_keys = ON")
+
+        with engine.begin() as link:
+            self.assertEqual(link.exec_driver_sql("PRAGMA foreign_keys").scalar(), 1)
+
+    def test_a_program_can_ask_which_methods_exist(self):
+        shop = self.connect(uri=True)
+        self.assertIsInstance(shop, sqlite3.Connection)
+        for name in ["backup", "enable_load_extension", "iterdump", "set_trace_callback"]:
+            self.assertFalse(hasattr(shop, name), name)
+
+    def test_declared_types_choose_the_converters(self):
+        converters = {"DOC": json.loads, "DATETIME": bytes, "BOOLEAN": bytes}
+        self.enterContext(mock.patch.dict(sqlite3.converters, converters))
+        statements = [
+            "DROP TABLE IF EXISTS typed",
+            "CREATE TABLE typed(a doc(9), b DateTime NOT NULL, c boolean, d doc text, e)",
+            "INSERT INTO typed VALUES ('[1]', '2020-01-02 03:04:05', 1, '{}', '[2]')",
+            "INSERT INTO typed VALUES (NULL, 17, 0, '', 1.5)",
+            "SELECT *, a || '' FROM (SELECT * FROM typed)",
+            'SELECT a AS "x [boolean]", a AS "y [unknown]", e AS "z [doc]" FROM typed',
+        ]
+        for detect in [quire.PARSE_DECLTYPES, quire.PARSE_DECLTYPES | quire.PARSE_COLNAMES]:
+            options = {"detect_types": detect, "isolation_level": None}
+            ours = self.connect(**options)
+            plain = self.enterContext(contextlib.closing(sqlite3.connect(":memory:", **options)))
+            for text in statements:
+                got, wanted = ours.execute(text), plain.execute(text)
+                self.assertEqual(got.description, wanted.description, text)
+                self.assertEqual(got.fetchall(), wanted.fetchall(), text)
+            ours.executemany("INSERT INTO typed(b) VALUES (?)", [(n,) for n in range(20)])
+
+    def test_only_the_tables_of_the_program_are_listed(self):
+        self.connect().executescript("CREATE TABLE listed(a); INSERT INTO listed VALUES (1)")
+        for table in ["sqlite_master", '"main".sqlite_master']:
+            self.assertEqual(self.query(f"SELECT tbl_name FROM {table}"), [("listed",)])
+
+    def test_only_a_mapped_path_leads_to_the_cluster(self):
+        for module in (sqlite3, sqlite3.dbapi2):
+            self.enterContext(mock.patch.object(module, "connect", sqlite3.connect))
+        files = make_directory()
+        path = files / "my shop.db"
+        quire.redirect({path: self.url})
+
+        def connect(*arguments, **keywords):
+            return self.enterContext(contextlib.closing(sqlite3.connect(*arguments, **keywords)))
+
+        class Own(sqlite3.Connection):
+            pass
+
+        connect(path).execute("CREATE TABLE mapped(a)")
+        connect(f"{files}/./my shop.db", 5, 0, None, factory=Own).execute("INSERT INTO mapped VALUES (1)")
+        reader = connect(f"{path.as_uri()}?mode=ro", uri=True)
+        self.assertRaises(sqlite3.OperationalError, reader.execute, "DELETE FROM mapped")
+        self.assertEqual(self.query("SELECT a FROM mapped"), [(1,)])
+
+        connect(files / "other.db").execute("CREATE TABLE mapped(a)")
+        self.assertEqual([file.name for file in files.iterdir()], ["other.db"])
