@@ -66,6 +66,33 @@ async fn a_doubt_stops_a_node_only_with_evidence() {
     assert!(error.contains("its name is that of a down file"), "{error}");
 }
 
+/// Words in a comment or in a name stop neither a node nor the check, and both skip the same SQL.
+#[tokio::test]
+async fn words_stop_no_update() {
+    let files = [
+        ("0001_sign_up.sql", "CREATE TABLE stock(a);\n-- Kept for rollback\nCREATE TABLE old(a)"),
+        (
+            "0002_thumbs_down.sql",
+            "CREATE INDEX i ON old(a);\n-- Tear down the helper\nDROP INDEX i",
+        ),
+        ("0003_revert_0001.sql", FILL),
+        (
+            "0004_b.sql",
+            "-- upgrade\nALTER TABLE stock RENAME a TO n;\n-- rollback\nALTER TABLE stock RENAME n TO a",
+        ),
+    ];
+    let module = Module::files("app", files).unwrap();
+    let (started, checked) = (local(), local());
+    ensure(node(&started, 1, module.clone())).await.unwrap();
+    let mut strict = Schema::of([module]).unwrap();
+    strict.strict();
+    strict.ensure(&*checked).await.unwrap();
+
+    for database in [started, checked] {
+        assert_eq!(select(&*database, ROWS).await, ["1"]);
+    }
+}
+
 /// The digest covers the whole file, so an edit of the down section is noticed too.
 #[tokio::test]
 async fn the_digest_covers_the_down_section() {
@@ -170,7 +197,7 @@ async fn an_empty_history_takes_no_baseline() {
 #[tokio::test]
 async fn a_down_file_is_refused_unless_it_is_applied() {
     for (first, second) in
-        [("0001_a_up.sql", "0002_a_down.sql"), ("0001_a.sql", "0002_a.rollback.sql")]
+        [("0001_a_up.sql", "0002_down.sql"), ("0001_a.sql", "0002_a.rollback.sql")]
     {
         let module = Module::files("app", [(first, STOCK), (second, FILL)]).unwrap();
         let database = local();

@@ -38,22 +38,32 @@ pub(crate) enum Kind {
 }
 
 /// Tells the kinds of the files of one folder.
+#[derive(Default)]
 pub(crate) struct Kinds {
-    /// True when the folder names files by their direction, as in `1_a_up.sql`.
+    /// True when a name ends with a direction, as in `1_a_up.sql`.
     has_directions: bool,
+    /// True when the folder has a pair such as `1_a_up.sql` and `1_a_down.sql`.
+    has_pairs: bool,
+    /// Outer numbers of the entries whose names neither begin nor end with a word such as `undo`.
+    up_numbers: BTreeSet<Number>,
     /// Number and words of each SQL file, without a last word such as `up`.
     up_names: BTreeSet<(Option<Number>, Vec<String>)>,
 }
 
 impl Kinds {
     pub(crate) fn of<'a>(paths: impl IntoIterator<Item = &'a str>) -> Kinds {
-        let mut kinds = Kinds { has_directions: false, up_names: BTreeSet::new() };
-        for path in paths {
+        let paths: Vec<&str> = paths.into_iter().collect();
+        let mut kinds = Kinds::default();
+        for path in &paths {
             kinds.has_directions |= ends_with(path, "up");
             if has_sql_extension(number::file_name(path)) && !ends_with(path, PAIRED_DOWN) {
                 kinds.up_names.insert(name_without(path, PAIRED_UP));
             }
+            if !ends_with(path, DOWN) && !begins_with_down(path) {
+                kinds.up_numbers.extend(Number::of(path).map(|number| number.outer()));
+            }
         }
+        kinds.has_pairs = paths.iter().any(|path| kinds.is_paired(path) && !has_down_part(path));
         kinds
     }
 
@@ -69,8 +79,17 @@ impl Kinds {
         }
     }
 
-    /// True for `R__seed_undo.sql` if the folder also has `R__seed.sql`.
+    /// True for `R__seed_undo.sql` beside `R__seed.sql`, and for `2/undo_a.sql` beside `2/1_a.sql`.
     pub(super) fn has_up_file(&self, path: &str) -> bool {
+        self.is_paired(path) || begins_with_down(path) && self.shares_number(path)
+    }
+
+    fn shares_number(&self, path: &str) -> bool {
+        Number::of(path).is_some_and(|number| self.up_numbers.contains(&number.outer()))
+    }
+
+    /// True when the name differs from that of an up file only by its direction.
+    fn is_paired(&self, path: &str) -> bool {
         ends_with(path, PAIRED_DOWN) && self.up_names.contains(&name_without(path, PAIRED_DOWN))
     }
 
@@ -84,17 +103,27 @@ impl Kinds {
             && self.up_names.iter().any(|(of_up, _)| *of_up == number)
     }
 
-    /// A last word such as in `2_scale_down.sql` counts only if it is the only word, if the
-    /// folder names files by their direction, or if `2_scale.sql` exists.
     fn is_down(&self, path: &str) -> bool {
         let name = number::file_name(path);
         let is_flyway_undo = name.strip_prefix('U').and_then(Number::of).is_some();
-        let is_last_word_enough = self.has_directions || words(path).count() == 1;
-        self.has_up_file(path)
-            || has_down_part(path)
-            || is_flyway_undo && name.contains("__")
-            || ends_with(path, DOWN) && is_last_word_enough
+        if self.is_paired(path) || has_down_part(path) || is_flyway_undo && name.contains("__") {
+            return true;
+        }
+
+        // With a number of its own, `2_thumbs_down.sql` or `2_revert.sql` is a migration.
+        let has_own_number =
+            name == path && Number::of(path).is_some() && !self.shares_number(path);
+        let is_one_word = words(path).count() == 1;
+        if has_own_number && !self.has_pairs {
+            return is_one_word && ends_with(path, "down");
+        }
+        ends_with(path, DOWN) && (self.has_directions || is_one_word)
     }
+}
+
+fn begins_with_down(path: &str) -> bool {
+    let first_word = number::file_name(path).split(|c: char| !c.is_alphabetic()).next();
+    first_word.is_some_and(|word| is_listed(word, DOWN))
 }
 
 fn has_down_part(path: &str) -> bool {
@@ -102,13 +131,11 @@ fn has_down_part(path: &str) -> bool {
         || path.split(['.', '/']).any(|part| is_listed(part, DOWN))
 }
 
-/// True for a file that would run, but is named like `R__a.undo.sql` or `2/rollback_prices.sql`.
+/// True for a file that would run, but is named like `R__a.undo.sql` or `2/downgrade.sql`.
 pub(super) fn may_be_down(path: &str) -> bool {
-    let first_word = number::file_name(path).split(|c: char| !c.is_alphabetic()).next();
     has_down_part(path)
         || may_have_down_directory(path)
         || number::file_name(path).split('.').any(|part| is_listed(part, PAIRED_DOWN))
-        || first_word.is_some_and(|word| !word.is_empty() && is_listed(word, DOWN))
 }
 
 /// True for `99_rollback/1_a.sql`. In `5_revert_prices/up.sql`, the directory names one migration.

@@ -20,14 +20,13 @@ pub(super) struct Refill {
 }
 
 impl Refill {
-    /// Copies `child` before the statement `number` drops its parent.
+    /// Copies `child` to the table `copy`, before its parent is dropped.
     pub(super) async fn begin(
         tx: &mut dyn Tx,
         child: &str,
-        number: usize,
+        copy: String,
         due: usize,
     ) -> Result<Refill, DatabaseError> {
-        let copy = format!("quire_before_{number}_{child}");
         let create = format!(
             "CREATE TEMP TABLE {} AS SELECT * FROM main.{}",
             lexer::quoted(&copy),
@@ -79,18 +78,19 @@ pub(super) async fn count_duplicates(tx: &mut dyn Tx, table: &str) -> Result<i64
     Ok(counts.pop().unwrap_or_default())
 }
 
-/// True when deleting rows of `table` fires a trigger. No refill takes its effects back.
-pub(super) async fn has_delete_trigger(
+/// Returns the SQL of the triggers that deleting rows of `table` fires.
+pub(super) async fn delete_triggers(
     tx: &mut dyn Tx,
     table: &str,
-) -> Result<bool, DatabaseError> {
+) -> Result<Vec<String>, DatabaseError> {
     let query = "SELECT sql FROM sqlite_master WHERE type = 'trigger' \
                  AND tbl_name = ? COLLATE NOCASE";
-    let triggers: Vec<String> = tx.query(query, params![table]).await?.to()?;
-    Ok(triggers.iter().any(|trigger| {
+    let mut triggers: Vec<String> = tx.query(query, params![table]).await?.to()?;
+    triggers.retain(|trigger| {
         let mut head = sql::words(trigger).take_while(|word| !is_listed(word, "ON"));
         head.any(|word| is_listed(word, "DELETE"))
-    }))
+    });
+    Ok(triggers)
 }
 
 /// Returns the views that name `table`, also through other views.

@@ -7,6 +7,7 @@
 //! *Invariant*: no statement begins or ends a transaction. Each statement takes effect, fails, or
 //! is named in the log.
 
+mod liquibase;
 mod objections;
 
 use std::borrow::Cow;
@@ -125,7 +126,7 @@ impl<'a> Script<'a> {
     async fn run_up(&mut self, sections: &Sections) -> Result<(), Error> {
         if let Some(doubt) = &sections.doubt {
             // Released updates must still create a database, so wording alone stops no node.
-            if doubt.is_likely || self.is_strict {
+            if doubt.stops_node || self.is_strict {
                 return Err(DatabaseError::refused(&doubt.text)).within(self.file);
             }
             tracing::warn!(file = self.file, cause = doubt.text, "the whole file runs");
@@ -237,7 +238,15 @@ impl<'a> Script<'a> {
 
     async fn run_pieces(&mut self, text: &str) -> Result<(), Error> {
         let rebuilds = Rebuilds::of(text);
+        let is_of_liquibase = liquibase::is_changelog(text);
+        let mut checked = 0;
         for (number, piece) in (1..).zip(sql::pieces(text)) {
+            if is_of_liquibase {
+                let end = piece.start + piece.text.len();
+                self.check_conditions(&text[checked..end]).await.within(self.file)?;
+                checked = end;
+            }
+
             let mut done = self.run_piece(piece.text, number, &rebuilds).await;
             if done.is_ok() {
                 done = self.check_refills(number).await;

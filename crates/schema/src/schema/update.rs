@@ -109,7 +109,7 @@ impl Update {
     #[doc(hidden)]
     pub fn has_down_section(&self) -> bool {
         self.sections().is_some_and(|sections| {
-            sections.has_down || sections.doubt.as_ref().is_some_and(|doubt| doubt.is_likely)
+            sections.has_down || sections.doubt.as_ref().is_some_and(|doubt| doubt.stops_node)
         })
     }
 

@@ -1,341 +1,206 @@
-//! Judges the comments between statements, in a file that has no marker of a tool.
-//!
-//! The Node packages sqlite and node-pg-migrate, and Play, use the plain pair `-- Up` and
-//! `-- Down`. Any other comment skips nothing, but may leave a doubt.
+//! Reads the plain comments that head a section, such as `-- Up` and `-- Down`. Play, Aerich,
+//! Jetbase and several packages for Node write them.
 //!
 //! *Invariant*: a comment within a statement is no heading.
 
-use std::collections::BTreeSet;
+use super::{is_comment, undoing};
+use crate::statement::is_listed;
+use quire_client::sql::{self, lexer};
 
-use super::{Suspect, is_comment, words};
-use crate::statement::{self, Use, is_listed};
-use quire_client::sql::{self, Verb, lexer};
+const UP: &str = "up ups upgrade";
+const DOWN: &str = "down downs";
 
-/// Words that may head a down section.
-const DOWN: &str = "down downs downgrade rollback undo revert reverse backward backwards";
+/// Words that begin the down section of a file that has an up heading, but no `Down`.
+const OTHER_DOWN: &str = "downgrade rollback undo revert reverse backward backwards";
 
-/// Words that may head a down section, but never make one certain.
-const MORE_DOWN: &str = "backout teardown unapply uninstall";
+/// Words that leave a doubt in a file without an up heading.
+const STRAY_DOWN: &str = "down downs rollback undo revert";
 
-/// Words that make two comments a pair, if the comments differ in nothing else.
-const OPPOSITES: [(&str, &str); 5] = [
-    ("up", "down"),
-    ("ups", "downs"),
-    ("upgrade", "downgrade"),
-    ("forward", "backward"),
-    ("forwards", "backwards"),
-];
-
-/// Parts of the sentences that goose and Diesel write above new down SQL.
-const TEMPLATES: [&str; 2] = ["migration is rolled back", "should undo anything"];
-
-/// A longer comment is prose.
-const SHORT_WORDS_MAX: usize = 6;
-
-/// Comment between statements that has SQL after it.
+/// Comment outside of the statements.
 struct Heading<'a> {
     text: &'a str,
     start: usize,
-    /// Words in lower case, without those such as "migration".
     words: Vec<String>,
-    /// True before the file's first statement.
+    /// True before the first statement.
     is_leading: bool,
-    /// False when the comment follows a statement on its line, or goes on with a sentence.
+    /// False when the comment follows a statement on its line, goes on with a sentence, or is a
+    /// statement that was commented out.
     stands_alone: bool,
 }
 
 impl Heading<'_> {
     /// True when the comment is only one of the words in `list`.
-    fn is(&self, list: &str) -> bool {
-        let word = match self.words.as_slice() {
-            [word] => word,
-            [tool, word] if is_listed(tool, "goose migrate") => word,
-            _ => return false,
-        };
-        is_listed(word, list) && self.can_head()
-    }
-
-    /// True for `Up 2`, `002 up` and `Orders: up`, but not for `Clean up` or `Up to date`.
-    fn is_labelled_up(&self) -> bool {
-        let is_up = |part: &str| matches!(&words(part)[..], [word] | [word, _] if is_listed(word, "up ups"));
-        let is_numbered = matches!(&self.words[..], [number, word] if word == "up" && number.parse::<u64>().is_ok());
-        is_numbered || self.text.replace(" -", ":").split([':', '(', '[']).any(is_up)
-    }
-
-    /// False for a remark, and for a statement that was commented out.
-    fn can_head(&self) -> bool {
-        self.stands_alone && !self.text.trim_end().ends_with(';')
-    }
-
-    /// True for a short comment with a word such as "undo", and for the sentence of a template.
-    fn mentions_down(&self) -> bool {
-        let is_down = |word: &String| is_listed(word, DOWN) || is_listed(word, MORE_DOWN);
-        self.is_template() || self.words.len() <= SHORT_WORDS_MAX && self.words.iter().any(is_down)
-    }
-
-    /// True for a short comment such as `Manual rollback`. Unlike "down" or "undo", that word seldom
-    /// describes a step of a migration.
-    fn mentions_rollback(&self) -> bool {
-        let has_word = self.words.iter().any(|word| word == "rollback")
-            || self.words.windows(2).any(|two| two == ["roll", "back"]);
-        has_word && self.words.len() <= SHORT_WORDS_MAX
-    }
-
-    fn is_template(&self) -> bool {
-        TEMPLATES.iter().any(|phrase| self.text.contains(phrase))
-    }
-
-    /// True for a comment such as `name: down`.
-    fn has_down_as_value(&self) -> bool {
-        self.text.contains(':') && matches!(&self.words[..], [_, value] if is_listed(value, DOWN))
-    }
-
-    /// True for the form of an unknown tool's marker: `+tool Down`, `@down`, `tool:down`. Early
-    /// releases of Aerich wrote `-- downgrade --`.
-    fn looks_like_marker(&self) -> bool {
-        let text = self.text.trim_start_matches(['-', '/', '*', ' ', '\t']).to_ascii_lowercase();
-        let has_sign = text.starts_with(['+', '@', '!']) || text.contains(":down");
+    fn says(&self, list: &str) -> bool {
         match self.words.as_slice() {
-            [word] => word == "down" && has_sign || self.text.trim_end() == "-- downgrade --",
-            [tool, word] => {
-                word == "down" && (has_sign || is_listed(tool, "goose migrate micrate"))
-            }
+            [word] => is_listed(word, list),
+            [tool, word] => is_listed(tool, "goose migrate") && is_listed(word, list),
             _ => false,
         }
     }
 
-    /// Returns the words of the comment that would head the up section of this one.
-    fn opposite(&self) -> Option<Vec<String>> {
-        let turn = |word: &String| {
-            let pair = OPPOSITES.iter().find(|(_, down)| down == word);
-            pair.map_or_else(|| word.clone(), |(up, _)| (*up).to_owned())
-        };
-        let opposite: Vec<String> = self.words.iter().map(turn).collect();
-        (opposite != self.words && opposite.len() <= SHORT_WORDS_MAX).then_some(opposite)
+    fn is(&self, list: &str) -> bool {
+        self.stands_alone && self.says(list)
+    }
+
+    fn begins_with(&self, word: &str) -> bool {
+        self.words.first().is_some_and(|first| first == word)
+    }
+
+    /// True for `Up 2` and `Up: orders` if `direction` is "up", but not for `Up to date`.
+    fn has_label(&self, direction: &str) -> bool {
+        let text = self.text.trim_start_matches(['-', '/', '*', ' ']);
+        let text = text.replace(" -", ":").replace(" for ", ":");
+        let mut label = words(text.split([':', '(', '/']).next().unwrap_or_default());
+        label.retain(|word| word.parse::<u64>().is_err() && !is_listed(word, "begin sql start"));
+        self.stands_alone && label == [direction]
+    }
+
+    /// True for `schema down` after `schema up`, and for `backward` after `forward`.
+    fn answers(&self, first: &Heading<'_>) -> bool {
+        match (first.words.as_slice(), self.words.as_slice()) {
+            ([name, up], [same, down]) => name == same && up == "up" && down == "down",
+            _ => first.says("forward forwards") && self.says("backward backwards"),
+        }
+    }
+
+    /// True for the marker of an unknown tool: `+tool Down`, `@down`, `tool:down`.
+    fn has_form_of_marker(&self) -> bool {
+        let text = self.text.trim_start_matches(['-', '/', '*', ' ', '\t']);
+        let has_sign = text.starts_with(['+', '@', '!']) || text.contains(":down");
+        has_sign && matches!(self.words.as_slice(), [word] | [_, word] if word == "down")
     }
 }
 
-fn headings(text: &str) -> Vec<Heading<'_>> {
-    let mut found = Vec::new();
-    let mut gap_start = 0;
-    for piece in sql::pieces(text) {
-        let gap = &text[gap_start..piece.start];
-        let is_leading = gap_start == 0;
+/// Comment that may begin a down section, although no rule says so.
+pub(super) struct Stray {
+    pub(super) start: usize,
+    pub(super) has_form_of_marker: bool,
+}
+
+/// The comments of a text that stand outside of its statements. Positions are in bytes.
+pub(super) struct Headings<'a> {
+    text: &'a str,
+    all: Vec<Heading<'a>>,
+}
+
+impl<'a> Headings<'a> {
+    pub(super) fn of(text: &'a str) -> Headings<'a> {
+        let mut headings = Headings { text, all: Vec::new() };
+        let mut gap_start = 0;
+        for piece in sql::pieces(text) {
+            headings.read_gap(&text[gap_start..piece.start], gap_start == 0);
+            gap_start = piece.start + piece.text.len();
+        }
+        headings.read_gap(&text[gap_start..], gap_start == 0);
+        headings
+    }
+
+    fn read_gap(&mut self, gap: &'a str, is_leading: bool) {
         let mut open_sentence_end = None;
-
-        for comment in lexer::with_comments(gap).filter(|token| is_comment(token)) {
-            let start = lexer::offset(text, comment);
-            let before = text[..start].trim_end_matches([' ', '\t', '\u{feff}']);
+        for text in lexer::with_comments(gap).filter(|token| is_comment(token)) {
+            let start = lexer::offset(self.text, text);
+            let before = self.text[..start].trim_end_matches([' ', '\t', '\u{feff}']);
             let begins_line = is_leading || before.ends_with('\n');
-            let mut words = words(comment);
-            let is_lower_case =
-                comment.trim_start_matches(['-', ' ']).starts_with(char::is_lowercase);
+
+            // The last line of a wrapped sentence may be the one word "down".
+            let is_lower_case = text.trim_start_matches(['-', ' ']).starts_with(char::is_lowercase);
             let continues_prose = is_lower_case && open_sentence_end == Some(before.len());
-            let is_open = words.len() > 3 && comment.trim_end().ends_with(char::is_alphanumeric);
-            open_sentence_end = is_open.then_some(start + comment.len());
+            let is_open =
+                all_words(text).len() > 3 && text.trim_end().ends_with(char::is_alphanumeric);
+            open_sentence_end = is_open.then_some(start + text.len());
 
-            words.retain(|word| !is_listed(word, "migration section script"));
-            let stands_alone = begins_line && !continues_prose;
-            found.push(Heading { text: comment, start, words, is_leading, stands_alone });
+            let stands_alone = begins_line && !continues_prose && !text.trim_end().ends_with(';');
+            self.all.push(Heading { text, start, words: words(text), is_leading, stands_alone });
         }
-        gap_start = piece.start + piece.text.len();
     }
-    found
-}
 
-fn begins_with_up(headings: &[Heading<'_>]) -> bool {
-    headings.iter().any(|heading| heading.is_leading && heading.is("up ups upgrade"))
-}
-
-/// Returns the position of the heading that certainly begins a down section.
-pub(super) fn down_heading(text: &str) -> Option<usize> {
-    let headings = headings(text);
-    if !begins_with_up(&headings) {
-        return None;
+    fn leading(&self) -> impl Iterator<Item = &Heading<'a>> {
+        self.all.iter().take_while(|heading| heading.is_leading)
     }
-    let heading = match headings.iter().find(|heading| heading.is("down downs")) {
-        Some(heading) => heading,
-        // `-- Downgrade` may be about a customer's plan, so the SQL must confirm such a word.
-        None => {
-            let undoing = last_undoing(text)?;
-            let mut others = headings.iter().filter(|heading| heading.is(DOWN));
-            others.next().filter(|first| first.start < undoing && others.next().is_none())?
-        }
-    };
-    // With a second heading, the first one may be the last word of a wrapped comment.
-    let is_rival =
-        |later: &Heading<'_>| later.start > heading.start && later.is("up ups down downs");
-    let is_last = !headings.iter().any(is_rival) && next_section(text, heading.start).is_none();
-    is_last.then_some(heading.start)
-}
 
-/// Returns the position of a heading that suggests more up SQL after the down section at `start`.
-/// That is one such as `Up: orders`, or the section's own heading again.
-pub(super) fn next_section(text: &str, start: usize) -> Option<usize> {
-    let first_sql = sql::pieces(text).find(|piece| piece.start >= start)?.start;
-    let headings = headings(text);
-    let own = headings.iter().find(|it| (start..first_sql).contains(&it.start) && it.is(DOWN));
+    fn opening(&self) -> Option<&Heading<'a>> {
+        self.leading().find(|heading| heading.is(UP))
+    }
 
-    // Where files were joined without a line end, `-- Up` follows a statement.
-    let can_head = |it: &Heading<'_>| it.can_head() || it.words == ["up"];
-    let mut later = headings.iter().filter(|it| it.start > first_sql && can_head(it));
-    let next = later.find(|it| it.is_labelled_up() || own.is_some_and(|own| own.words == it.words));
-    next.map(|heading| heading.start)
-}
+    /// Returns the first heading that `fits`, if SQL follows it.
+    fn above_sql(&self, fits: impl Fn(&Heading<'a>) -> bool) -> Option<&Heading<'a>> {
+        let first = self.all.iter().find(|heading| fits(heading))?;
+        (!sql::is_blank(&self.text[first.start..])).then_some(first)
+    }
 
-/// Returns the position of a `-- Down` that stands between two `-- Up`.
-pub(super) fn down_between_ups(text: &str) -> Option<usize> {
-    let headings = headings(text);
-    let down = headings.iter().find(|heading| heading.is("down downs"))?.start;
-    (begins_with_up(&headings) && next_section(text, down).is_some()).then_some(down)
-}
+    /// Returns the start of the down section of a file that begins with an up heading.
+    pub(super) fn down(&self) -> Option<usize> {
+        let opening = self.opening()?.start;
+        let first =
+            |list| self.all.iter().find(|heading| heading.start > opening && heading.is(list));
+        Some(first(DOWN).or_else(|| first(OTHER_DOWN))?.start)
+    }
 
-/// Returns the first comment that likely begins a down section, or else the first that may.
-pub(super) fn suspect(text: &str) -> Option<Suspect> {
-    let headings = headings(text);
-    let has_up = begins_with_up(&headings);
-    let undoing = last_undoing(text);
-    let deletion = last_own_deletion(text);
+    /// Returns a heading after `start` that begins another up section, such as `-- Up: orders`.
+    pub(super) fn up_after(&self, start: usize) -> Option<usize> {
+        let opening = self.opening();
+        let is_up = |heading: &Heading<'_>| {
+            let repeats_opening = opening.is_some_and(|first| first.words == heading.words);
+            let is_commented_out = heading.text.starts_with("-- -- ");
+            (heading.says("up ups") || heading.has_label("up") || repeats_opening)
+                && !is_commented_out
+        };
+        Some(self.above_sql(|heading| heading.start > start && is_up(heading))?.start)
+    }
 
-    let mut first = None;
-    let mut earlier = BTreeSet::new();
-    for heading in &headings {
-        let is_undone = !heading.is_leading && undoing.is_some_and(|at| at > heading.start);
-        let deletes_rows = !heading.is_leading && deletion.is_some_and(|at| at > heading.start);
-        let follows_statement = text[..heading.start].trim_end_matches([' ', '\t']).ends_with(';');
-        let is_trailing_down = has_up && follows_statement && heading.words == ["down"];
-        let is_likely =
-            is_undone || deletes_rows || is_trailing_down || heading.looks_like_marker();
-        let has_opposite = heading.opposite().is_some_and(|words| earlier.contains(&words));
-        let first_word = heading.words.first().map_or("", String::as_str);
+    /// Returns a comment that is only `Up`, or a marker that does not begin its line.
+    pub(super) fn lone_up(&self) -> Option<usize> {
+        Some(self.above_sql(|heading| heading.says("up"))?.start)
+    }
 
-        // A first comment describes the file, which may undo an earlier one.
-        let is_description = heading.is_leading && !has_up;
-        let may_follow_up_sql = has_opposite
-            || heading.is(MORE_DOWN)
-            || heading.is_template()
-            || heading.mentions_rollback()
-            || heading.has_down_as_value();
-        let reads_as_heading = heading.is(DOWN)
-            || heading.looks_like_marker()
-            || may_follow_up_sql && !heading.is_leading
-            || says_only_down(heading.text) && !is_description
-            || first_word == "down" && has_up
-            || is_listed(first_word, DOWN) && is_undone;
-        // Liquibase keeps each down statement in a comment.
-        let is_liquibase = heading.text.starts_with("--rollback ") && heading.words.len() > 1;
+    /// Returns a comment between statements that is only a word such as `Down`.
+    pub(super) fn lone_down(&self) -> Option<usize> {
+        Some(self.above_sql(|heading| !heading.is_leading && heading.is(STRAY_DOWN))?.start)
+    }
 
-        let is_suspect = heading.can_head() && reads_as_heading
-            || is_undone && heading.mentions_down()
-            || is_trailing_down;
-        if is_suspect && !is_liquibase {
-            if is_likely {
-                return Some(Suspect { start: heading.start, is_likely });
+    /// Looks at a file that has neither a tool's marker nor a down section.
+    pub(super) fn stray(&self) -> Option<Stray> {
+        let has_opening = self.opening().is_some();
+        // Packages for Node allow more words, as in `-- Up migration adds orders`.
+        let mentions_up = self.leading().any(|first| first.begins_with("up"));
+        let heading = self.above_sql(|heading| {
+            let is_undone = || !heading.is_leading && undoing::follows(self.text, heading.start);
+            if !heading.stands_alone {
+                // Tools that read by lines obey `-- down` below a remark too.
+                let is_down = heading.says(DOWN) || heading.says(OTHER_DOWN);
+                return has_opening && is_down && is_undone();
             }
-            first = first.or(Some(Suspect { start: heading.start, is_likely }));
+
+            // A first comment such as `Revert` describes a file that undoes an earlier one.
+            let ends_up_sql = heading.says(STRAY_DOWN)
+                || heading.has_label("down")
+                || self.leading().any(|first| heading.answers(first));
+            ends_up_sql && !heading.is_leading
+                || heading.says(DOWN)
+                || heading.has_form_of_marker()
+                || heading.begins_with("down") && (has_opening || mentions_up && is_undone())
+        })?;
+        Some(Stray { start: heading.start, has_form_of_marker: heading.has_form_of_marker() })
+    }
+}
+
+/// Returns the words that count in a heading: `Down Migration` is `down`.
+fn words(comment: &str) -> Vec<String> {
+    let mut words = all_words(comment);
+    words.retain(|word| !is_listed(word, "migration section script"));
+    words
+}
+
+/// Returns the words of a comment in lower case. `gooseDown` is two words.
+fn all_words(comment: &str) -> Vec<String> {
+    let mut spaced = String::with_capacity(comment.len());
+    let mut follows_lower_case = false;
+    for c in comment.chars() {
+        if c.is_uppercase() && follows_lower_case {
+            spaced.push(' ');
         }
-        earlier.insert(&heading.words);
+        follows_lower_case = c.is_lowercase();
+        spaced.push(if c.is_alphanumeric() { c.to_ascii_lowercase() } else { ' ' });
     }
-    first
-}
-
-/// Returns the first comment that is only a word such as `Down`, and stands between statements.
-/// `Downgrade` does not count, because it may be about a customer's plan.
-pub(super) fn bare_suspect(text: &str) -> Option<Suspect> {
-    let is_bare = |it: &Heading<'_>| !it.is_leading && it.is("down downs rollback undo revert");
-    suspect_at(text, headings(text).into_iter().find(is_bare)?.start)
-}
-
-/// Judges the comment at `start` by the SQL after it. Without any, there is no doubt.
-pub(super) fn suspect_at(text: &str, start: usize) -> Option<Suspect> {
-    let is_likely = last_undoing(text).max(last_own_deletion(text)).is_some_and(|at| at > start);
-    let is_between = !sql::is_blank(&text[..start]) && !sql::is_blank(&text[start..]);
-    is_between.then_some(Suspect { start, is_likely })
-}
-
-/// True when the first phrase of a comment says no more than "down", as in `To roll back: ...`.
-fn says_only_down(comment: &str) -> bool {
-    const FILLERS: &str = "above back begin below case change changes code command commands here \
-                           how if in instructions it logic manual manually migrate migration \
-                           migrations necessary needed only operations optional part plan \
-                           procedure queries query run script scripts section sql start statement \
-                           statements step steps the this to";
-    let mut text = comment.to_ascii_lowercase();
-    text = text.replace("roll back", "rollback").replace("roll-back", "rollback");
-    for end in [" -", " for ", " of "] {
-        text = text.replace(end, ":");
-    }
-
-    let is_word = |word: &&str| word.contains(char::is_alphabetic) && !is_listed(word, FILLERS);
-    for phrase in text.split(|c: char| ":;,.([/=|–—\n".contains(c)) {
-        let words: Vec<&str> =
-            phrase.split(|c: char| !c.is_alphanumeric()).filter(is_word).collect();
-        if !words.is_empty() {
-            return words.iter().all(|word| is_listed(word, DOWN));
-        }
-    }
-    false
-}
-
-/// Returns the position of the last statement that drops what the file has created for good.
-fn last_undoing(text: &str) -> Option<usize> {
-    let mut created = BTreeSet::new();
-    let mut last = None;
-    for piece in sql::pieces(text) {
-        // A table that the file reads is a helper, which an up section drops too.
-        for (how, table) in statement::tables(piece.text) {
-            if how == Use::Read {
-                created.remove(&table.to_ascii_lowercase());
-            }
-        }
-        match definition(piece.text) {
-            Some((Change::Create, name)) => {
-                created.insert(name);
-            }
-            Some((Change::Drop, name)) if created.contains(&name) => last = Some(piece.start),
-            _ => {}
-        }
-    }
-    last
-}
-
-/// Returns the position of the last DELETE from a table that the file has created or filled.
-fn last_own_deletion(text: &str) -> Option<usize> {
-    let mut own = BTreeSet::new();
-    let mut last = None;
-    for piece in sql::pieces(text) {
-        let is_delete = Verb::of(piece.text) == Verb::Delete;
-        for (how, table) in statement::tables(piece.text) {
-            let table = table.to_ascii_lowercase();
-            match how {
-                Use::Create | Use::Insert => {
-                    own.insert(table);
-                }
-                Use::Change if is_delete && own.contains(&table) => last = Some(piece.start),
-                _ => {}
-            }
-        }
-    }
-    last
-}
-
-enum Change {
-    Create,
-    Drop,
-}
-
-/// Returns the object that a statement creates or drops, in lower case. A column is `table.column`.
-fn definition(statement: &str) -> Option<(Change, String)> {
-    const SKIPPED: &str = "UNIQUE VIRTUAL TABLE VIEW INDEX TRIGGER COLUMN IF NOT EXISTS main .";
-    let tokens = lexer::tokens(statement).filter(|token| !is_listed(token, SKIPPED)).take(4);
-    let tokens: Vec<String> = tokens.map(|it| lexer::unquote(it).to_ascii_lowercase()).collect();
-    let tokens: Vec<&str> = tokens.iter().map(String::as_str).collect();
-    match tokens.as_slice() {
-        ["create", "temp" | "temporary", ..] => None,
-        ["create", name, ..] => Some((Change::Create, (*name).to_owned())),
-        ["drop", name, ..] => Some((Change::Drop, (*name).to_owned())),
-        ["alter", table, "add", column] => Some((Change::Create, format!("{table}.{column}"))),
-        ["alter", table, "drop", column] => Some((Change::Drop, format!("{table}.{column}"))),
-        _ => None,
-    }
+    spaced.split_whitespace().map(str::to_owned).collect()
 }

@@ -11,8 +11,8 @@
 
 use std::ops::Range;
 
-use super::{Suspect, blank, headings, is_comment, words};
-use crate::statement::is_listed;
+use super::headings::Headings;
+use super::is_comment;
 use quire_client::sql::{self, lexer};
 
 /// Names that follow `+` in a marker.
@@ -77,61 +77,6 @@ impl Marker {
     }
 }
 
-/// True for `-- -- +goose Down`. Its author may have meant it to be no marker.
-fn is_commented_out(marker: &str) -> bool {
-    let mut parts = marker.split_whitespace();
-    parts.next() == Some("--") && parts.next().is_some_and(|it| it.starts_with("--"))
-}
-
-/// True when words that are no options follow the direction, as in `-- migrate:down to undo it`.
-fn has_prose(marker: &str) -> bool {
-    const OPTIONS: &str = "notransaction no transaction true false";
-    let from_direction = words(marker).into_iter().skip_while(|word| !is_listed(word, "up down"));
-    from_direction.skip(1).any(|word| !is_listed(&word, OPTIONS))
-}
-
-/// True for a line that may be meant as the marker of an up section, such as `-- migrate up`.
-fn resembles_up(line: &str) -> bool {
-    let words = words(line);
-    let is_template_of_tern = words.join(" ") == "write your migrate up statements here";
-    let is_up = match words.as_slice() {
-        [word] => word == "up",
-        [tool, word] => TOOLS.contains(&tool.as_str()) && word.starts_with("up"),
-        _ => false,
-    };
-    (is_up || is_template_of_tern) && is_comment(line.trim_start())
-}
-
-/// Returns the position of the first line from `start` on that seems to begin an up section.
-pub(super) fn up_section_from(text: &str, start: usize) -> Option<usize> {
-    // A down section may begin with an up marker that was copied and not changed.
-    let mut later_lines = text[start..].lines().skip(1);
-    let begins_up = |line: &&str| resembles_up(line) || up_after_sql(line).is_some();
-    let line = later_lines.find(|line| begins_up(line) && !is_commented_out(line))?;
-    Some(lexer::offset(text, line)).filter(|at| !sql::is_blank(&text[*at..]))
-}
-
-/// Returns the position of a down marker that follows SQL from `start` on. The SQL between two such
-/// markers may end with an up section, as in two joined files of tern.
-pub(super) fn second_down_from(text: &str, start: usize) -> Option<usize> {
-    let markers = text[start..].lines().filter(|line| is_down_line(line));
-    let mut positions = markers.map(|line| lexer::offset(text, line));
-    positions.find(|at| !sql::is_blank(&text[start..*at]))
-}
-
-/// Returns the position of a certain down marker in `up`, if SQL follows it there.
-pub(super) fn down_marker_in(up: &str) -> Option<usize> {
-    let is_certain = |comment: &&str| {
-        let before = &up[..lexer::offset(up, comment)];
-        let begins_line = before.trim_end_matches([' ', '\t']).ends_with('\n');
-        // At the start of a file, it may stand in place of the up marker.
-        let ends_section = !sql::is_blank(before) || before.lines().any(resembles_up);
-        begins_line && ends_section && !has_prose(comment) && !is_commented_out(comment)
-    };
-    let marker = lexer::with_comments(up).filter(|token| is_down_line(token)).find(is_certain)?;
-    Some(lexer::offset(up, marker)).filter(|at| !sql::is_blank(&up[*at..]))
-}
-
 /// What the markers of a file say. Positions are in bytes.
 #[derive(Default)]
 pub(super) struct Marked {
@@ -139,10 +84,9 @@ pub(super) struct Marked {
     pub(super) down: Vec<Range<usize>>,
     /// Markers that end a statement which has no semicolon.
     pub(super) statement_ends: Vec<usize>,
-    ups: Vec<usize>,
-    misspelled: Option<usize>,
-    /// The first marker that begins or ends a down section, but may be a mere comment.
-    loose: Option<usize>,
+    first_up: Option<usize>,
+    /// The first misspelled marker between statements.
+    pub(super) misspelled: Option<usize>,
     /// The first block comment with a down marker in it. Tools that read by lines obey that marker.
     enclosed_down: Option<usize>,
     /// The first breakpoint with more in its line. That is SQL to drizzle, and a comment to SQLite.
@@ -151,66 +95,25 @@ pub(super) struct Marked {
 
 impl Marked {
     pub(super) fn has_sections(&self) -> bool {
-        !self.ups.is_empty() || !self.down.is_empty()
+        self.first_up.is_some() || !self.down.is_empty()
     }
 
-    /// Returns a comment that may be a marker or not, if it decides whether some SQL runs.
-    pub(super) fn unclear(&self, text: &str) -> Option<usize> {
-        // Without its marker, an up section would be skipped with the down section before it.
-        let missed_up = || {
-            let mut sections = self.down.iter().map(|down| &text[down.clone()]);
-            let line = sections.find_map(|down| down.lines().find(|line| resembles_up(line)))?;
-            Some(lexer::offset(text, line))
+    /// Returns a marker that makes its tool run other SQL than SQLite would.
+    pub(super) fn hidden(&self, text: &str) -> Option<usize> {
+        let lacks_down = self.first_up.is_some() && self.down.is_empty();
+        let down = self.enclosed_down.filter(|start| lacks_down && !sql::is_blank(&text[*start..]));
+        down.or(self.crowded_breakpoint)
+    }
+
+    /// Returns an up heading in a marked down section, or an up marker in a plain one.
+    pub(super) fn up_in_down_section(&self, text: &str) -> Option<usize> {
+        let heading_in =
+            |down: &Range<usize>| Some(down.start + Headings::of(&text[down.clone()]).lone_up()?);
+        let follows_down = |up: &usize| {
+            let is_first_marker = self.down.first().is_none_or(|down| down.start > *up);
+            is_first_marker && Headings::of(&text[..*up]).lone_down().is_some()
         };
-        let lacks_down = !self.ups.is_empty() && self.down.is_empty();
-        let missed_down = self.enclosed_down.filter(|_| lacks_down);
-        let mut down_lines = self.down.iter().flat_map(|down| text[down.clone()].lines());
-        let trailing_up = down_lines.find_map(up_after_sql).map(|it| lexer::offset(text, it));
-
-        let marker = self.loose.or(missed_down).or(trailing_up).or_else(missed_up);
-        let marker = marker.or_else(|| self.earlier_down_heading(text));
-        marker.filter(|start| !sql::is_blank(&text[*start..])).or(self.crowded_breakpoint)
-    }
-
-    /// Returns the heading of a file with a plain `-- Down` that was joined before the markers.
-    pub(super) fn earlier_down_heading(&self, text: &str) -> Option<usize> {
-        let first = self.ups.iter().chain(self.down.iter().map(|down| &down.start)).min()?;
-        let before = &text[..*first];
-        // Above an up marker, a tool expects no SQL, so any such heading counts.
-        let bare = || headings::bare_suspect(before).filter(|_| self.ups.first() == Some(first));
-        headings::down_heading(before).or_else(|| Some(bare()?.start))
-    }
-
-    /// True when `comment` reads as `marker`, but its author may have meant none. Some tools allow
-    /// prose after a marker, so prose counts only where the file has no need of that marker.
-    fn is_loose(&self, marker: Marker, comment: &str) -> bool {
-        let is_expected = match marker {
-            Marker::Down => !self.ups.is_empty(),
-            Marker::Up if !self.down.is_empty() => self.ups.is_empty(),
-            Marker::Up | Marker::StatementEnd | Marker::Misspelled => return false,
-        };
-        is_commented_out(comment) || has_prose(comment) && !is_expected
-    }
-
-    /// Returns the place where the author may have meant to write the marker of a down section.
-    pub(super) fn suspect(&self, text: &str) -> Option<Suspect> {
-        if !self.down.is_empty() {
-            // A second kind of heading, with SQL after it that undoes the up section.
-            return headings::bare_suspect(&blank(text, &self.down)).filter(|it| it.is_likely);
-        }
-        if let Some(start) = self.misspelled {
-            return headings::suspect_at(text, start);
-        }
-        if self.ups.is_empty() {
-            return None;
-        }
-        // The up marker was copied and not changed, or the down marker lacks the tool's name.
-        let repeated = self.ups.get(1).and_then(|start| headings::suspect_at(text, *start));
-        let is_likely = |suspect: &Suspect| suspect.is_likely;
-        repeated
-            .filter(is_likely)
-            .or_else(|| headings::suspect(text).filter(is_likely))
-            .or_else(|| headings::bare_suspect(text))
+        self.down.iter().find_map(heading_in).or(self.first_up.filter(follows_down))
     }
 }
 
@@ -222,6 +125,9 @@ pub(super) fn find(text: &str) -> Marked {
         marked.down.push(start..end);
         rest = &text[end..];
     }
+
+    let is_between = |at: &usize| !sql::is_blank(&text[..*at]) && !sql::is_blank(&text[*at..]);
+    marked.misspelled = marked.misspelled.filter(is_between);
     marked
 }
 
@@ -246,14 +152,8 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
             marked.statement_ends.push(start);
             is_in_statement = false;
         }
-        // With a second marker, this one may be a mere comment, or another file was joined to it.
-        let has_rival = marker == Marker::Down
-            && (up_after_sql(token).is_some() || has_second_down(&text[start + token.len()..]));
-        if has_rival || marked.is_loose(marker, token) {
-            marked.loose = marked.loose.or(Some(start));
-        }
         match marker {
-            Marker::Up => marked.ups.push(start),
+            Marker::Up => marked.first_up = marked.first_up.or(Some(start)),
             Marker::Down => return Some(start + token.len()),
             Marker::Misspelled => marked.misspelled = marked.misspelled.or(Some(start)),
             Marker::StatementEnd => {}
@@ -262,20 +162,8 @@ fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize>
     None
 }
 
-/// Returns the up marker or the `-- Up` at the end of a line, as in files that were joined.
-fn up_after_sql(line: &str) -> Option<&str> {
-    let comment = &line[line.rfind("--")?..];
-    let is_heading = words(comment) == ["up"] || words(comment) == ["up", "migration"];
-    (is_heading || Marker::of(comment) == Some(Marker::Up)).then_some(comment)
-}
-
 fn is_down_line(line: &str) -> bool {
     is_comment(line.trim_start()) && Marker::of(line) == Some(Marker::Down)
-}
-
-/// True when the down section at the start of `text` has SQL, and then another down marker.
-fn has_second_down(text: &str) -> bool {
-    second_down_from(&text[..down_section_bytes(text)], 0).is_some()
 }
 
 /// Returns the length of the down section at the start of `text`.

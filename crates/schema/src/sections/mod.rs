@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `markers` | the comments of known tools, such as `-- +goose Down` |
 //! | `headings` | plain comments such as `-- Down`, and those that leave a doubt |
+//! | `undoing` | whether such a doubt stops a node |
 //! | `overrides` | the file `down-sections`, which settles a file without an edit |
 //!
 //! *Invariant*: a down section becomes blanks, so each statement keeps its line. No string of the
@@ -15,9 +16,11 @@
 mod headings;
 mod markers;
 pub(crate) mod overrides;
+mod undoing;
 
 use std::ops::Range;
 
+use headings::Headings;
 use quire_client::sql;
 
 /// How to find the down section of a file.
@@ -38,15 +41,8 @@ pub(crate) enum DownSection {
 pub(crate) struct Doubt {
     /// The cause, and the way to settle it.
     pub(crate) text: String,
-    /// True when there is more evidence than the wording of a comment.
-    pub(crate) is_likely: bool,
-}
-
-/// Comment that may begin a down section.
-struct Suspect {
-    /// Position in the text, in bytes.
-    start: usize,
-    is_likely: bool,
+    /// False when a node runs the whole file with a warning, as released builds rely on.
+    pub(crate) stops_node: bool,
 }
 
 /// A file without its down section.
@@ -69,69 +65,60 @@ impl Sections {
             }
             DownSection::ByComments => Sections::by_comments(name, text),
             DownSection::Absent => Sections::without(text, &[]),
-            DownSection::FromLine(line) => {
-                let before = text.split_inclusive('\n').take(line.saturating_sub(1));
-                let cut: usize = before.map(str::len).sum();
-                let mut sections = Sections::until(text, cut);
-                // The first part of a statement could run without its WHERE.
-                if splits_statement(text, cut) {
-                    let text = format!(
-                        "its down section cannot begin in line {line}, which is inside a statement"
-                    );
-                    sections.doubt = Some(Doubt { text, is_likely: true });
-                }
-                if let Some(heading) = other_heading(text, cut).filter(|start| *start > cut) {
-                    let text = format!(
-                        "its down section is said to begin in line {line}, but its heading is in \
-                         line {}: the SQL between them would be skipped",
-                        line_at(text, heading)
-                    );
-                    sections.doubt = Some(Doubt { text, is_likely: true });
-                }
-                // All SQL up to the end of the file would be skipped.
-                let next = markers::up_section_from(text, cut)
-                    .or_else(|| headings::next_section(text, cut))
-                    .or_else(|| markers::second_down_from(text, cut));
-                if let Some(next) = next {
-                    let text = format!(
-                        "its down section from line {line} would include another section in line \
-                         {}: write `-- migrate:up` or `-- migrate:down` above each section instead",
-                        line_at(text, next)
-                    );
-                    sections.doubt = Some(Doubt { text, is_likely: true });
-                }
-                if let Some(marker) = earlier_down_section(text, cut) {
-                    let text = format!(
-                        "its down section is said to begin in line {line}, but a comment begins one \
-                         in line {}: the SQL between them would run",
-                        line_at(text, marker)
-                    );
-                    sections.doubt = Some(Doubt { text, is_likely: true });
-                }
-                // With a mistyped line, the real down section would run.
-                if !sections.has_down {
-                    let text =
-                        format!("its down section cannot begin in line {line}: no SQL follows");
-                    sections.doubt = Some(Doubt { text, is_likely: true });
-                }
-                sections
-            }
+            DownSection::FromLine(line) => Sections::by_line(text, line),
         }
+    }
+
+    fn by_line(text: &str, line: usize) -> Sections {
+        let before = text.split_inclusive('\n').take(line.saturating_sub(1));
+        let cut: usize = before.map(str::len).sum();
+        let sections = Sections::until(text, cut);
+        let line_end = cut + text[cut..].find('\n').unwrap_or_default();
+
+        let cause = if !sections.has_down {
+            // With a mistyped line, the real down section would run.
+            "no SQL follows".to_owned()
+        } else if splits_statement(text, cut) {
+            // The first part of a statement could run without its WHERE.
+            "that is inside a statement".to_owned()
+        } else if let Some(up) = Headings::of(text).up_after(line_end) {
+            format!("it would include another section in line {}", line_at(text, up))
+        } else {
+            return sections;
+        };
+        let text = format!("its down section cannot begin in line {line}: {cause}");
+        Sections { doubt: Some(Doubt { text, stops_node: true }), ..sections }
     }
 
     fn by_comments(name: &str, text: &str) -> Sections {
         let marked = markers::find(text);
+        let headings = Headings::of(text);
         let mut sections = Sections::without(text, &marked.down);
+        let stray = |start| Doubt::of_stray(name, text, start);
 
-        // In a file with a tool's markers, the tool decides. Other comments are only comments.
-        let suspect = if marked.has_sections() {
-            marked.suspect(text)
-        } else if let Some(start) = headings::down_heading(text) {
-            sections = Sections::until(text, start);
-            None
-        } else {
-            marked.suspect(text).or_else(|| headings::suspect(text))
-        };
+        // In a file with a tool's markers, the tool decides. Other comments skip nothing.
+        if let Some(up) = marked.up_in_down_section(text) {
+            sections.doubt = Some(Doubt::of_second_up(text, up));
+        } else if marked.has_sections() {
+            let start = marked.misspelled.or_else(|| headings.lone_down());
+            sections.doubt = start.filter(|_| marked.down.is_empty()).map(stray);
+        } else if let Some(down) = headings.down() {
+            if let Some(up) = headings.up_after(down) {
+                let stops_node = undoing::follows(text, down);
+                sections.doubt = Some(Doubt { stops_node, ..Doubt::of_second_up(text, up) });
+            } else {
+                sections = Sections::until(text, down);
+            }
+        } else if let Some(start) = marked.misspelled {
+            sections.doubt = Some(stray(start));
+        } else if let Some(found) = headings.stray() {
+            let mut doubt = stray(found.start);
+            doubt.stops_node |= found.has_form_of_marker;
+            sections.doubt = Some(doubt);
+        }
+        if let Some(start) = marked.hidden(text) {
+            sections.doubt = Some(Doubt::of_hidden_marker(name, text, start));
+        }
 
         // The tools end a statement at these comments, even without a semicolon.
         for &start in &marked.statement_ends {
@@ -141,11 +128,6 @@ impl Sections {
                 sections.up.replace_range(start..start + line, &end);
             }
         }
-
-        sections.doubt = match marked.unclear(text) {
-            Some(start) => Some(explain_unclear_marker(name, line_at(text, start))),
-            None => suspect.map(|suspect| suspect.explain(name, text)),
-        };
         sections
     }
 
@@ -155,7 +137,7 @@ impl Sections {
              in its place; if it migrates up, write `{name} none` into the file {} beside it",
             overrides::FILE
         );
-        let doubt = Some(Doubt { text: cause, is_likely: true });
+        let doubt = Some(Doubt { text: cause, stops_node: true });
         Sections { doubt, ..Sections::without(text, &[]) }
     }
 
@@ -169,29 +151,38 @@ impl Sections {
     }
 }
 
-impl Suspect {
-    fn explain(&self, name: &str, text: &str) -> Doubt {
-        let line = line_at(text, self.start);
+impl Doubt {
+    fn of_stray(name: &str, file: &str, start: usize) -> Doubt {
+        let line = line_at(file, start);
         let text = format!(
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \
              otherwise reword the comment; for a released file, write `{name} {line}` (it does, \
              and the rest of the file must not run) or `{name} none` (it does not) into the file \
-             {} beside it; a file that was joined from two must be split instead",
+             {} beside it",
             overrides::FILE
         );
-        Doubt { text, is_likely: self.is_likely }
+        Doubt { text, stops_node: undoing::follows(file, start) }
     }
-}
 
-fn explain_unclear_marker(name: &str, line: usize) -> Doubt {
-    let text = format!(
-        "line {line} may be a marker or a mere comment: write the marker alone, or reword the \
-         comment; for a released file, write `{name}` into the file {} beside it, followed by the \
-         first line of its down section or by `none`, which runs all of it; a file that was \
-         joined from two must be split instead",
-        overrides::FILE
-    );
-    Doubt { text, is_likely: true }
+    fn of_second_up(file: &str, start: usize) -> Doubt {
+        let text = format!(
+            "line {} begins an up section inside a down section: split the file, or begin each \
+             section with the line `-- migrate:up` or `-- migrate:down`",
+            line_at(file, start)
+        );
+        Doubt { text, stops_node: true }
+    }
+
+    fn of_hidden_marker(name: &str, file: &str, start: usize) -> Doubt {
+        let text = format!(
+            "line {} may be a marker or a mere comment: write the marker alone; for a released \
+             file, write `{name}` into the file {} beside it, followed by the first line of its \
+             down section or by `none`, which runs all of it",
+            line_at(file, start),
+            overrides::FILE
+        );
+        Doubt { text, stops_node: true }
+    }
 }
 
 fn line_at(text: &str, position: usize) -> usize {
@@ -217,44 +208,8 @@ fn splits_statement(text: &str, cut: usize) -> bool {
         && sql::pieces(text).any(|piece| piece.start < cut && cut < piece.start + piece.text.len())
 }
 
-/// Returns the position of a down section that seems to begin before `cut`.
-fn earlier_down_section(text: &str, cut: usize) -> Option<usize> {
-    let up = &text[..cut];
-    let marked = markers::find(text);
-    let heading = if marked.has_sections() {
-        marked.earlier_down_heading(text)
-    } else {
-        headings::down_heading(text).or_else(|| other_heading(text, cut))
-    };
-    let start = markers::down_marker_in(up).or_else(|| headings::down_between_ups(up));
-    start.or(heading).filter(|start| *start < cut && !sql::is_blank(&up[*start..]))
-}
-
-/// Returns the position of a heading such as `-- Rollback`, if no comment marks `cut`.
-fn other_heading(text: &str, cut: usize) -> Option<usize> {
-    let line_above = text[..cut].trim_end().lines().last().unwrap_or_default();
-    if is_comment(line_above.trim_start()) || is_comment(text[cut..].trim_start()) {
-        return None;
-    }
-    headings::bare_suspect(text).map(|heading| heading.start)
-}
-
 fn is_comment(token: &str) -> bool {
     token.starts_with("--") || token.starts_with("/*")
-}
-
-/// Returns the words of a comment in lower case. `gooseDown` is two words.
-fn words(comment: &str) -> Vec<String> {
-    let mut spaced = String::with_capacity(comment.len());
-    let mut follows_lower_case = false;
-    for c in comment.chars() {
-        if c.is_uppercase() && follows_lower_case {
-            spaced.push(' ');
-        }
-        follows_lower_case = c.is_lowercase();
-        spaced.push(if c.is_alphanumeric() { c.to_ascii_lowercase() } else { ' ' });
-    }
-    spaced.split_whitespace().map(str::to_owned).collect()
 }
 
 #[cfg(test)]

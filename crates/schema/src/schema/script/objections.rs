@@ -5,26 +5,22 @@
 //!
 //! *Invariant*: no rebuild loses a child row, and no value is left out, without an objection.
 
-use super::Script;
+use super::{Script, liquibase};
 use crate::as_written;
 use crate::error::DatabaseError;
 use crate::foreign_keys;
 use crate::placeholders::{self, Need};
 use crate::schema::rebuild::Rebuilds;
 use crate::schema::refill::{self, Refill, Spared};
-use crate::statement::is_listed;
+use crate::statement::{self, Use, is_listed};
 use quire_client::sql::{self, Control, Verb, lexer};
-
-/// Attributes with which Liquibase runs a changeset only sometimes, or more than once.
-const CONDITIONS: [&str; 7] =
-    ["context:", "contextfilter:", "dbms:", "ignore:", "labels:", "runalways:", "runonchange:"];
 
 /// The cure for a rebuild that would lose rows.
 const KEEP_ROWS: &str =
     "to keep them, switch foreign keys off first with PRAGMA foreign_keys = OFF";
 
 impl Script<'_> {
-    fn object(&mut self, cause: String) -> Result<(), DatabaseError> {
+    pub(super) fn object(&mut self, cause: String) -> Result<(), DatabaseError> {
         if self.is_as_written {
             self.warn(cause);
             return Ok(());
@@ -35,12 +31,14 @@ impl Script<'_> {
         Err(DatabaseError::refused(format!("{cause}; {}", as_written::advice(self.file))))
     }
 
-    fn warn(&mut self, cause: String) {
-        if self.is_migration {
-            self.warnings.push(cause);
-        } else {
+    pub(super) fn warn(&mut self, cause: String) {
+        if self.warnings.contains(&cause) {
+            return;
+        }
+        if !self.is_migration {
             tracing::warn!(file = self.file, "{cause}");
         }
+        self.warnings.push(cause);
     }
 
     /// Objects to the parts of a file that its tool would have evaluated before SQLite sees them.
@@ -57,23 +55,11 @@ impl Script<'_> {
         }
 
         let comments = || lexer::with_comments(text).filter(|token| token.starts_with("--"));
-        let is_of_liquibase =
-            comments().any(|comment| comment.to_ascii_lowercase().contains("liquibase formatted"));
-        if is_of_liquibase && lexer::tokens(text).any(|token| token.contains("${")) {
+        if liquibase::is_changelog(text) && lexer::tokens(text).any(|token| token.contains("${")) {
             self.warn("Liquibase's properties such as ${name} stay text".to_owned());
         }
-        if is_of_liquibase && let Some(comment) = comments().find(|comment| is_condition(comment)) {
-            self.object(format!(
-                "the SQL after {:?} would run once, whatever this condition of Liquibase says: \
-                 keep only the SQL that must run",
-                comment.trim_end()
-            ))?;
-        }
         if comments().any(|comment| comment.contains("atlas:checkpoint")) {
-            self.object(
-                "this checkpoint of Atlas would repeat the files before it: leave it out, or them"
-                    .to_owned(),
-            )?;
+            self.warn("this checkpoint of Atlas repeats any files before it".to_owned());
         }
         if comments().any(|comment| comment.contains("atlas:txtar")) {
             self.object(
@@ -144,7 +130,7 @@ impl Script<'_> {
             let views = refill::views_of(self.tx, &child).await?;
             let has_rows = foreign_keys::has_rows(self.tx, &child).await?;
             if rebuilds.discards(number, &child, &views) {
-                if has_rows && refill::has_delete_trigger(self.tx, &child).await? {
+                if has_rows && !refill::delete_triggers(self.tx, &child).await?.is_empty() {
                     self.warn(format!(
                         "this DROP TABLE may fire the triggers of {child}: to avoid that, drop \
                          {child} before {table}"
@@ -180,8 +166,8 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Warns of the rows that stay, because the statement `number` drops `table` without the ON DELETE
-    /// actions. That is a guess: this file or a later one may expect those rows to be gone.
+    /// Notes the rows that stay, because the statement `number` drops `table` without the ON DELETE
+    /// actions. The rest of the file may expect those rows to be gone.
     pub(super) async fn note_spared(
         &mut self,
         table: &str,
@@ -189,14 +175,9 @@ impl Script<'_> {
         rebuilds: &Rebuilds<'_>,
     ) -> Result<(), DatabaseError> {
         for child in foreign_keys::changed_by_drop(self.tx, table).await? {
-            if !foreign_keys::has_rows(self.tx, &child).await? {
-                continue;
-            }
-            self.warn(format!(
-                "the rebuild of {table} keeps the rows of {child}, as if foreign keys were off: \
-                 SQL that puts them back would double them"
-            ));
-            if let Some(due) = rebuilds.last_insert(number, &child) {
+            if let Some(due) = rebuilds.last_insert(number, &child)
+                && foreign_keys::has_rows(self.tx, &child).await?
+            {
                 let duplicates_before = refill::count_duplicates(self.tx, &child).await?;
                 self.spared.push(Spared { child, due, duplicates_before });
             }
@@ -220,12 +201,22 @@ impl Script<'_> {
                  them back: {KEEP_ROWS}"
             ))?;
         }
-        if refill::has_delete_trigger(self.tx, child).await? {
-            self.object(format!(
-                "this DROP TABLE deletes the rows of {child}, which fires its triggers: {KEEP_ROWS}"
-            ))?;
+
+        // What a trigger removes must come back too, as the entries of a full-text index do.
+        let mut tables = vec![child.to_owned()];
+        for trigger in refill::delete_triggers(self.tx, child).await? {
+            self.warn(format!("a DROP TABLE fires the DELETE triggers of {child}"));
+            for (how, table) in statement::tables(&trigger) {
+                if how == Use::Change && !self.is_as_written {
+                    tables.push(table.to_owned());
+                }
+            }
         }
-        self.refills.push(Refill::begin(self.tx, child, number, due).await?);
+        for table in tables {
+            let due = rebuilds.last_insert(due, &table).unwrap_or(due);
+            let copy = format!("quire_before_{number}_{}", self.refills.len());
+            self.refills.push(Refill::begin(self.tx, &table, copy, due).await?);
+        }
         Ok(())
     }
 
@@ -277,19 +268,6 @@ fn foreign_rollback(text: &str) -> Option<usize> {
         }
     }
     None
-}
-
-/// True for a comment by which Liquibase decides whether SQL runs.
-fn is_condition(comment: &str) -> bool {
-    let comment = comment.trim_start_matches('-').to_ascii_lowercase();
-    let mut words = comment.split_whitespace();
-    match words.next() {
-        Some("changeset") => {
-            words.skip(1).any(|word| CONDITIONS.iter().any(|it| word.starts_with(it)))
-        }
-        Some(first) => first.starts_with("precondition-") || first.starts_with("ignorelines:"),
-        None => false,
-    }
 }
 
 /// Finds a call of a counter that no earlier statement of the file has set. Returns its line, too.
