@@ -60,6 +60,10 @@ def _accept(connection: "Connection", kind: str, name: str, count: int, callback
     if not any(is_of_kind for (is_of_kind,) in found):
         raise NotSupportedError(f"{_REASON}, and the node's {name}() is no {kind}")
 
+    # The node's functions of these names are made to answer as peewee's do.
+    if name in ("date_part", "date_trunc") and getattr(callback, "__module__", "") == "peewee":
+        return
+
     # The warning names the line of the program, so Python shows it once, and not for each connection.
     message = f"SQL will call the node's own {name}(), and not this callback: check that both agree"
     warnings.warn(message, CallbackIgnored, stacklevel=4)

@@ -1,5 +1,5 @@
-//! The functions for dates and times that Django's SQL calls. With plain SQLite, Django runs them
-//! in Python. A value that is no date gives NULL.
+//! The functions for dates and times that the SQL of Django and peewee calls. With plain SQLite,
+//! they run in Python. A value that is no date gives NULL.
 //!
 //! Several take two zones as their last arguments: the one of the result, and the one of the value.
 
@@ -27,6 +27,10 @@ const FUNCTIONS: &[Scalar] = &[
     ("django_time_diff", 2, |it| Ok(difference(time(text(it, 0)), time(text(it, 1))))),
     ("django_timestamp_diff", 2, |it| Ok(difference(moment(text(it, 0)), moment(text(it, 1))))),
     ("django_format_dtdelta", 3, calculate),
+    ("date_part", 2, |it| extract(it, moment_or_time(text(it, 1)))),
+    ("date_trunc", 2, |it| {
+        Ok(show(truncate(it, moment_or_time(text(it, 1)))?, |value| whole_text(&value)))
+    }),
 ];
 
 const DAY_MICROS: i64 = 86_400_000_000;
@@ -64,6 +68,13 @@ fn moment(text: Option<&str>) -> Option<DateTime> {
     let (year, month, day) = three(date, '-')?;
     let clock = time(clock.split(['+', '-']).next())?.time();
     Some(Date::new(year, month, day).ok()?.to_datetime(clock))
+}
+
+/// Reads ISO 8601 as peewee does. A time alone is one of the first day of 1900.
+fn moment_or_time(text: Option<&str>) -> Option<DateTime> {
+    let text = text?.trim_end_matches('Z');
+    let time_alone = || Some(Date::constant(1900, 1, 1).to_datetime(text.parse().ok()?));
+    text.parse().ok().or_else(time_alone)
 }
 
 /// Reads the argument `at`, and converts it by the two zones after it.
