@@ -430,11 +430,13 @@ impl RequestParts {
     }
 
     pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
-        // The client may mean one member's copy, but these methods change that of each member.
-        if matches!(self.head.method, Method::PUT | Method::DELETE) && self.is_local() {
-            return Err(Problem::local_write());
-        }
         DatabaseName::new(self.database_text()).map_err(|error| Problem::bad("BAD_REQUEST", error))
+    }
+
+    /// Like [`HttpRequest::database`], for a drop or a replacement. With `@local` the client may
+    /// mean one member's copy, and would lose that of each member.
+    pub(crate) fn database_to_destroy(&self) -> Result<DatabaseName, Problem> {
+        if self.is_local() { Err(Problem::local_write()) } else { self.database() }
     }
 
     /// Returns the options that the path asks for. Only `main` is created by its first use.

@@ -81,7 +81,7 @@ pub(super) async fn create_database(call: HttpRequest) -> Answer {
 pub(super) async fn drop_database(call: HttpRequest) -> Answer {
     let operation = Operation::drop_database(call.database_text());
     call.client.require(operation.need).await?;
-    let name = call.database()?;
+    let name = call.database_to_destroy()?;
     let drop = || async {
         let (roles, tokens) = databases::drop(call.context(), &name).await?;
         let has_removed = !roles.is_empty() || !tokens.is_empty();

@@ -228,7 +228,8 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
 
 async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
     call.client.require(Need::ADMIN).await?;
-    let (name, held) = (call.database()?, reserve(call)?);
+    let name = if call.flag("replace")? { call.database_to_destroy()? } else { call.database()? };
+    let held = reserve(call)?;
     call.client.audit(&Operation::on_cluster(format!("{act} the database {name}")));
     Ok((name, held))
 }
