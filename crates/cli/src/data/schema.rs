@@ -23,6 +23,7 @@ use quire_schema::{
 };
 use quire_schema::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
 
+use super::Functions;
 use crate::args::ServerArgs;
 use crate::process::{say, say_json};
 
@@ -76,16 +77,16 @@ pub struct Dir {
     dir: PathBuf,
 }
 
-pub(crate) async fn run(command: &SchemaCommand) -> Result<()> {
+pub(crate) async fn run(command: &SchemaCommand, functions: Functions) -> Result<()> {
     match command {
         SchemaCommand::Status { database, server, json } => {
             status(database.as_deref(), server, *json).await
         }
         SchemaCommand::Remove(args) => instances::remove(args).await,
-        SchemaCommand::Check(Dir { dir }) => check(dir).await,
+        SchemaCommand::Check(Dir { dir }) => check(dir, functions).await,
         SchemaCommand::Dump { dir: Dir { dir }, database: None, .. } => {
             let schema = read(dir)?;
-            let database = Local::in_memory()?;
+            let database = Local::in_memory_with(functions)?;
             schema.ensure(&database).await?;
             warn_of_rows(&database).await?;
             say(schema.dump(&database).await?.trim_end());
@@ -131,7 +132,7 @@ fn refuse_strays(strays: &[String]) -> Result<()> {
     Ok(())
 }
 
-async fn check(dir: &Path) -> Result<()> {
+async fn check(dir: &Path, functions: Functions) -> Result<()> {
     refuse_strays(&stray_files(dir)?)?;
     if let Some(file) = stray_extensions(dir).first() {
         bail!("no node reads {file:?}: the file of API extensions is named `{EXTENSIONS}`");
@@ -139,7 +140,7 @@ async fn check(dir: &Path) -> Result<()> {
     let mut schema = read(dir)?;
     schema.strict();
     let extensions = read_extensions(&dir.join(EXTENSIONS))?;
-    schema.ensure(&Local::in_memory()?).await?;
+    schema.ensure(&Local::in_memory_with(functions)?).await?;
     let module = Module::read(MODULE, dir)?;
     note_down_sections(&module);
     let own = standard_module()?.len();

@@ -304,9 +304,9 @@ impl Takeover {
             (.., None, _) => "which has applied none of the numbered files".to_owned(),
         };
         format!(
-            "the database has the history of {}, {finding}; only if you know better than that \
-             history, as after you have renumbered the files, {}: then the pending files after the \
-             baseline run, or all without one",
+            "the database has the history of {}, {finding}; but if your files are not that tool's, \
+             or were renumbered, that would skip the wrong ones, so instead {}: then the pending \
+             files after the baseline run, or all without one",
             self.sources(),
             advice.ignore_history
         )
