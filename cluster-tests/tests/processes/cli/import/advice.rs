@@ -1,6 +1,7 @@
 //! An import prints few warnings, and their advice fits the file.
 
 use anyhow::{Result, ensure};
+use cluster_tests::commands::refused;
 
 use super::tables::{Desk, NEW};
 
@@ -55,13 +56,65 @@ async fn what_loses_nothing_is_a_note() -> Result<()> {
     desk.check(NEW, "import", "a\n$5\n7 kg\n", Ok(("'$5' '7 kg'", "warning"))).await
 }
 
-/// If all rows are short, they are no notes below the table.
+/// If most rows are short, they are no notes below the table.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_advice_leaves_out_all_rows() -> Result<()> {
     let desk = Desk::new("short").await?;
     let text = "id,answer,approve,reject\n1,tea\n2,cocoa\n3,milk\n";
-    let said = report(&desk, text)?;
-    ensure!(said.contains("--pad") && !said.contains("--skip-last"), "{said}");
+    for text in [text, "a,b,c\n1,2,3\n4,5\n6,7\n8,9\n"] {
+        let said = report(&desk, text)?;
+        ensure!(said.contains("--pad") && !said.contains("--skip-last"), "{said}");
+    }
     desk.check(NEW, "import --strict --skip-last 3", text, Err("allows no warning")).await?;
     desk.check(NEW, "import --strict --skip-last 1", "id,answer\n(0 rows)\n", Ok(("", ""))).await
+}
+
+/// A warning names the option that reads its values, and none that would change nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn advice_works_on_the_values_at_hand() -> Result<()> {
+    let desk = Desk::new("cured").await?;
+    let integers = "CREATE TABLE t(d INTEGER)";
+    let (named, general) = ("import --date-format d=%m/%d/%Y", "import --date-format %m/%d/%Y");
+    for (schema, command, values, cure, rows) in [
+        (NEW, named, "12/31/2020\nN/A", "--null-in d=N/A", "'2020-12-31' NULL"),
+        (NEW, general, "12/31/2020\nN/A", "--null-in d=N/A", "'2020-12-31' NULL"),
+        (NEW, "import", "1\n2\nn/a\ntbd", "--null-in d=n/a --null-in d=tbd", "1 2 NULL NULL"),
+        (NEW, "import", "\"$1,200\"\n$3", "--type d=TEXT", "'$1,200' '$3'"),
+        (NEW, "import --separator ,", "\"1,200.5\"\n3", "--decimal point", "1200.5 3.0"),
+        (integers, "import", "Y\nN", "--booleans d=y/n", "1 0"),
+        (integers, "import", "$3", "--accept not-number", "'$3'"),
+    ] {
+        let text = format!("d\n{values}\n");
+        desk.check(schema, &format!("{command} --strict"), &text, Err("no warning")).await?;
+        let said = String::from_utf8(desk.load(command, text.as_bytes())?.stderr)?;
+        ensure!(said.contains(cure), "{said}");
+        for option in ["--date-format", "--null-in", "--decimal", "--booleans", "=NUMERIC"] {
+            ensure!(said.contains(option) == cure.contains(option), "{said}");
+        }
+        desk.check(schema, &format!("{command} --strict {cure}"), &text, Ok((rows, ""))).await?;
+    }
+    Ok(())
+}
+
+/// Columns with the same form share their advice, so that of another column is not crowded out.
+#[tokio::test(flavor = "multi_thread")]
+async fn each_form_is_proposed_once() -> Result<()> {
+    let desk = Desk::new("shared-forms").await?;
+    let said = report(&desk, &format!("a,b,c,d,e,f,g\n{}31.12.20\n", "12/31/2020,".repeat(6)))?;
+    ensure!(said.contains("a=%m/%d/%Y reads them (likewise for b, c, d, e, f)"), "{said}");
+    ensure!(said.contains("day, month and year: --date-format g=%d.%m.%y or"), "{said}");
+    Ok(())
+}
+
+/// A file with a vector index of libSQL is not damaged. Its refusal names the index to drop.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vector_index_of_libsql_must_be_dropped_first() -> Result<()> {
+    let desk = Desk::new("native-index").await?;
+    let path = desk.cluster.scratch("native-index.db");
+    rusqlite::Connection::open(&path)?.execute_batch(
+        "CREATE TABLE t(v F32_BLOB(2)); CREATE INDEX near ON t(abs(v)); \
+         PRAGMA writable_schema = ON; \
+         UPDATE sqlite_schema SET sql = replace(sql, 'abs', 'libsql_vector_idx')",
+    )?;
+    refused(&desk.cluster.quire(&["import", "of-libsql", &path])?, "(near): drop them")
 }

@@ -50,18 +50,18 @@ fn times() -> impl Iterator<Item = String> {
     std::iter::once(String::new()).chain(clocks)
 }
 
-/// Returns the advice for a column whose dates all fit each of `forms`.
+/// Returns the advice for a column whose dates all fit each of `forms`. `column` is a shell word.
 pub(super) fn advice(column: &str, forms: &[String]) -> String {
     let option = |form: &String| {
         let form = if form.contains(' ') { shell_word(form) } else { form.clone() };
-        format!("--date-format {}={form}", shell_word(column))
+        format!("--date-format {column}={form}")
     };
     match forms {
         [] => format!("no usual form fits all of {column}, so give --date-format for each form"),
         [form] => format!("{} reads them", option(form)),
         _ => {
             let options: Vec<String> = forms.iter().map(option).collect();
-            format!("choose by the order of month (%m) and day (%d): {}", options.join(" or "))
+            format!("choose by the order of day, month and year: {}", options.join(" or "))
         }
     }
 }

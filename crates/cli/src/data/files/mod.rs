@@ -8,6 +8,7 @@
 //! | `column` | the columns of a table, and how a file names them |
 //! | `plan` | the user's options, and the result of the first pass over a file of rows |
 //! | `remarks` | the notes and warnings, with the options that settle them |
+//! | `cures` | the options that would read the values of a warning |
 //! | `records` | the records of a CSV file |
 //! | `layout` | finds its separator, title and header |
 //! | `header` | which field fills which column |
@@ -33,6 +34,7 @@
 pub mod booleans;
 pub mod column;
 pub mod csv;
+mod cures;
 mod date_forms;
 mod dates;
 pub mod dialects;

@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use crate::process::shell_word;
 
 use super::column::Column;
-use super::{date_forms, dates};
+use super::cures::Cures;
 
 /// Most columns that one line names.
 const NAMED_MAX: usize = 5;
@@ -130,9 +130,6 @@ impl Remark {
     /// Returns what happened, and the way to another result. In the latter, `{column}` and `{text}`
     /// stand for the column's name and the first such value, and `{count}` for their number.
     fn words(self) -> (&'static str, &'static str) {
-        const NUMBERS: &str = "--decimal reads numbers such as 1,234.5, --booleans \
-                               {column}=yes/no reads such words, and --null-in {column}=NA \
-                               names a text for a missing value";
         const AS_TEXT: &str = "a TEXT column keeps them, and --type {column}=TEXT gives a new \
                                table one";
         const MARK: &str = "name the mark with --decimal comma or --decimal point";
@@ -228,7 +225,7 @@ impl Remark {
                  end, so lower the number",
             ),
 
-            Remark::NotNumber => ("values stayed text in a number column", NUMBERS),
+            Remark::NotNumber => ("values stayed text in a number column", AS_TEXT),
             Remark::NotBoolean => (
                 "values in a column for booleans are neither true nor false",
                 "--booleans names the words for 1 and 0, as in --booleans {column}=yes/no, and \
@@ -240,8 +237,7 @@ impl Remark {
             ),
             Remark::MadeText => (
                 "the type is TEXT, because values are no plain numbers",
-                "--decimal reads numbers such as 1,234.5, --null-in {column}=NA names a text for a \
-                 missing value, and --type {column}=TEXT or =NUMERIC sets the type",
+                "--type {column}=TEXT confirms the type",
             ),
             Remark::Mixed => {
                 ("texts stand among numbers", "--type {column}=TEXT or =NUMERIC sets one type")
@@ -436,8 +432,7 @@ struct Occurrences {
     count: u64,
     first_line: u64,
     first_text: String,
-    /// For dates that stayed as they were: the forms that fit all of them.
-    date_forms: Vec<String>,
+    cures: Cures,
 }
 
 #[derive(Debug, Default)]
@@ -449,14 +444,11 @@ impl Remarks {
             count: 0,
             first_line: line,
             first_text: text[..text.floor_char_boundary(2 * EXCERPT_BYTES)].to_owned(),
-            date_forms: match remark {
-                Remark::OtherDate => date_forms::fitting(text.trim()),
-                _ => Vec::new(),
-            },
+            cures: Cures::default(),
         };
         let occurrences = self.0.entry((remark, column)).or_insert_with(first);
         occurrences.count += 1;
-        occurrences.date_forms.retain(|form| dates::fits(text.trim(), form));
+        occurrences.cures.add(remark, text);
     }
 
     /// Gives the remarks of one kind about whole rows another kind.
@@ -484,9 +476,11 @@ impl Remarks {
             if is_unused {
                 self.0.entry((Remark::UnusedForm, None)).or_insert(misfits);
             } else if with_dates.contains(&column) {
-                let count = misfits.count;
-                let others = self.0.entry((Remark::OtherDate, column));
-                others.and_modify(|others| others.count += count).or_insert(misfits);
+                let others = self.0.entry((Remark::OtherDate, column)).and_modify(|others| {
+                    others.count += misfits.count;
+                    others.cures.add_dates(&misfits.cures);
+                });
+                others.or_insert(misfits);
             }
         }
     }
@@ -521,20 +515,10 @@ fn summary(remark: Remark, places: &[Place<'_>]) -> Finding {
     let what = match names.len() {
         0 => what,
         1 => format!("column {}: {what}", names[0]),
-        2..=NAMED_MAX => format!("columns {}: {what}", names.join(", ")),
-        all => {
-            let named = names[..NAMED_MAX].join(", ");
-            format!("columns {named} and {} more: {what}", all - NAMED_MAX)
-        }
+        _ => format!("columns {}: {what}", listed(&names)),
     };
 
     let advice = match names.first() {
-        Some(_) if remark == Remark::OtherDate => {
-            let advise = |place: &Place<'_>| {
-                Some(date_forms::advice(place.column?, &place.found.date_forms))
-            };
-            places.iter().take(NAMED_MAX).filter_map(advise).collect::<Vec<_>>().join("; ")
-        }
         Some(name) => advice
             .replace("{text}", &shell_word(first_text.trim()))
             .replace("{column}", &shell_word(name)),
@@ -544,7 +528,38 @@ fn summary(remark: Remark, places: &[Place<'_>]) -> Finding {
         }
         None => advice.replace("{count}", &count.to_string()),
     };
-    Finding { remark, what, advice }
+    let mut parts = cures(remark, places);
+    parts.push(advice);
+    parts.retain(|part| !part.is_empty());
+    Finding { remark, what, advice: parts.join("; ") }
+}
+
+/// Returns the advice that follows from the values, once for all columns that need the same.
+fn cures(remark: Remark, places: &[Place<'_>]) -> Vec<String> {
+    let mut groups = BTreeMap::<String, (&Cures, Vec<&str>)>::new();
+    for place in places {
+        let cures = &place.found.cures;
+        let unnamed = cures.advice(remark, "");
+        if let Some(column) = place.column.filter(|_| !unnamed.is_empty()) {
+            groups.entry(unnamed).or_insert((cures, Vec::new())).1.push(column);
+        }
+    }
+
+    let advise = |(cures, names): (&Cures, Vec<&str>)| {
+        let advice = cures.advice(remark, names[0]);
+        match &names[1..] {
+            [] => advice,
+            others => format!("{advice} (likewise for {})", listed(others)),
+        }
+    };
+    groups.into_values().take(NAMED_MAX).map(advise).collect()
+}
+
+fn listed(names: &[&str]) -> String {
+    if names.len() <= NAMED_MAX {
+        return names.join(", ");
+    }
+    format!("{} and {} more", names[..NAMED_MAX].join(", "), names.len() - NAMED_MAX)
 }
 
 const EXCERPT_BYTES: usize = 60;

@@ -323,7 +323,7 @@ impl CsvFile {
         anyhow!("{}, but {expected}: {cure}", self.describe(record))
     }
 
-    /// Returns the number of lines from `record` to the end, if none of them is a whole row.
+    /// Returns the number of lines from `record` to the end, if they may be notes.
     fn lines_of_notes(&self, record: &Record, rest: &mut Records<'_>) -> Option<u64> {
         let last_line_of = |record: &Record| {
             record.line + record.texts().map(|text| text.matches('\n').count() as u64).sum::<u64>()
@@ -332,7 +332,10 @@ impl CsvFile {
         let mut next = Record::default();
         for _ in 0..NOTES_MAX {
             if rest.line() >= self.end_line || !rest.read(&mut next).ok()? {
-                return Some(last - record.line + 1);
+                let lines = last - record.line + 1;
+                // Short lines that outnumber the rows above them are rather the data.
+                let are_few = self.first.line + lines < record.line;
+                return (are_few || is_note(record.field(0).0)).then_some(lines);
             }
             if !next.is_empty() {
                 if next.width() >= self.width_min {

@@ -5,6 +5,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use quire_schema::vector_index::CreateIndex;
 use rusqlite::Connection;
 
 use crate::data::database::explain;
@@ -45,6 +46,25 @@ pub(super) fn has_rows(file: &Connection, table: &str) -> Option<bool> {
 
 fn has_column(file: &Connection, table: &str, column: &str) -> bool {
     file.prepare(FIND_COLUMN).and_then(|mut query| query.exists([table, column])).unwrap_or(false)
+}
+
+/// Fails for a vector index that libSQL has built, because SQLite can neither check nor update it.
+pub(super) fn check_vector_indexes(file: &Connection) -> Result<()> {
+    let mut indexes = file.prepare("SELECT name, sql FROM sqlite_schema WHERE type = 'index'")?;
+    let mut rows = indexes.query([])?;
+    let mut names: Vec<String> = Vec::new();
+    while let Some(row) = rows.next()? {
+        if row.get_ref(1)?.as_str().is_ok_and(|sql| CreateIndex::parse(sql).is_some()) {
+            names.push(row.get(0)?);
+        }
+    }
+    ensure!(
+        names.is_empty(),
+        "only libSQL can read the file's vector indexes ({}): drop them there with DROP INDEX, \
+         import the file, and create them again",
+        names.join(", ")
+    );
+    Ok(())
 }
 
 /// Writes each table with its number of rows, and the first rows of the first tables.

@@ -38,6 +38,10 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     let own = args.clone();
     let opening = tokio::task::spawn_blocking(move || open(&own, &copy, functions));
     let mut opened = unless_interrupted(async { opening.await? }).await?;
+    if !args.no_check {
+        contents::check_vector_indexes(opened.source.sqlite())
+            .map_err(|error| anyhow!("{}: {error}{UNCHANGED}", name_of(&args.file)))?;
+    }
 
     let replaces = unless_interrupted(check_present(args, &mut opened)).await?;
     let Opened { mut source, is_dump, mut findings } = opened;
