@@ -279,9 +279,12 @@ class Connection(_LikeSqlite3):
         functions.create_collation(name)
 
     def _refuse_callback(self, *arguments, **keywords):
-        raise NotSupportedError("SQL runs on the node, so it cannot call Python functions")
+        """Accepts None, which only clears a callback."""
+        self._get_session()
+        if any(map(callable, [*arguments, *keywords.values()])):
+            raise NotSupportedError("SQL runs on the node, so it cannot call Python functions")
 
-    set_authorizer = set_progress_handler = _refuse_callback
+    set_authorizer = set_progress_handler = set_trace_callback = _refuse_callback
 
     def _get_session(self) -> Session:
         if self._thread not in (None, threading.get_ident()):

@@ -1,9 +1,10 @@
 """`create_function` and its kin. SQL runs on the node, so only the node's functions can be used.
 
-Invariant: the node's function never replaces a callback in silence. If the node has none, only
-the statements that call it fail, because libraries register many that a program never uses.
+Invariant: the node's function never replaces a program's own callback in silence. If the node has
+none, only the statements that call it fail, because libraries register many that are never used.
 """
 
+import sys
 import warnings
 from sqlite3 import NotSupportedError
 from typing import TYPE_CHECKING
@@ -62,6 +63,11 @@ def _accept(connection: "Connection", kind: str, name: str, count: int, callback
 
     # The node's functions of these names are made to answer as peewee's do.
     if name in ("date_part", "date_trunc") and getattr(callback, "__module__", "") == "peewee":
+        return
+
+    # SQLAlchemy registers these by itself, whether or not the program uses them.
+    caller = sys._getframe(3).f_globals.get("__name__", "")
+    if name in ("regexp", "floor") and caller == "sqlalchemy.dialects.sqlite.pysqlite":
         return
 
     # The warning names the line of the program, so Python shows it once, and not for each connection.

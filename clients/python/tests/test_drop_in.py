@@ -3,6 +3,7 @@
 import contextlib
 import json
 import sqlite3
+import warnings
 from unittest import mock
 
 import quire
@@ -31,7 +32,7 @@ class DropIn(NodeTest):
     def test_a_program_can_ask_which_methods_exist(self):
         shop = self.connect(uri=True)
         self.assertIsInstance(shop, sqlite3.Connection)
-        for name in ["backup", "enable_load_extension", "iterdump", "set_trace_callback"]:
+        for name in ["backup", "enable_load_extension", "iterdump"]:
             self.assertFalse(hasattr(shop, name), name)
 
     def test_declared_types_choose_the_converters(self):
@@ -81,3 +82,25 @@ class DropIn(NodeTest):
 
         connect(files / "other.db").execute("CREATE TABLE mapped(a)")
         self.assertEqual([file.name for file in files.iterdir()], ["other.db"])
+
+    def test_a_callback_can_be_cleared_but_not_set(self):
+        shop = self.connect()
+        calls = [(shop.set_trace_callback,), (shop.set_authorizer,), (shop.set_progress_handler, 1)]
+        for method, *rest in calls:
+            method(None, *rest)
+            self.assertRaises(quire.NotSupportedError, method, print, *rest)
+
+    @needs("sqlalchemy")
+    def test_the_functions_of_sqlalchemy_cause_no_warning(self):
+        import sqlalchemy
+
+        for module in (sqlite3, sqlite3.dbapi2):
+            self.enterContext(mock.patch.object(module, "connect", sqlite3.connect))
+        path = make_directory() / "shop.db"
+        quire.redirect({path: self.url})
+        engine = sqlalchemy.create_engine(f"sqlite:///{path}")
+        self.addCleanup(engine.dispose)
+        self.enterContext(warnings.catch_warnings(action="error", category=quire.CallbackIgnored))
+        with engine.connect() as shop:
+            self.assertEqual(shop.exec_driver_sql("SELECT floor(1.5), 'tea' REGEXP 'e'").one(), (1, 1))
+        self.assertFalse(path.exists())
