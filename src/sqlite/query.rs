@@ -32,8 +32,14 @@ fn error_of(db: *mut ffi::sqlite3, code: c_int) -> SqlError {
         let is_last = !db.is_null() && ffi::sqlite3_errcode(db) == code;
         let message = if is_last { ffi::sqlite3_errmsg(db) } else { ffi::sqlite3_errstr(code) };
         let message = (!message.is_null()).then(|| CStr::from_ptr(message).to_string_lossy());
-        SqlError::new(code, message.as_deref().unwrap_or("out of memory"))
+        SqlError::new(code, message.as_deref().map_or("out of memory", without_json_path))
     }
+}
+
+/// A vector index can only fail by passing its message as a wrong JSON path. Returns that message.
+fn without_json_path(message: &str) -> &str {
+    let path = message.strip_prefix("bad JSON path: '").and_then(|rest| rest.strip_suffix('\''));
+    path.filter(|path| path.starts_with("vector index(insert): ")).unwrap_or(message)
 }
 
 fn no_memory() -> SqlError {

@@ -79,9 +79,11 @@ async fn each_type_is_searched_and_refuses_another_length() -> Result<()> {
         ("SELECT * FROM vector_top_k('angle', '[1,0]', -1)", "number of rows"),
         ("SELECT * FROM vector_top_k", "number of rows"),
     ] {
-        fails(http.rows("typed-k", sql).await, why)?;
+        let result = http.rows("typed-k", sql).await;
+        assert!(!format!("{result:?}").contains("JSON path"), "{result:?}");
+        fails(result, why)?;
     }
-    Ok(())
+    fails(http.rows("typed-k", "SELECT json_extract('0', 'a')").await, "bad JSON path: 'a'")
 }
 
 #[tokio::test(flavor = "multi_thread")]
