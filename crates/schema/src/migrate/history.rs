@@ -90,7 +90,7 @@ impl Entry {
                 "was applied, but is left out now: pass --recursive and --skip as before".to_owned()
             }
             State::Missing => "was applied, but is missing in the folder: put it back; if it was \
-                               renamed, undo that: with a new number or text it is another file"
+                               renamed, undo that, because under the new name it would run again"
                 .to_owned(),
             State::OutOfOrder => {
                 "is new, but comes before an applied file: pass --out-of-order to run it".to_owned()

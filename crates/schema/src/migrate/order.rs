@@ -18,7 +18,7 @@ use crate::statement::is_listed;
 const JOURNAL: &str = "meta/_journal.json";
 
 /// Words of a name that may be the down file of another file with its number.
-const UNDOING: &str = "down downgrade revert rollback undo";
+const UNDOING: &str = "down downgrade revert rollback unapply undo uninstall";
 
 /// Words in which a name may differ from that of its down file, or of its form for another database.
 const VARYING: &str = "add create drop remove mysql postgres postgresql sqlite sqlite3";

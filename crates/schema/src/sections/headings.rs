@@ -178,6 +178,8 @@ impl<'a> Headings<'a> {
             ends_up_sql && !heading.is_leading
                 || heading.says(DOWN)
                 || heading.has_form_of_marker()
+                || is_listed(heading.words.concat().trim_end_matches("sql"), OTHER_DOWN)
+                    && is_undone()
                 || heading.begins_with("down") && (has_opening || mentions_up && is_undone())
         })?;
         Some(Stray { start: heading.start, has_form_of_marker: heading.has_form_of_marker() })

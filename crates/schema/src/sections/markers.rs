@@ -56,7 +56,7 @@ impl Marker {
             "migrateup" | "gooseup" if text.contains(':') => Some(Marker::Up),
             "migratedown" | "goosedown" if text.contains(':') => Some(Marker::Down),
             "createabovedropbelow" => Some(Marker::Down),
-            "undo" if text.starts_with('@') => Some(Marker::Down),
+            "undo" | "undosqlscript" if text.starts_with('@') => Some(Marker::Down),
             "statementbreakpoint" => Some(Marker::StatementEnd),
             _ => None,
         }

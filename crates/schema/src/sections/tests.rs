@@ -32,6 +32,7 @@ fn the_marker_of_each_tool_skips_its_section() {
         "-- migrate: up\n$;\n-- migrate: down\n!;",
         "$;\n---- create above / drop below ----\n!;",
         "-- // create t\n$;\n-- //@UNDO\n!;",
+        "-- @DO sql script --\n$;\n-- @UNDO sql script --\n!;",
         "-- Up\n$;\n-- Down\n!;",
         "-- Up Migration\n$;\n/*\n * Down Migration\n */\n!;",
         "-- Up\n$;\n-- Down\n!;\n-- Clean up\n!;",
@@ -70,6 +71,7 @@ fn an_ordinary_comment_skips_nothing() {
         "-- Up\n$;\n-- Downgrade\n$;\n-- Down",
         "$;\n-- Earlier versions, kept for rollback\n$;",
         "-- Revert\n$;\n-- Manual rollback\n$;",
+        "$;\n-- Downgrade\n$;",
         "-- Set up\n$;\n-- Tear down\n$;",
         "-- Up votes\n$;\n-- Down votes\n$;",
         "-- Upload\n$;\n-- Download\n$;",
@@ -92,6 +94,9 @@ fn an_ordinary_comment_skips_nothing() {
 fn a_stray_heading_is_in_doubt() {
     for (text, stops_node) in [
         ("-- +dbx Up\n$;\n-- +dbx Down\nDELETE FROM other;", true),
+        ("\n$;\n-- Downgrade\n!;", true),
+        ("-- Up\n$;\n-- Roll back SQL\n!;", true),
+        ("-- Forward migration\n$;\n-- Reverse migration\n!;", true),
         ("-- schema up\n$;\n-- schema down\n!;", true),
         ("-- forward\n$;\n-- backward\n!;", true),
         ("-- +goose Up\n$;\n-- +goose Dwon\n!;", true),
