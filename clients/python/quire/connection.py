@@ -275,8 +275,8 @@ class Connection(_LikeSqlite3):
     def create_window_function(self, *arguments, **keywords) -> None:
         functions.create_window_function(self, *arguments, **keywords)
 
-    def create_collation(self, name: str, callback, /) -> None:
-        functions.create_collation(name)
+    def create_collation(self, *arguments, **keywords) -> None:
+        functions.create_collation(*arguments[:1])
 
     def _refuse_callback(self, *arguments, **keywords):
         """Accepts None, which only clears a callback."""

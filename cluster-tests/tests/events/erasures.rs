@@ -166,6 +166,9 @@ async fn a_gate_keeps_no_erasure_from_being_repeated() -> Result<()> {
     schema::create_schema(&*db).await?;
     let keys = Keys::open(db.clone()).await?;
     let ann = keys.seal("ann", b"tea").await?;
+    // Other databases are served before the gate has made its own.
+    let any_row = Statement::new("SELECT a FROM t");
+    operator.database("main")?.read(ReadLevel::Linearizable, any_row).await?;
     operator.run("backup --all backups", 0)?;
     keys.erase("ann").await?;
 

@@ -520,7 +520,7 @@ async fn the_drawn_tables_are_the_codes() {
         let words = sql.split_whitespace().collect::<Vec<_>>().join(" ");
         words.replace("( ", "(").replace(" )", ")")
     };
-    let names = "'quire_schema', 'quire_schema_digests', \
+    let names = "'quire_schema', 'quire_schema_digests', 'quire_publications', \
                  'quire_schema_modules', 'quire_schema_patches', 'quire_node_levels'";
     let sql = format!("SELECT sql FROM sqlite_master WHERE name IN ({names}) ORDER BY rowid");
     let made: Vec<String> = select(&*database, &sql).await.iter().map(|sql| plain(sql)).collect();
