@@ -4,7 +4,7 @@
 //! A transaction returns the slot as soon as it has published its delta. The next transaction runs
 //! on top of that delta at once. Only the client's answer waits for the quorum.
 //!
-//! The slot's [`Queue`] decides how long a holder may keep others waiting.
+//! The slot's `Queue` decides how long a holder may keep others waiting.
 //!
 //! *Invariant*: the slot has at most one holder. Each waiting session has its own timeout.
 
