@@ -12,6 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal, Write};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -21,6 +22,7 @@ use quire_base::address::for_members;
 use quire_base::{Env, NodeId};
 
 use crate::raft::connection::NodeDial;
+use crate::raft::names::{NamedDial, Names};
 use quire_backup::owner::cluster_name;
 use quire_cli::cluster::members::RecoverArgs;
 use quire_cli::output::table::with_header;
@@ -136,8 +138,14 @@ fn show(found: &[(String, Offline)], newest: usize, json: bool) -> anyhow::Resul
 
 /// Returns the members that accept a connection at their address.
 async fn alive(chosen: &Offline, within: Duration) -> BTreeSet<NodeId> {
+    // A slow name server must not make a living member look lost.
+    let names = Names::of_system();
+    let listed: Vec<String> = chosen.members.addresses.values().cloned().collect();
+    names.wait_for(&listed).await;
+
+    let dialer = &NamedDial { names, plain: Arc::new(NodeDial), exempt: None };
     let asked = chosen.members.addresses.iter().map(|(id, address)| async move {
-        let dialed = tokio::time::timeout(within, NodeDial.dial(for_members(address))).await;
+        let dialed = tokio::time::timeout(within, dialer.dial(for_members(address))).await;
         matches!(dialed, Ok(Ok(_))).then_some(*id)
     });
     futures::future::join_all(asked).await.into_iter().flatten().collect()

@@ -320,7 +320,8 @@ impl Hooks {
                     .to_vec()
                     .into())
             }
-            Inquiry::Abstention => Ok(member.abstention().into()),
+            Inquiry::Abstention => Ok(member.answer_abstention(from).into()),
+            Inquiry::Disk => Ok(member.answer_disk(from, body).await),
             // Such a node may have promised more than its log says.
             Inquiry::Progress if member.network().is_silent() || !self.has_history() => {
                 Err(PeerRefusal::new("this node has lost data"))
@@ -528,6 +529,8 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
     if id != from {
         return Err(PeerRefusal::new(format!("node {from} asked to join as node {id}")));
     }
+    // The pings below must not take a slow name server for an absent node.
+    member.network().identity().wait_for_name(address).await;
     if past != Past::Fresh {
         // The caller may have a new address. Every node notes it, not only the leader. If all
         // members have moved, they must reach each other before they can elect a leader.

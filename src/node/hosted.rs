@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::raft::names::Lookup;
 use crate::server::Listener;
 use quire_base::{Env, MemberInfo, NodeId, address};
 use quire_client::Dial;
@@ -98,9 +99,21 @@ impl HostDir {
     /// cluster only when a client has come, and no existing cluster has called it soon after.
     pub async fn start(
         &self,
+        config: Config,
+        listener: Listener,
+        dialer: Arc<dyn Dial>,
+    ) -> Result<Node, NodeError> {
+        self.start_with_lookup(config, listener, dialer, None).await
+    }
+
+    /// Like [`HostDir::start`]. With a `lookup`, the node resolves the names of other members.
+    #[doc(hidden)]
+    pub async fn start_with_lookup(
+        &self,
         mut config: Config,
         listener: Listener,
         dialer: Arc<dyn Dial>,
+        lookup: Option<Arc<dyn Lookup>>,
     ) -> Result<Node, NodeError> {
         address::check_opaque(&config.address).map_err(NodeError::Configuration)?;
         self.refuse_dqlite()?;
@@ -132,7 +145,7 @@ impl HostDir {
         }
 
         let on = Surroundings { listener, dialer, disk, env: Env::real() };
-        let node = Node::start_on(config, on).await?;
+        let node = Node::start_in(config, on, lookup).await?;
         let member = node.member();
         if !member.network().identity().other_clusters().listening().is_over() {
             return Ok(node);

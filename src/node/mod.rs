@@ -35,13 +35,14 @@ use crate::access::Access;
 use crate::backup::history::finish::finish as finish_archives;
 use crate::backup::schedule;
 use crate::member::roles::Targets;
-use crate::member::{Member, MemberOptions, MemberParts, RoleOptions};
+use crate::member::{DiskWatch, Member, MemberOptions, MemberParts, RoleOptions};
 use crate::raft::config::{RaftTimeouts, raft_config, without_drift};
 use crate::raft::connection::{Identity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
 use crate::raft::log_store::LogStore;
 use crate::raft::machine::{Machine, applied_members, purge as purge_log};
+use crate::raft::names::{Lookup, NamedDial, Names};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
@@ -160,28 +161,49 @@ impl Node {
         let wrong = |error: ConfigError| NodeError::Configuration(error.to_string());
         config.validate().map_err(wrong)?;
         on_own_threads(|clients| async move {
-            let config = at_own_address(config).await?;
+            let names = Names::of_system();
+            let config = at_own_address(config, &names).await?;
             config.validate().map_err(wrong)?;
             Program::read(&config)?;
             security::check(&config)?;
-            let (listener, disk) = claim(&config).await?;
-            let config = security::with_secret(config, &*disk).await?;
+            let (listener, disk) = claim(&config, &names).await?;
+            let config = security::with_secret(config, &*disk, &names).await?;
             let on = Surroundings { listener, dialer: Arc::new(NodeDial), disk, env: Env::real() };
-            Node::assemble(config, on, Some(clients), true).await
+            Node::assemble(config, on, Some(names), Some(clients), true).await
         })
         .await
     }
 
     /// Starts a node with the caller's surroundings: on its own threads, or on the caller's runtime
     /// if the executor is [`Executor::Inline`]. The caller must check the configuration with
-    /// [`Config::validate`].
+    /// [`Config::validate`]. The caller's dialer resolves host names.
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
+        Node::start_in(config, on, None).await
+    }
+
+    /// Like [`Node::start_on`], but the node resolves host names with `lookup`, in the background.
+    /// The caller's dialer gets their IP addresses.
+    #[doc(hidden)]
+    pub async fn start_with_lookup(
+        config: Config,
+        on: Surroundings,
+        lookup: Arc<dyn Lookup>,
+    ) -> Result<Node, NodeError> {
+        Node::start_in(config, on, Some(lookup)).await
+    }
+
+    async fn start_in(
+        config: Config,
+        on: Surroundings,
+        lookup: Option<Arc<dyn Lookup>>,
+    ) -> Result<Node, NodeError> {
         if on.env.executor == Executor::Inline {
-            return Node::assemble(config, on, None, false).await;
+            return Node::assemble(config, on, lookup.map(Names::new), None, false).await;
         }
         on_own_threads(|clients| async move {
             let listener = on.listener.move_here().map_err(failed("the listener"))?;
-            Node::assemble(config, Surroundings { listener, ..on }, Some(clients), false).await
+            let on = Surroundings { listener, ..on };
+            Node::assemble(config, on, lookup.map(Names::new), Some(clients), false).await
         })
         .await
     }
@@ -192,10 +214,17 @@ impl Node {
     async fn assemble(
         mut config: Config,
         on: Surroundings,
+        names: Option<Names>,
         clients: Option<Handle>,
         has_directory: bool,
     ) -> Result<Node, NodeError> {
-        let Surroundings { mut listener, dialer, disk, env } = on;
+        let Surroundings { mut listener, mut dialer, disk, env } = on;
+        if let Some(names) = names.clone() {
+            // A host's node reaches itself where it listens.
+            let exempt = config.hosted.is_some().then(|| config.address.clone());
+            dialer = Arc::new(NamedDial { names, plain: dialer, exempt });
+        }
+        let (disk_watch, disk) = DiskWatch::wrap(disk, env.executor);
         let program = Program::read(&config)?;
         let tls = security::load(&config)?;
         let dialer = tls.as_ref().map_or(dialer.clone(), |tls| tls.dialer(dialer));
@@ -213,6 +242,12 @@ impl Node {
             tls.recall_marks(&disk, is_member).map_err(failed(marks::FILE))?;
         }
         let before = known.as_ref().map(|known| known.address.clone());
+        if let Some(names) = &names {
+            // The next checks must not take a slow name server for an absent node.
+            let mut asked = config.known_addresses();
+            asked.extend(before.clone().filter(|before| *before != config.address));
+            names.wait_for(&asked).await;
+        }
         let mut stored = identify(&config, known, &dialer, &env).await?;
         check_not_running(before, &stored, &dialer).await?;
         check_same_cluster(&*disk, &config, &stored, &dialer).await?;
@@ -255,6 +290,9 @@ impl Node {
         }
         stored.store(&*disk).map_err(failed("node.toml"))?;
         let identity = Identity::new(stored.id, stored.cluster_id());
+        if let Some(names) = names {
+            identity.set_names(names);
+        }
         identity.promises().keep(log.clone());
         silence::recall(&*disk, &identity).map_err(failed("promises"))?;
         if stored.silent {
@@ -317,7 +355,7 @@ impl Node {
             lease: lease.clone(),
             clients: clients.clone().unwrap_or_else(Handle::current),
         };
-        let member = Member::start_with(parts, config.clone());
+        let member = Member::start_with(parts, config.clone(), disk_watch);
         let running = Running { member: Some(member.clone()), threads: None };
         // Only after `running` exists: it stops the threads if this start is cancelled or fails.
         // Consensus reports no members before it runs, so they come from the applied state.
@@ -341,6 +379,7 @@ impl Node {
             raft: Arc::new(core.raft().clone()),
             identity: identity.clone(),
             lease,
+            campaigns: member.network().campaigns(),
             hooks: hooks.clone(),
             executor: env.executor,
             refused: Mutex::default(),
@@ -522,12 +561,14 @@ impl Node {
             finish_archives(&self.member).await;
             self.member.leave_leadership().await
         };
+        let began = tokio::time::Instant::now();
         let handed = tokio::time::timeout(limits::HANDOVER_AT_STOP_MAX, leave);
         let made_voter = handed.await.unwrap_or_else(|_| {
             tracing::warn!("no other node became leader in time; stopping without a handover");
             false
         });
-        self.member.leave_role(made_voter, LEAVE_MAX).await;
+        let left = limits::HANDOVER_AT_STOP_MAX.saturating_sub(began.elapsed());
+        self.member.leave_role(made_voter, left.min(LEAVE_MAX)).await;
     }
 
     /// State of the schema gate; `None` if the node has none.
@@ -623,7 +664,7 @@ async fn build(
 ) -> Result<Core, NodeError> {
     let config = raft_config(timeouts)
         .map_err(|error| NodeError::Configuration(format!("timeouts: {error}")))?;
-    let store = LogStore::new(log.clone(), env.executor);
+    let store = LogStore::new(log.clone(), env.executor).with_campaigns(network.campaigns());
     let built =
         Raft::build(stored.id, Arc::new(config), network.clone(), store, machine.clone()).await;
     let raft = built.map_err(|error| NodeError::Failed(format!("consensus: {error}")))?;

@@ -14,6 +14,7 @@ use tokio::net::UnixListener;
 use crate::access::{Access, PEERS_UNCHECKED};
 use crate::member::{Concern, Member};
 use crate::raft::connection::NodeDial;
+use crate::raft::names::{NamedDial, Names};
 use crate::tls::join::{self, JoinReply, JoinRequest};
 use crate::tls::{Files, Secret, Tls, random_text};
 use quire_base::{address, limits};
@@ -88,13 +89,17 @@ pub(super) fn check(config: &Config) -> Result<(), NodeError> {
 
 /// Gives a node without files for its peers the secret in its data directory. A founder draws that
 /// secret, and an invited node fetches it.
-pub(super) async fn with_secret(config: Config, disk: &dyn Disk) -> Result<Config, NodeError> {
+pub(super) async fn with_secret(
+    config: Config,
+    disk: &dyn Disk,
+    names: &Names,
+) -> Result<Config, NodeError> {
     if has_peer_files(&config) {
         return Ok(config);
     }
     if !disk.exists(SECRET_FILE).map_err(failed(SECRET_FILE))? {
         let secret = match &config.invite_file {
-            Some(file) => fetch_secret(&config, file).await?,
+            Some(file) => fetch_secret(&config, file, names).await?,
             None if draws_secret(&config) => Secret::draw(),
             None => return Ok(config),
         };
@@ -104,7 +109,7 @@ pub(super) async fn with_secret(config: Config, disk: &dyn Disk) -> Result<Confi
 }
 
 /// Asks the members of `join` for the secret, until one of them answers.
-async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError> {
+async fn fetch_secret(config: &Config, file: &Path, names: &Names) -> Result<String, NodeError> {
     let wrong =
         |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
     let invitation = quire_text::read_lines(file).map_err(|error| wrong(error.to_string()))?;
@@ -114,11 +119,12 @@ async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError>
             "it has no whole invitation: make one with `quire cluster invite`".to_owned(),
         ));
     }
+    let dialer = NamedDial { names: names.clone(), plain: Arc::new(NodeDial), exempt: None };
     let others = config.join.iter().filter(|address| **address != config.address);
     let (mut known, mut leader, mut said) = (others.cycle(), None, String::new());
     while let Some(address) = leader.take().or_else(|| known.next().cloned()) {
         let asked =
-            tokio::time::timeout(limits::JOIN_TIMEOUT, join::ask(&NodeDial, &address, &request));
+            tokio::time::timeout(limits::JOIN_TIMEOUT, join::ask(&dialer, &address, &request));
         match asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(JoinReply::Secret(secret)) => {
                 return Secret::parse(&secret).map(|_| secret).map_err(wrong);
@@ -130,6 +136,7 @@ async fn fetch_secret(config: &Config, file: &Path) -> Result<String, NodeError>
             }
             Err(_) => {}
         }
+        names.note_not_admitted(&address);
         tokio::time::sleep(limits::JOIN_PAUSE).await;
     }
     Err(wrong("an invited node needs --join ADDRESS".to_owned()))

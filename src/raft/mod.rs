@@ -8,6 +8,8 @@
 //! | `joint` | makes each change of the voters a joint one |
 //! | [`machine`] | state machine |
 //! | `config` | openraft's settings and its timing |
+//! | `campaigns` | lets a campaign finish before the next one begins |
+//! | `contact` | when a lease has lapsed, and when a node is cut off |
 //! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
 //! | [`promises`] | promises of members, and silent members |
 //! | `trust` | rules for a node that may run on an older copy of its directory |
@@ -20,9 +22,11 @@
 //! *Invariant*: openraft's names appear in this module only. This module never accesses a file from
 //! a thread of the asynchronous runtime.
 
+mod campaigns;
 pub(crate) mod changes;
 mod codec;
 pub(crate) mod config;
+mod contact;
 pub(crate) mod core;
 pub(crate) mod divergence;
 mod joint;
@@ -41,6 +45,8 @@ pub use self::core::{Core, CoreView, Raft, WriteFailure};
 pub use codec::{command, frames, membership, messages};
 pub(crate) use snapshot::{holds, view};
 pub use transport::connection;
+#[doc(hidden)]
+pub use transport::names;
 pub(crate) use transport::{calls, network, peers, terms};
 pub use types::{Command, Outcome};
 #[cfg(test)]

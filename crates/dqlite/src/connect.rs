@@ -1,7 +1,7 @@
 //! Connections to other members, through the host's function.
 //!
-//! That function blocks, and go-dqlite runs only one call at a time, for up to 5 s. A node waits
-//! for just one second. So members that worked come first, a member that took long to fail must
+//! That function blocks, and go-dqlite runs only one call at a time, for up to 5 s. An election
+//! cannot wait that long. So members that worked come first, a member that took long to fail must
 //! wait, and a socket that came too late is kept for the next attempt.
 //!
 //! *Invariant*: one thread makes the calls, and none after the node's stop.

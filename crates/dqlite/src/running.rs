@@ -8,6 +8,7 @@ use tokio::sync::mpsc as orders;
 
 use quire::node::hosted::HostDir;
 use quire::node::{Config, Node};
+use quire::raft::names::{Lookup, SystemLookup};
 
 use crate::bind::Bound;
 use crate::connect::{Connect, Connector};
@@ -41,10 +42,13 @@ impl Running {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let parked = ParkedListener::of(&bound, &bind_address);
             let own = (config.address.clone(), bind_address);
+            // A host's function gets each address as the host has written it.
+            let lookup = connect.is_none().then(|| Arc::new(SystemLookup) as Arc<dyn Lookup>);
             let (connector, _calls) = Connector::start(own, connect).map_err(text)?;
             runtime.map_err(text)?.block_on(async {
                 let listener = bound.into_listener().map_err(text)?;
-                let node = dir.start(config, listener, Arc::new(connector)).await;
+                let node =
+                    dir.start_with_lookup(config, listener, Arc::new(connector), lookup).await;
                 let node = node.map_err(|error| error.to_string())?;
                 let _ = started.send(());
                 let ended = watch(node, asked).await;

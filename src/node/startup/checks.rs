@@ -14,11 +14,12 @@ use tokio::time::Instant;
 use crate::raft::connection::{ConnectError, Identity, connect};
 use crate::raft::frames::Channel;
 use crate::raft::machine::purge as purge_log;
+use crate::raft::names::{LOOKUP_MAX, Names};
 use crate::server::Listener;
 use quire_base::address::{for_members, has_host_name, is_local};
 use quire_base::{Env, limits, threads};
 use quire_client::Dial;
-use quire_config::local::{last_address, on_this_machine};
+use quire_config::local::last_address;
 use quire_disk::{Disk, RealDisk};
 use quire_store::log::{Log, LogId};
 use quire_store::pages::Catalog;
@@ -36,11 +37,15 @@ const RELEASE_LOOK: Duration = Duration::from_millis(5);
 
 /// Binds the address and locks the directory. Retries for a limited time while another node of this
 /// process is ending, because that node may still hold both.
-pub(crate) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
+pub(crate) async fn claim(
+    config: &Config,
+    names: &Names,
+) -> Result<(Listener, Arc<dyn Disk>), NodeError> {
     let deadline = Instant::now() + limits::PREVIOUS_NODE_END_MAX;
     loop {
         let wait = threads::is_any_ending() && Instant::now() < deadline;
-        let claimed = bind(config).await.and_then(|bound| Ok((bound, open_directory(config)?)));
+        let claimed =
+            bind(config, names).await.and_then(|bound| Ok((bound, open_directory(config)?)));
         match claimed {
             Err(_) if wait => tokio::time::sleep(RELEASE_LOOK).await,
             Err(error) => return Err(error),
@@ -48,7 +53,7 @@ pub(crate) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), 
                 if let Listener::Tcp(tcp) = &listener
                     && let Ok(bound) = tcp.local_addr()
                 {
-                    log_bound_address(config, bound).await;
+                    log_bound_address(config, bound, names).await;
                 }
                 return Ok((listener, disk));
             }
@@ -58,7 +63,7 @@ pub(crate) async fn claim(config: &Config) -> Result<(Listener, Arc<dyn Disk>), 
 
 /// Binds the address. An error that may pass is no error of the configuration, so a service manager
 /// starts the node again.
-async fn bind(config: &Config) -> Result<Listener, NodeError> {
+async fn bind(config: &Config, names: &Names) -> Result<Listener, NodeError> {
     let key = if config.listen.is_some() { "listen" } else { "address" };
     let at = widened_address(config).unwrap_or(config.listens_at());
     let passing = |error| {
@@ -73,8 +78,8 @@ async fn bind(config: &Config) -> Result<Listener, NodeError> {
     let has_worked = || last_address(&config.data_dir).is_some_and(|it| it == at);
     let candidates = match has_host_name(at) {
         false => vec![at.to_owned()],
-        true => match tokio::net::lookup_host(at).await {
-            Ok(found) => found.map(|it| it.to_string()).collect(),
+        true => match names.addresses(at).await {
+            Ok(found) => found.iter().map(SocketAddr::to_string).collect(),
             Err(error) if founding::may_resolve_later(&error) || has_worked() => {
                 return Err(passing(error));
             }
@@ -97,7 +102,7 @@ async fn bind(config: &Config) -> Result<Listener, NodeError> {
 /// Logs where the node listens, if its address does not show that. Warns if other members cannot
 /// connect there. The node does not choose a wider address, because the operator may rely on
 /// loopback.
-async fn log_bound_address(config: &Config, bound: SocketAddr) {
+async fn log_bound_address(config: &Config, bound: SocketAddr, names: &Names) {
     let at = config.listens_at();
     if has_host_name(at) || config.listen.is_some() || bound.ip().is_unspecified() {
         tracing::info!(%bound, "listening");
@@ -110,7 +115,7 @@ async fn log_bound_address(config: &Config, bound: SocketAddr) {
     // A founder knows no members yet. Only its name shows that it expects other machines.
     let expects_others = others.is_empty() && !is_local(at);
     others.retain(|address| !is_local(address));
-    if expects_others || !are_on_this_machine(others).await {
+    if expects_others || !are_on_this_machine(&others, names).await {
         let port = bound.port();
         tracing::warn!(
             "{at} is the loopback address {} here, so other machines cannot reach this node: \
@@ -121,13 +126,16 @@ async fn log_bound_address(config: &Config, bound: SocketAddr) {
 }
 
 /// Returns false also if the name server is too slow to tell.
-async fn are_on_this_machine(addresses: Vec<String>) -> bool {
-    if addresses.is_empty() {
-        return true;
-    }
-    let look = move || on_this_machine(&addresses).len() == addresses.len();
-    let looked = tokio::time::timeout(limits::JOIN_CHECK_MAX, tokio::task::spawn_blocking(look));
-    matches!(looked.await, Ok(Ok(true)))
+async fn are_on_this_machine(addresses: &[String], names: &Names) -> bool {
+    let are_all_here = async {
+        for address in addresses {
+            if founding::addresses_here(address, names).await.unwrap_or_default().is_empty() {
+                return false;
+            }
+        }
+        true
+    };
+    tokio::time::timeout(LOOKUP_MAX, are_all_here).await.unwrap_or(false)
 }
 
 pub(crate) const NO_IDENTITY: &str = "the data directory has a log, but no node.toml, the file with \
@@ -145,13 +153,14 @@ fn has_purpose(config: &Config) -> bool {
 }
 
 /// If `address` has its default value and `cluster` is set, takes the address from `cluster`.
-pub(crate) async fn at_own_address(config: Config) -> Result<Config, NodeError> {
-    // Looking up names may block.
-    let found = tokio::task::spawn_blocking(move || {
-        let before = last_address(&config.data_dir);
-        founding::own_address(&config, before).map(|address| Config { address, ..config })
-    });
-    found.await.unwrap_or_else(|error| Err(NodeError::Failed(error.to_string())))
+pub(crate) async fn at_own_address(config: Config, names: &Names) -> Result<Config, NodeError> {
+    // All lookups of a start run at once, so a slow name server delays it only once.
+    names.begin(config.listens_at());
+    for address in config.known_addresses() {
+        names.begin(&address);
+    }
+    let address = founding::own_address(&config, last_address(&config.data_dir), names).await?;
+    Ok(Config { address, ..config })
 }
 
 fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
@@ -328,7 +337,7 @@ pub(crate) async fn check_not_running(
     // Connect under another id, because a node refuses a peer that has the node's own id.
     let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
     let asked = connect(dialer, &asker, stored.id, &before, Channel::Requests);
-    match tokio::time::timeout(limits::JOIN_CHECK_MAX, asked).await {
+    match tokio::time::timeout(founding::ANSWER_MAX, asked).await {
         Ok(Ok(_)) => Err(NodeError::Configuration(format!(
             "node {} still runs at {before}, and this is a copy of its data directory: stop that \
              node first, or, for a new member, choose an empty directory and another --id",

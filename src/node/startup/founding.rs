@@ -20,7 +20,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,11 +31,11 @@ use crate::member::Member;
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::{ConnectError, Identity};
 use crate::raft::messages::{PeerRequest, Question};
+use crate::raft::names::Names;
 use crate::raft::peers::PeerHooks as _;
 use quire_base::address::has_host_name;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{Env, NodeId, limits};
-use quire_config::local::look_up_here;
 
 use super::identity::ENTRIES_NEEDED_UNKNOWN;
 use crate::node::NodeError;
@@ -295,10 +295,21 @@ pub(super) fn may_resolve_later(error: &io::Error) -> bool {
     !UNKNOWN.iter().any(|words| text.contains(words))
 }
 
+/// Resolves `address`, and returns the results that belong to this machine.
+pub(super) async fn addresses_here(address: &str, names: &Names) -> io::Result<Vec<SocketAddr>> {
+    let mut found = names.addresses(address).await?;
+    found.retain(|at| TcpListener::bind((at.ip(), 0)).is_ok());
+    Ok(found)
+}
+
 /// Returns this node's address. If `address` has its default value, chooses an address from the
 /// list `cluster`. Prefers the address of the last start (`before`), then an address of this
 /// machine with a free port.
-pub(crate) fn own_address(config: &Config, before: Option<String>) -> Result<String, NodeError> {
+pub(crate) async fn own_address(
+    config: &Config,
+    before: Option<String>,
+    names: &Names,
+) -> Result<String, NodeError> {
     let default = Config::default().address;
     if config.cluster.is_empty() || config.address != default {
         return Ok(config.address.clone());
@@ -308,7 +319,7 @@ pub(crate) fn own_address(config: &Config, before: Option<String>) -> Result<Str
     }
     let (mut taken, mut unresolved) = (None, None);
     for address in &config.cluster {
-        match look_up_here(address) {
+        match addresses_here(address, names).await {
             Ok(here) if TcpListener::bind(&*here).is_ok() => return Ok(address.clone()),
             Ok(here) if !here.is_empty() => taken = taken.or(Some(address)),
             Err(error) if has_host_name(address) && may_resolve_later(&error) => {
@@ -349,8 +360,9 @@ mod tests {
         assert!(NodeStatus::decode(&[3; 20]).is_err() && NodeStatus::decode(&[]).is_err());
     }
 
-    #[test]
-    fn a_node_finds_itself_in_the_list() {
+    #[tokio::test]
+    async fn a_node_finds_itself_in_the_list() {
+        let names = Names::of_system();
         let holds = TcpListener::bind("127.0.0.1:0").unwrap();
         let taken = holds.local_addr().unwrap().to_string();
         let free = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -359,12 +371,12 @@ mod tests {
         drop(free);
         let cluster = vec![elsewhere.clone(), taken.clone(), kept.clone()];
         let config = Config { cluster, ..Config::default() };
-        assert_eq!(own_address(&config, None).unwrap(), kept);
-        assert_eq!(own_address(&config, Some(taken.clone())).unwrap(), taken);
+        assert_eq!(own_address(&config, None, &names).await.unwrap(), kept);
+        assert_eq!(own_address(&config, Some(taken.clone()), &names).await.unwrap(), taken);
         let config = Config { cluster: vec![elsewhere], ..config };
-        assert!(own_address(&config, None).unwrap_err().is_configuration());
+        assert!(own_address(&config, None, &names).await.unwrap_err().is_configuration());
         let config = Config { address: "c:1".to_owned(), ..config };
-        assert_eq!(own_address(&config, None).unwrap(), "c:1");
+        assert_eq!(own_address(&config, None, &names).await.unwrap(), "c:1");
         assert_eq!(number_of(&config), None);
     }
 }

@@ -23,6 +23,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
 use super::clusters::OtherClusters;
+pub(crate) use super::dialing::CONNECT_MAX;
+use super::dialing::{AbandonedDials, first_to_end};
+use super::names::{NameFailure, Names};
 use crate::raft::codec::frames::{
     Admission, Cause, Channel, Frame, FrameQueue, HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello,
     PREAMBLE, Rejection, Standing, VERSION, kind,
@@ -96,6 +99,9 @@ pub struct Identity {
     other_clusters: OtherClusters,
     /// Lease that this node grants a leader, in milliseconds.
     lease_ms: AtomicU32,
+    /// Not set if the node's dialer resolves names itself.
+    names: OnceLock<Names>,
+    abandoned_dials: AbandonedDials,
 }
 
 #[derive(Default)]
@@ -177,8 +183,27 @@ impl Identity {
         self.address.get().map(String::as_str)
     }
 
+    pub(crate) fn set_names(&self, names: Names) {
+        self.names.get_or_init(|| names);
+    }
+
+    /// Says why the last lookup of a member's host name has failed, if it has.
+    pub(crate) fn name_failure(&self, listed: &str) -> Option<NameFailure> {
+        self.names.get()?.failure(address::for_members(listed))
+    }
+
+    /// Waits for the first lookup of a node's host name: see [`Names::wait_for`].
+    pub(crate) async fn wait_for_name(&self, listed: &str) {
+        if let Some(names) = self.names.get() {
+            names.wait_for(&[listed.to_owned()]).await;
+        }
+    }
+
     /// Copies the members and their roles from the membership.
     pub fn learn(&self, members: &[MemberInfo]) {
+        if let Some(names) = self.names.get() {
+            names.keep(members);
+        }
         let standing = |member: &MemberInfo| match member.votes() {
             true => Standing::Votes,
             false => Standing::DoesNotVote,
@@ -405,8 +430,8 @@ pub enum ConnectError {
 /// each TLS handshake that resumes a session.
 const RELAY_REPEATS: u32 = 3;
 
-/// Connects to node `to` at `address`, within [`limits::PEER_CONNECT_TIMEOUT`]. If `to` is 0, any
-/// node may answer. The caller decides about later retries.
+/// Connects to node `to` at `address`, within five seconds. If `to` is 0, any node may answer. The
+/// caller decides about later retries.
 pub fn connect(
     dialer: &Arc<dyn Dial>,
     identity: &Arc<Identity>,
@@ -417,37 +442,37 @@ pub fn connect(
     let address = address::for_members(address).to_owned();
     let (dialer, identity) = (dialer.clone(), identity.clone());
     async move {
-        let handshake = || async {
-            let mut stream = dialer.dial(&address).await?;
-            stream.write_all(&PREAMBLE).await?;
-            let mut connection = PeerConnection::new(stream);
-            let (cluster, from) = (identity.cluster(), identity.node());
-            let (channel, standing) = (channel as u8, identity.standing_of(to));
-            let promise = identity.promises.of(to);
-            let hello = Hello { version: VERSION, cluster, from, to, channel, standing, promise };
-            connection.send(hello.encode()).await?;
-            let (frame_kind, body) = connection.expect().await?;
-            let claim = Admission::claim_in(&body);
-            let answer = Admission::decode(frame_kind, body)?;
-            connection.admit();
-            Ok(((connection, claim), answer))
-        };
+        let attempt = || greet(&*dialer, &identity, to, &address, channel);
         let attempts = async {
+            // A relay may connect one at a time, so overlapping attempts would delay other peers.
+            if !dialer.has_relay() {
+                return first_to_end(attempt).await;
+            }
             let is_closed = |error: &io::Error| {
                 use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
                 matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
             };
-            let mut repeats = if dialer.has_relay() { RELAY_REPEATS } else { 0 };
+            let mut repeats = RELAY_REPEATS;
             loop {
-                match handshake().await {
+                match attempt().await {
                     Err(error) if repeats > 0 && is_closed(&error) => repeats -= 1,
                     done => return done,
                 }
             }
         };
-        let limited = tokio::time::timeout(limits::PEER_CONNECT_TIMEOUT, attempts).await;
-        match limited.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            Ok(((connection, claim), Admission::Admitted { cluster, node, promise, lease_ms })) => {
+        let limited = tokio::time::timeout(CONNECT_MAX, attempts).await;
+        let greeted = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
+        let is_admitted = matches!(greeted, Ok(Greeted { answer: Admission::Admitted { .. }, .. }));
+        if !is_admitted && let Some(names) = identity.names.get() {
+            names.note_not_admitted(&address);
+        }
+        let Greeted { connection, answer, claim } = match greeted {
+            Ok(greeted) => greeted,
+            Err(error) => return Err(ConnectError::Unreachable { address, error }),
+        };
+
+        match answer {
+            Admission::Admitted { cluster, node, promise, lease_ms } => {
                 let local = identity.cluster();
                 if to != 0 && node != to {
                     let reason = format!("expected node {to}, but node {node} answered");
@@ -470,21 +495,63 @@ pub fn connect(
                 }
                 Ok(connection)
             }
-            Ok((_, Admission::Refused(Rejection { cause: Cause::WrongCluster, reason }))) => {
+            Admission::Refused(Rejection { cause: Cause::WrongCluster, reason }) => {
                 identity.other_clusters.note_refusal(&reason);
                 Err(ConnectError::WrongCluster { address })
             }
-            Ok((_, Admission::Refused(rejection))) => {
+            Admission::Refused(rejection) => {
                 identity.note_answer(to, &address, Some(&rejection));
                 Err(ConnectError::Refused { address, reason: rejection.reason })
             }
-            Err(error) => Err(ConnectError::Unreachable { address, error }),
         }
     }
 }
 
+/// A new connection, and the peer's answer to its hello.
+struct Greeted {
+    connection: PeerConnection,
+    answer: Admission,
+    claim: Bytes,
+}
+
+async fn greet(
+    dialer: &dyn Dial,
+    identity: &Identity,
+    to: u64,
+    address: &str,
+    channel: Channel,
+) -> io::Result<Greeted> {
+    let mut stream = dialer.dial(address).await?;
+    stream.write_all(&PREAMBLE).await?;
+    let mut connection = PeerConnection::new(stream);
+    let hello = Hello {
+        version: VERSION,
+        cluster: identity.cluster(),
+        from: identity.node(),
+        to,
+        channel: channel as u8,
+        standing: identity.standing_of(to),
+        promise: identity.promises.of(to),
+    };
+    connection.send(hello.encode()).await?;
+
+    let (frame_kind, body) = connection.expect().await?;
+    let claim = Admission::claim_in(&body);
+    let answer = Admission::decode(frame_kind, body)?;
+    connection.admit();
+    Ok(Greeted { connection, answer, claim })
+}
+
+/// Returns the error of a connection that took too long. Without an address, the peer is not to blame.
+fn timed_out(identity: &Identity, address: &str) -> io::Error {
+    match identity.name_failure(address) {
+        Some(failure) if !failure.has_addresses => io::Error::other(failure.why),
+        _ => io::ErrorKind::TimedOut.into(),
+    }
+}
+
 /// Connects to a member on [`Channel::Client`]. The member trusts such a client, and serves it even
-/// while its schema gate is closed.
+/// while its schema gate is closed. If a caller gives up, the next one continues its dial.
 pub struct MemberDial {
     pub dialer: Arc<dyn Dial>,
     pub identity: Arc<Identity>,
@@ -493,10 +560,11 @@ pub struct MemberDial {
 impl Dial for MemberDial {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         let connecting = connect(&self.dialer, &self.identity, 0, address, Channel::Client);
-        Box::pin(async move {
+        let dial = async move {
             let connection = connecting.await.map_err(io::Error::other)?;
             Ok(Box::new(connection.into_stream()?) as Box<dyn Stream>)
-        })
+        };
+        Box::pin(self.identity.abandoned_dials.continue_or(address, dial))
     }
 
     fn needs_callers_runtime(&self) -> bool {

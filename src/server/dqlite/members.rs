@@ -1,18 +1,15 @@
 //! Requests of clients that change the members of the cluster.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::member::Member;
 use crate::raft::ChangeFailure;
+use crate::raft::names::{LOOKUP_MAX, Lookup as _, SystemLookup};
 use crate::server::context::ConnectionContext;
 use quire_base::{Role, address};
 use quire_client::wire::{Request, Text, code};
 
 use super::refusal::Refusal;
-
-/// Time limit for resolving the host name of a new member.
-const RESOLVE_MAX: Duration = Duration::from_secs(5);
 
 impl From<ChangeFailure> for Refusal {
     fn from(failure: ChangeFailure) -> Refusal {
@@ -69,9 +66,13 @@ async fn check_address<'a>(member: &Member, address: &'a Text) -> Result<&'a str
     }
     address::check(address).map_err(refuse)?;
     if address::has_host_name(address) {
-        let asked = tokio::time::timeout(RESOLVE_MAX, tokio::net::lookup_host(address)).await;
-        let found = asked.ok().and_then(Result::ok).and_then(|mut found| found.next());
-        if found.is_none() {
+        // No remembered answer decides, because the operator may just have corrected the name. The
+        // node learns the name meanwhile, so that it can connect as soon as it has the member.
+        let (asked, ()) = tokio::join!(
+            tokio::time::timeout(LOOKUP_MAX, SystemLookup.look_up(address)),
+            member.network().identity().wait_for_name(address),
+        );
+        if !matches!(asked, Ok(Ok(found)) if !found.is_empty()) {
             return Err(refuse(format!("this node cannot resolve \"{address}\" to an IP address")));
         }
     }

@@ -1,0 +1,295 @@
+//! The IP addresses of other nodes' host names.
+//!
+//! A lookup can take seconds, and an election cannot wait that long. So each name has a task that
+//! looks it up again and again, and a connection uses the last answer. The names of all members are
+//! kept, also on a follower that connects to none of them until its leader dies.
+//!
+//! A stale address only delays a connection, because the hello checks the node's id and cluster.
+//!
+//! *Invariant*: a caller waits only for the first lookup of a name. A name has one lookup at a
+//! time, which no caller can cancel. A failed lookup removes no address.
+
+mod dial;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use std::{fmt, io};
+
+use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use quire_base::MemberInfo;
+use quire_base::address::{check_listen, for_members, has_host_name};
+
+pub(crate) use dial::NamedDial;
+
+/// Pause between the lookups of a name to which nothing connects.
+const REFRESH_EVERY: Duration = Duration::from_secs(10);
+
+/// Each new connection asks for a lookup, because the node may have moved. This limits their rate.
+const REFRESH_MIN: Duration = Duration::from_secs(1);
+
+/// Longest wait for a lookup. By default, the C library gives each silent name server 5 s, and
+/// knows up to three servers.
+pub(crate) const LOOKUP_MAX: Duration = Duration::from_secs(12);
+
+/// A first lookup that has run this long is reported as a failure.
+const LATE_AFTER: Duration = Duration::from_secs(2);
+
+/// A name of no member is forgotten when it was not used for this long.
+const UNUSED_MAX: Duration = Duration::from_secs(60);
+
+/// Limit of the names, and so of the threads for lookups. A member's name is never refused.
+const NAMES_MAX: usize = 256;
+
+/// A name service.
+pub trait Lookup: Send + Sync {
+    /// Resolves `address`, which is `host:port`.
+    fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
+}
+
+/// The C library's name service. Each lookup has a thread of its own: the runtime has few threads
+/// that may block, checkpoints need them, and a stop waits for them.
+pub struct SystemLookup;
+
+impl Lookup for SystemLookup {
+    fn look_up(&self, address: &str) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
+        let address = address.to_owned();
+        Box::pin(async move {
+            let (tell, answer) = oneshot::channel();
+            std::thread::Builder::new().name("quire-lookup".to_owned()).spawn(move || {
+                // The node may have stopped.
+                let _ = tell.send(address.to_socket_addrs().map(Vec::from_iter));
+            })?;
+            answer.await.map_err(io::Error::other)?
+        })
+    }
+}
+
+/// Why the last lookup of a name gave no address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NameFailure {
+    pub address: String,
+    pub why: String,
+    /// True if connections still use the addresses of an earlier lookup.
+    pub has_addresses: bool,
+}
+
+impl fmt::Display for NameFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cannot resolve {}: {}", self.address, self.why)
+    }
+}
+
+/// The names that one node knows. Clones share them.
+#[derive(Clone)]
+pub(crate) struct Names {
+    lookup: Arc<dyn Lookup>,
+    runtime: Handle,
+    table: Arc<Mutex<Table>>,
+}
+
+#[derive(Default)]
+struct Table {
+    names: BTreeMap<String, Arc<Name>>,
+    of_members: BTreeSet<String>,
+}
+
+struct Name {
+    address: String,
+    /// `None` until the first lookup has ended.
+    answer: watch::Sender<Option<Answer>>,
+    refresh: Notify,
+    added_at: Instant,
+    used_at: Mutex<Instant>,
+    order: Mutex<dial::Order>,
+}
+
+#[derive(Clone, Default)]
+struct Answer {
+    /// Result of the last lookup that succeeded.
+    addresses: Vec<SocketAddr>,
+    /// Set if the last lookup failed.
+    failure: Option<String>,
+}
+
+/// False for IP addresses, Unix sockets, and addresses that only a host understands.
+fn needs_lookup(address: &str) -> bool {
+    has_host_name(address) && check_listen(address).is_ok()
+}
+
+impl Names {
+    /// The tasks of the names run on the current runtime.
+    pub(crate) fn new(lookup: Arc<dyn Lookup>) -> Names {
+        Names { lookup, runtime: Handle::current(), table: Arc::default() }
+    }
+
+    pub(crate) fn of_system() -> Names {
+        Names::new(Arc::new(SystemLookup))
+    }
+
+    /// Keeps the names of these members, in place of the earlier members' names.
+    pub(crate) fn keep(&self, members: &[MemberInfo]) {
+        let addresses = members.iter().map(|member| for_members(&member.address));
+        let named = addresses.filter(|address| needs_lookup(address));
+        self.table.lock().of_members = named.clone().map(str::to_owned).collect();
+        for address in named {
+            self.begin(address);
+        }
+    }
+
+    /// Begins the first lookup of `address`, unless it has begun or is not needed.
+    pub(crate) fn begin(&self, address: &str) {
+        if needs_lookup(address) {
+            // Whoever needs the name later gets the error.
+            let _ = self.name(address);
+        }
+    }
+
+    /// Waits for the first lookups of `listed`, for up to [`LOOKUP_MAX`]. Call it before a check
+    /// that takes a node for absent if it does not answer quickly.
+    pub(crate) async fn wait_for(&self, listed: &[String]) {
+        let lookups = listed.iter().map(|listed| self.addresses(for_members(listed)));
+        let _ = timeout(LOOKUP_MAX, join_all(lookups)).await;
+    }
+
+    /// Returns the last known IP addresses of `address`: at least one.
+    pub(crate) async fn addresses(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+        if !needs_lookup(address) {
+            return Ok(vec![address.parse().map_err(io::Error::other)?]);
+        }
+        self.name(address)?.addresses().await
+    }
+
+    pub(crate) fn failure(&self, address: &str) -> Option<NameFailure> {
+        self.known(address)?.failure()
+    }
+
+    /// Notes that a connection to `address` was not admitted. Another node may have answered, or a
+    /// frozen one, so the next connection prefers the name's other addresses.
+    pub(crate) fn note_not_admitted(&self, address: &str) {
+        if let Some(name) = self.known(address) {
+            name.order.lock().note_not_admitted();
+        }
+    }
+
+    fn known(&self, address: &str) -> Option<Arc<Name>> {
+        self.table.lock().names.get(address).cloned()
+    }
+
+    /// Returns the entry of `address`. Adds it and starts its task, if it is new.
+    fn name(&self, address: &str) -> io::Result<Arc<Name>> {
+        let now = Instant::now();
+        let mut table = self.table.lock();
+        if let Some(name) = table.names.get(address) {
+            *name.used_at.lock() = now;
+            return Ok(name.clone());
+        }
+        if table.names.len() >= NAMES_MAX && !table.of_members.contains(address) {
+            return Err(io::Error::other("this node is looking up too many host names"));
+        }
+
+        let name = Arc::new(Name {
+            address: address.to_owned(),
+            answer: watch::Sender::new(None),
+            refresh: Notify::new(),
+            added_at: now,
+            used_at: Mutex::new(now),
+            order: Mutex::default(),
+        });
+        table.names.insert(address.to_owned(), name.clone());
+        let task = name.clone().keep_fresh(self.lookup.clone(), Arc::downgrade(&self.table));
+        self.runtime.spawn(task);
+        Ok(name)
+    }
+}
+
+impl Table {
+    /// Returns true if it has removed the name.
+    fn remove_if_unused(&mut self, name: &Name) -> bool {
+        let is_unused =
+            !self.of_members.contains(&name.address) && name.used_at.lock().elapsed() >= UNUSED_MAX;
+        if is_unused {
+            self.names.remove(&name.address);
+        }
+        is_unused
+    }
+}
+
+impl Name {
+    async fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        let mut answers = self.answer.subscribe();
+        let answer = answers.wait_for(Option::is_some).await.map_err(io::Error::other)?.clone();
+        let Answer { addresses, failure } = answer.unwrap_or_default();
+        match failure {
+            Some(why) if addresses.is_empty() => Err(io::Error::other(why)),
+            _ => Ok(addresses),
+        }
+    }
+
+    fn failure(&self) -> Option<NameFailure> {
+        let answer = self.answer.borrow();
+        let why = match &*answer {
+            Some(answer) => answer.failure.clone()?,
+            None if self.added_at.elapsed() < LATE_AFTER => return None,
+            None => "the name server has not answered yet".to_owned(),
+        };
+        let has_addresses = answer.as_ref().is_some_and(|answer| !answer.addresses.is_empty());
+        Some(NameFailure { address: self.address.clone(), why, has_addresses })
+    }
+
+    /// The name's task. It ends when the name is unused, or the node has ended.
+    async fn keep_fresh(self: Arc<Name>, lookup: Arc<dyn Lookup>, table: Weak<Mutex<Table>>) {
+        let mut logged = None;
+        loop {
+            let began = Instant::now();
+            self.record(lookup.look_up(&self.address).await);
+
+            // The failure of any other name reaches the one who has asked for it.
+            let is_member = table
+                .upgrade()
+                .is_some_and(|table| table.lock().of_members.contains(&self.address));
+            let failure = self.failure();
+            if is_member && failure != logged {
+                self.log(failure.as_ref());
+                logged = failure;
+            }
+
+            let _ = timeout(REFRESH_EVERY, self.refresh.notified()).await;
+            sleep_until(began + REFRESH_MIN).await;
+            if table.upgrade().is_none_or(|table| table.lock().remove_if_unused(&self)) {
+                return;
+            }
+        }
+    }
+
+    fn record(&self, found: io::Result<Vec<SocketAddr>>) {
+        self.answer.send_modify(|answer| {
+            let answer = answer.get_or_insert_default();
+            match found {
+                Ok(addresses) if addresses.is_empty() => {
+                    answer.failure = Some("the name has no usable address".to_owned());
+                }
+                Ok(addresses) => *answer = Answer { addresses, failure: None },
+                Err(error) => answer.failure = Some(error.to_string()),
+            }
+        });
+    }
+
+    fn log(&self, failure: Option<&NameFailure>) {
+        match failure {
+            Some(failure) if failure.has_addresses => {
+                tracing::warn!("{failure}; this node uses that member's last known addresses");
+            }
+            Some(failure) => tracing::warn!("{failure}; this node cannot connect to that member"),
+            None => tracing::info!(address = self.address, "a member's name resolves again"),
+        }
+    }
+}
