@@ -4,6 +4,7 @@
 //! the tested program. They need root.
 
 mod machine;
+mod static_names;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -26,6 +27,9 @@ const INSTALL: &str = "dpkg --no-triggers --path-include '*' --install";
 
 const UNPACK: &str = "tar -xf quire-*.tar.gz -C /usr/local --strip-components 1 --no-overwrite-dir";
 
+const MAINTAINER: &str = "Q & A <test@quire.invalid>";
+const HOMEPAGE: &str = "https://quire.invalid/?a&b";
+
 fn build_packages() -> Result<PathBuf> {
     if let Some(dir) = std::env::var_os("QUIRE_TEST_PACKAGES") {
         return Ok(dir.into());
@@ -34,6 +38,7 @@ fn build_packages() -> Result<PathBuf> {
     let mut build = Command::new(Path::new(CONFIG).join("packages/build"));
     build.arg("--out").arg(&dir).arg("--program").arg(program()?);
     build.arg("--library").arg(libdqlite()?.join("lib/libdqlite.so.0"));
+    build.args(["--maintainer", MAINTAINER, "--homepage", HOMEPAGE]);
     // xz takes minutes for a debug build.
     printed(&build.env("DPKG_DEB_COMPRESSOR_TYPE", "none").output()?)?;
     Ok(dir)
@@ -192,6 +197,7 @@ async fn a_new_install_is_complete_and_founds_no_cluster() -> Result<()> {
     assert_eq!(machine.run("systemctl is-enabled quire || true")?, "disabled\n");
     machine.run("test ! -e /var/lib/quire; systemd-analyze verify quire.service")?;
     machine.run("zgrep -c 'Tokio Contributors' /usr/share/doc/quire/THIRD-PARTY-LICENSES.gz")?;
+    machine.run("cd /usr/share/doc/quire/docs; ls troubleshooting.md ../config/alerts.yml")?;
     ensure!(machine.run("man quire-cert-ca")?.contains("--browser"));
     machine.run("bash -ec '. /usr/share/bash-completion/completions/quire; complete -p quire'")?;
 
@@ -201,6 +207,51 @@ async fn a_new_install_is_complete_and_founds_no_cluster() -> Result<()> {
     machine.start()?;
     assert_eq!(wait_for("the node to refuse", async || machine.exit_code()).await?, 2);
     ensure!(machine.log().contains("--cluster"), "{}", machine.log());
+    Ok(())
+}
+
+/// An operator makes a typing error in `node.toml`. A reload must name it and leave the node
+/// running. A start must end with the code after which systemd gives up.
+#[tokio::test]
+#[ignore = "long"]
+async fn a_typing_error_ends_no_running_node_and_causes_no_restarts() -> Result<()> {
+    let dir = download()?;
+    let mut machine = Machine::new(dir.path())?;
+    machine.run(&format!("{INSTALL} quire_*.deb"))?;
+    let settings = format!("address = {:?}\nbootstrap = true", cluster_tests::free_address()?);
+    machine.run(&format!("echo '{settings}' > /etc/quire/node.toml"))?;
+    machine.start()?;
+    wait_for("the node to serve", async || Ok(machine.run("quire health").ok())).await?;
+
+    machine.run("echo 'clutser = []' >> /etc/quire/node.toml")?;
+    machine.reload()?;
+    wait_for("the error", async || Ok(machine.log().find("clutser"))).await?;
+    machine.run("quire health")?;
+
+    machine.stop(Signal::TERM)?;
+    machine.start()?;
+    assert_eq!(wait_for("the node to refuse", async || machine.exit_code()).await?, 2);
+    Ok(())
+}
+
+/// Only the builder knows who answers for a package, and where its source is.
+#[test]
+#[ignore = "long"]
+fn the_builder_gives_the_maintainer_and_the_home_page() -> Result<()> {
+    let mut build = Command::new(Path::new(CONFIG).join("packages/build"));
+    let nameless = build.arg("--program").arg(program()?).env_remove("DEBEMAIL").output()?;
+    ensure!(String::from_utf8(nameless.stderr)?.contains("give --maintainer"));
+
+    let dir = download()?;
+    let machine = Machine::new(dir.path())?;
+    let origin = machine.run(&format!("{UNPACK}; cat /usr/local/share/doc/quire/ORIGIN"))?;
+    for package in ["quire", "quire-libdqlite"] {
+        let fields = format!("dpkg-deb --field {package}_*.deb Maintainer Homepage");
+        assert_eq!(machine.run(&fields)?, origin);
+    }
+    if std::env::var_os("QUIRE_TEST_PACKAGES").is_none() {
+        assert_eq!(origin, format!("Maintainer: {MAINTAINER}\nHomepage: {HOMEPAGE}\n"));
+    }
     Ok(())
 }
 

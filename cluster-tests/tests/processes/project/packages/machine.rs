@@ -65,8 +65,7 @@ impl Machine {
 
     /// Starts the node with the user, the environment and the commands of the installed unit.
     pub fn start(&mut self) -> Result<()> {
-        let unit =
-            self.run("cat $(find /lib/systemd /usr/local/lib/systemd -name quire.service)")?;
+        let unit = self.unit()?;
         let value =
             |key: &'static str| unit.lines().find_map(|line| line.strip_prefix(key)).context(key);
         let user = value("User=")?;
@@ -78,13 +77,26 @@ impl Machine {
             "install -d -o {user} -g {group} /var/lib/{}",
             value("StateDirectory=")?
         ))?;
-        self.run(&format!("{as_user} {}", value("ExecStartPre=")?))?;
+        // systemd would repeat such a command for ever, whatever its exit code.
+        ensure!(value("ExecStartPre=").is_err(), "the unit has a command before the node");
 
         let log = std::fs::File::options().create(true).append(true).open(self.log_path())?;
         let mut node =
             self.shell(&format!("exec {as_user} {} --parent-pipe", value("ExecStart=")?));
         self.node = Some(node.stdin(Stdio::piped()).stderr(log).spawn()?);
         Ok(())
+    }
+
+    /// Runs the command of `systemctl reload`.
+    pub fn reload(&self) -> Result<()> {
+        let unit = self.unit()?;
+        let command = unit.lines().find_map(|line| line.strip_prefix("ExecReload="));
+        let pid = self.node.as_ref().context("no node runs")?.id().to_string();
+        self.run(&command.context("ExecReload=")?.replace("${MAINPID}", &pid)).map(drop)
+    }
+
+    fn unit(&self) -> Result<String> {
+        self.run("cat $(find /lib/systemd /usr/local/lib/systemd -name quire.service)")
     }
 
     pub fn stop(&mut self, signal: Signal) -> Result<()> {
