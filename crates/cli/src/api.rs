@@ -37,8 +37,12 @@ const PROBE_OF_MEMBER: &str = "/livez";
 /// for the successor of a frozen leader, at which the outcome of a change would be unknown.
 const PROBE_OF_LEADER: &str = "/cluster?leader";
 
-/// Pause between the probes of a member that is working on a GET.
+/// Pause between the probes of a member that is working on a request, and their time limit.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
+const WATCH_ANSWER_MAX: Duration = Duration::from_millis(2500);
+
+/// Header that each error of a node has, except that of a probe. A proxy's error lacks it.
+const CODE_HEADER: &str = "quire-error";
 
 const OUTCOME_UNKNOWN: &str = "It is unknown if the change was made: look before you repeat it";
 
@@ -55,6 +59,7 @@ type Outgoing = Request<Full<Bytes>>;
 
 struct Answer {
     status: StatusCode,
+    has_code: bool,
     body: Bytes,
 }
 
@@ -123,6 +128,7 @@ impl Api {
         let probe = build(Method::GET, probe_path, String::new())?;
         let ping = build(Method::GET, PROBE_OF_MEMBER, String::new())?;
 
+        ask::learn_any_name(&self.addresses).await;
         let deadline = Instant::now() + self.timeout;
         let mut untried: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
         if let Ok(last) = LAST_ANSWERED.lock() {
@@ -139,9 +145,19 @@ impl Api {
             let Some(address) = chosen else { break };
             untried.retain(|other| *other != address);
 
+            let given_up = async {
+                loop {
+                    frozen(address, &ping).await;
+                    // A change cannot be repeated, so it waits unless the others serve without it.
+                    let ask_other = |other| exchange(other, &probe, deadline);
+                    if is_read || ask::race(&untried, ask_other).await.winner.is_some() {
+                        break;
+                    }
+                }
+            };
             let answer = tokio::select! {
                 answer = exchange(address, &request, deadline) => answer,
-                () = frozen(address, &ping), if is_read && !untried.is_empty() => {
+                () = given_up, if !untried.is_empty() => {
                     Err(Miss::Lost(format!("{address} has stopped answering")))
                 }
             };
@@ -164,6 +180,7 @@ impl Api {
 /// Asks one member a probe, such as `/readyz`. The error has the member's address and its reason.
 pub(crate) async fn probe(address: &str, path: &str, within: Duration) -> Result<()> {
     let request = build(Method::GET, path, String::new())?;
+    ask::learn_name(address).await;
     match exchange(address, &request, Instant::now() + within).await {
         Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
         Err(Miss::NotSent(why) | Miss::Unavailable(why) | Miss::Lost(why)) => bail!("{why}"),
@@ -197,7 +214,7 @@ async fn choose<'a>(
 async fn frozen(address: &str, probe: &Outgoing) {
     loop {
         sleep(WATCH_EVERY).await;
-        let deadline = Instant::now() + ask::ANSWER_MAX;
+        let deadline = Instant::now() + WATCH_ANSWER_MAX;
         let is_missed = exchange(address, probe, deadline).await.is_err();
         // A member that refuses at once may be full or stopping, and still finish its request.
         if is_missed && Instant::now() >= deadline {
@@ -209,6 +226,9 @@ async fn frozen(address: &str, probe: &Outgoing) {
 /// Sends one request to one member, on a connection of its own.
 async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Result<Answer, Miss> {
     let options = credentials::apply(Options::default());
+    if timeout_at(deadline, options.dial.learn_name(address)).await.is_err() {
+        return Err(Miss::NotSent(format!("{address}: its name was not resolved in time")));
+    }
     let dial_limit = options.dial_timeout.min(deadline.saturating_duration_since(Instant::now()));
     let stream = match timeout(dial_limit, options.dial.dial(address)).await {
         Ok(Ok(stream)) => stream,
@@ -223,14 +243,12 @@ async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Resul
         let (head, body) = sender.send_request(request.clone()).await?.into_parts();
         Ok::<_, hyper::Error>(Answer {
             status: head.status,
+            has_code: head.headers.contains_key(CODE_HEADER),
             body: body.collect().await?.to_bytes(),
         })
     };
     match timeout_at(deadline, talk).await {
-        Ok(Ok(answer)) if answer.status == StatusCode::SERVICE_UNAVAILABLE => {
-            Err(Miss::Unavailable(format!("{address}: {}", answer.message())))
-        }
-        Ok(Ok(answer)) => Ok(answer),
+        Ok(Ok(answer)) => answer.unless_missed(address, request.method()),
         Ok(Err(error)) => Err(Miss::Lost(format!(
             "{address} did not answer (has it stopped, or does it run an earlier version?): {error}"
         ))),
@@ -252,6 +270,18 @@ fn describe(misses: &[Miss]) -> Unanswered {
 }
 
 impl Answer {
+    fn unless_missed(self, address: &str, method: &Method) -> Result<Answer, Miss> {
+        // A proxy also sends 503 if the node has died after the change.
+        let is_unexplained = self.status.is_server_error() && !self.has_code;
+        if is_unexplained && *method != Method::GET {
+            return Err(Miss::Lost(format!("{address}: a proxy answered {}", self.status)));
+        }
+        if is_unexplained || self.status == StatusCode::SERVICE_UNAVAILABLE {
+            return Err(Miss::Unavailable(format!("{address}: {}", self.message())));
+        }
+        Ok(self)
+    }
+
     fn message(&self) -> String {
         let problem: Value = serde_json::from_slice(&self.body).unwrap_or_default();
         let of_probe = || str::from_utf8(&self.body).ok()?.trim_end().strip_prefix("unavailable: ");

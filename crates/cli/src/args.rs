@@ -253,10 +253,12 @@ impl ServerArgs {
     pub fn client(&self, options: Options) -> Result<Client, DriverError> {
         static WATCHED: Once = Once::new();
         let limit = options.call_timeout;
-        let probe = Options { call_timeout: SILENCE_MAX / 2, ..Options::default() };
+        let probe = Options { call_timeout: SILENCE_MAX, ..Options::default() };
         let probe = Client::new(self.addresses(), credentials::apply(probe))?;
+        let addresses = self.addresses();
         let explain = async move {
             tokio::time::sleep(SILENCE_MAX / 2).await;
+            crate::ask::learn_any_name(&addresses).await;
             if let Err(error @ DriverError::NoLeader { .. }) = probe.ping().await {
                 note(format_args!(
                     "waiting for up to {}: {error}",

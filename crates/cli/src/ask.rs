@@ -3,7 +3,8 @@
 //! Each request goes to the given node only, even if that node is not the leader. So the functions
 //! also work while a cluster has no leader, as in a health check or during the cluster's start.
 //!
-//! *Invariant*: a call waits at most the given time for a node's answer.
+//! *Invariant*: a call waits at most the given time for a node's answer. That time begins when
+//! the node's name is resolved.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +18,9 @@ use quire_client::{Client, DriverError, MemoryStore, Options};
 /// A member that does not answer a light request within this time counts as frozen.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
 
+/// Time limit of a name's first lookup. Each silent name server costs 5 s, and there may be two.
+const LOOKUP_MAX: Duration = Duration::from_secs(12);
+
 /// Time for which [`race`] waits for one address, before it also asks the next.
 const HEAD_START: Duration = Duration::from_millis(250);
 
@@ -29,12 +33,30 @@ pub struct ListedMember {
 /// Name of [`ListedMember`] in version 0.1.
 pub use ListedMember as Member;
 
+/// Waits for the first lookup of `address`. Call it before a short time limit begins: a slow name
+/// server must not make a healthy member look frozen.
+pub(crate) async fn learn_name(address: &str) {
+    let dial = super::credentials::apply(Options::default()).dial;
+    // The connection reports a failure.
+    let _ = tokio::time::timeout(LOOKUP_MAX, dial.learn_name(address)).await;
+}
+
+/// Like [`learn_name`] for all addresses, but waits only for the quickest.
+pub(crate) async fn learn_any_name(addresses: &[String]) {
+    let mut lookups = FuturesUnordered::new();
+    for address in addresses {
+        lookups.push(learn_name(address));
+    }
+    lookups.next().await;
+}
+
 /// Returns the leader that the node at `address` knows, if any.
 ///
 /// # Errors
 ///
 /// The node does not answer in time, or does not use this protocol.
 pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMember>, DriverError> {
+    learn_name(address).await;
     let leader = client(address, within, within)?.leader().await?;
     let member = ListedMember { id: leader.id, address: leader.address };
     Ok(Some(member).filter(|member| !member.address.is_empty()))
@@ -46,6 +68,7 @@ pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMemb
 ///
 /// The node does not answer in time, or does not use this protocol.
 pub async fn status(address: &str, within: Duration) -> Result<Status, DriverError> {
+    learn_name(address).await;
     client(address, within, within)?.status().await
 }
 
@@ -55,6 +78,7 @@ pub async fn status(address: &str, within: Duration) -> Result<Status, DriverErr
 ///
 /// The node does not answer in time, or does not use this protocol.
 pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember>, DriverError> {
+    learn_name(address).await;
     let nodes = client(address, within, within)?.cluster().await?;
     let member = |node: &quire_client::NodeInfo| ListedMember {
         id: node.id,

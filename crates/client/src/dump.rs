@@ -18,7 +18,7 @@ use super::retry::attempt::{AttemptError, Effect, classify_failure, unexpected};
 use super::retry::call::Target;
 use super::transport::address::Stream;
 use super::transport::background::callers_runtime;
-use super::transport::connection::open_stream;
+use super::transport::connection::{dial_deadline, open_stream};
 use super::transport::leader::Backoff;
 use super::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::wire::response::Digest;
@@ -95,7 +95,7 @@ impl Client {
         deadline: Instant,
     ) -> Result<Download, AttemptError> {
         let options = &self.inner.options;
-        let dialled = deadline.min(Instant::now() + options.dial_timeout);
+        let dialled = dial_deadline(options, address, deadline).await;
         let opened = open_stream(options, address, dialled);
         let (stream, out) = opened.await.map_err(AttemptError::Again)?;
         let asked = Instant::now();

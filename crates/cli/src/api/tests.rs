@@ -18,6 +18,7 @@ const PATH: &str = "/work";
 #[derive(Clone, Copy, PartialEq)]
 enum Act {
     Answer(u16),
+    AnswerAsProxy(u16),
     Close,
     Freeze,
 }
@@ -32,10 +33,11 @@ async fn serve(stream: TcpStream, act: Act, requests: Arc<AtomicUsize>) -> std::
     let status = match act {
         Act::Freeze if requests.load(Ordering::SeqCst) > 0 => std::future::pending().await,
         _ if is_probe => 200,
-        Act::Answer(status) => status,
+        Act::Answer(status) | Act::AnswerAsProxy(status) => status,
         Act::Close | Act::Freeze => return Ok(()),
     };
-    let answer = format!("HTTP/1.1 {status} X\r\ncontent-length: 2\r\n\r\n{{}}");
+    let code = if matches!(act, Act::Answer(400..)) { "quire-error: X\r\n" } else { "" };
+    let answer = format!("HTTP/1.1 {status} X\r\n{code}content-length: 2\r\n\r\n{{}}");
     stream.write_all(answer.as_bytes()).await
 }
 
@@ -66,8 +68,9 @@ async fn send(method: Method, act: Act, seconds: u64) -> (String, usize) {
 
 #[tokio::test]
 async fn a_change_that_may_have_run_is_not_sent_again() {
-    for (act, seconds) in [(Act::Close, 60), (Act::Freeze, 2)] {
-        let (error, arrived) = send(Method::POST, act, seconds).await;
+    for act in [Act::Close, Act::Freeze, Act::AnswerAsProxy(502), Act::AnswerAsProxy(503)] {
+        let (error, arrived) = send(Method::POST, act, 60).await;
+        assert!(!error.contains("in time"), "it has waited for the whole limit: {error}");
         assert!(error.contains("unknown if the change was made"), "{error}");
         assert_eq!(arrived, 1);
     }

@@ -23,12 +23,9 @@ use quire_client::{self, Client, DriverError, Options, Role};
 use crate::api::Api;
 use crate::api::answers::{ClearedLoss, ClusterName, ClusterState, Invitation};
 use crate::args::{ServerArgs, parse_wait};
-use crate::ask::{ANSWER_MAX, check_answers};
+use crate::ask::{ANSWER_MAX, check_answers, learn_name};
 use crate::data::schema;
 use crate::process::{note, say, say_json};
-
-/// Time that `list` waits for a member to send its failure domain, weight and status.
-const DESCRIBE_MAX: Duration = Duration::from_secs(2);
 
 /// Pause between two attempts of a membership change, or two polls of the member list.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -386,7 +383,7 @@ impl RequestArgs {
     }
 
     /// Lists all members. The failure domain and weight of a member are included only if that
-    /// member answers within `DESCRIBE_MAX`.
+    /// member answers within `ANSWER_MAX`.
     async fn list(&self) -> Result<Vec<MemberLine>> {
         let client = self.client()?;
         let leader = client.leader().await?.id;
@@ -394,8 +391,9 @@ impl RequestArgs {
         let one = async |member: &quire_client::NodeInfo| {
             let mut line = MemberLine::new(member);
             line.leader = member.id == leader;
+            learn_name(&line.address).await;
             // An error is ignored. `table` shows "does not answer" for such a member.
-            let _ = tokio::time::timeout(DESCRIBE_MAX, line.ask_member(&client)).await;
+            let _ = tokio::time::timeout(ANSWER_MAX, line.ask_member(&client)).await;
             line
         };
         let (mut lines, gate, status) = futures::future::join3(

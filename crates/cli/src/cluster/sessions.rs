@@ -117,6 +117,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
         }
     }
     let asked = members.iter().map(async |member| {
+        ask::learn_name(&member.address).await;
         let reply =
             async { ask::client(&member.address, ANSWER_MAX, ANSWER_MAX)?.sessions().await };
         (member, reply.await)

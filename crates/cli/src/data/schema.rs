@@ -283,7 +283,9 @@ pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
 }
 
 async fn ask_at(client: &Client, node: &impl ToString, within: Duration) -> Option<SchemaStatus> {
-    let client = client.at(&node.to_string()).ok()?;
+    let address = node.to_string();
+    crate::ask::learn_name(&address).await;
+    let client = client.at(&address).ok()?;
     tokio::time::timeout(within, client.schema()).await.ok()?.ok()
 }
 

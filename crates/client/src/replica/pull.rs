@@ -89,6 +89,7 @@ async fn ask(
     address: &str,
     request: Request<Full<Bytes>>,
 ) -> Result<Incoming, AttemptError> {
+    options.dial.learn_name(address).await;
     let dialled = timeout(options.dial_timeout, options.dial.dial(address)).await;
     let stream = TokioIo::new(dialled.map_err(broke)?.map_err(broke)?);
     let (mut sender, connection) =
@@ -103,7 +104,7 @@ async fn ask(
     let problem: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
     let message = problem["message"].as_str().unwrap_or("the node has no replicas").to_owned();
     let code = match status {
-        503 | 504 => return Err(broke(message)),
+        502..=504 => return Err(broke(message)),
         401 | 403 => code::AUTH,
         404 => code::CANTOPEN,
         _ => code::ERROR,

@@ -17,7 +17,7 @@ use super::request_id::{RequestId, Sending};
 use crate::last_writes::LastWrites;
 use crate::metrics::Counters;
 use crate::transport::background::callers_runtime;
-use crate::transport::connection::Connection;
+use crate::transport::connection::{Connection, dial_deadline};
 use crate::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::transport::leader::{Backoff, Leaders};
 use crate::transport::pool::{Lent, Pool, Wanted};
@@ -327,8 +327,8 @@ impl Inner {
         if leaders.is_some_and(|leaders| leaders.has_left(address)) {
             return Err(frozen());
         }
+        let dialled = dial_deadline(&self.options, address, deadline).await;
         let now = Instant::now();
-        let dialled = deadline.min(now + self.options.dial_timeout);
         let dialling = Connection::dial(&self.options, address, follower, &self.counters, dialled);
         let dialled = unless_frozen(leaders, address, now, dialling).await;
         let mut connection = dialled.ok_or_else(frozen)??;

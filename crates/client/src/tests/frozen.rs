@@ -1,5 +1,5 @@
-//! A leader is frozen: its connections stay open, and it answers nothing. Past bug: each call
-//! waited for its whole timeout, although another member led after a second.
+//! A leader is frozen: its connections stay open, and it answers nothing. Each call must leave
+//! it soon after another member leads.
 //!
 //! The clock of these tests is paused, so the measured times do not depend on the machine.
 
@@ -116,6 +116,41 @@ async fn a_search_does_not_wait_for_a_frozen_member() {
         while_replaced(&fakes, db.execute(INSERT, ())).await.unwrap();
         assert_eq!(fakes[1].sql(), [INSERT]);
     }
+}
+
+/// Takes as long as the handshakes of a distant client.
+struct DistantDial;
+
+impl crate::Dial for DistantDial {
+    fn dial<'a>(
+        &'a self,
+        address: &'a str,
+    ) -> futures::future::BoxFuture<'a, std::io::Result<Box<dyn crate::Stream>>> {
+        Box::pin(async move {
+            sleep(Duration::from_millis(1600)).await;
+            crate::Dial::dial(&MemoryDial, address).await
+        })
+    }
+
+    fn needs_callers_runtime(&self) -> bool {
+        true
+    }
+}
+
+/// A distant client waits for a long statement, but not for a frozen leader.
+#[tokio::test(start_paused = true)]
+async fn a_distant_client_tells_frozen_from_slow() {
+    let fakes = trio();
+    let options = Options { dial: Arc::new(DistantDial), ..defaults() };
+    let db = connected(&fakes[0], options).await.database("db");
+    let done = Response::Result { last_insert_id: 1, rows_affected: 1 };
+    fakes[0].next(kind::EXEC_SQL, Reply::Late(MINUTE / 2, done));
+    db.execute(INSERT, ()).await.unwrap();
+
+    let began = Instant::now();
+    let ((), read) = tokio::join!(biased; replace(&fakes, ELECTION), db.query("SELECT n", ()));
+    read.unwrap();
+    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
 }
 
 /// The leader answers an idle watch every two seconds, and freezes at any moment in between.

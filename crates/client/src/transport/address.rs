@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 #[cfg(unix)]
 use tokio::net::UnixStream;
 
+use super::names;
 use crate::error::DriverError;
 use quire_base::address::{Kind, check_listen};
 
@@ -25,6 +26,13 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin + Any> Stream for T {}
 pub trait Dial: Send + Sync {
     /// Connects to an address. The caller limits the time.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
+
+    /// Waits until no name server can delay a connection to `address`. So a slow lookup need not
+    /// count towards the time limit for connecting. The caller limits the time.
+    #[doc(hidden)]
+    fn learn_name<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async {})
+    }
 
     /// Returns true when connections work only in the tokio runtime from which the client is
     /// called, as with a simulated network. The client then runs its background tasks in that
@@ -49,7 +57,8 @@ impl Dial for PlainDial {
         Box::pin(async move {
             Ok(match Kind::of(address) {
                 Kind::Tcp => {
-                    let stream = TcpStream::connect(address).await?;
+                    let found = names::SYSTEM.resolve(address).await?;
+                    let stream = TcpStream::connect(found.as_slice()).await?;
                     stream.set_nodelay(true)?;
                     Box::new(stream) as Box<dyn Stream>
                 }
@@ -62,6 +71,14 @@ impl Dial for PlainDial {
                     return Err(io::Error::other("only Unix has sockets with a path"));
                 }
             })
+        })
+    }
+
+    fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if matches!(Kind::of(address), Kind::Tcp) {
+                names::SYSTEM.learn(address).await;
+            }
         })
     }
 }

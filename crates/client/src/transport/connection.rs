@@ -134,6 +134,14 @@ fn decode(frame: &Frame) -> Result<(Response, End), WireError> {
     Ok((response, end))
 }
 
+/// Waits for the first lookup of `address`. Returns the deadline for connecting to it.
+pub(crate) async fn dial_deadline(options: &Options, address: &str, deadline: Instant) -> Instant {
+    match timeout_at(deadline, options.dial.learn_name(address)).await {
+        Ok(()) => deadline.min(Instant::now() + options.dial_timeout),
+        Err(_) => deadline,
+    }
+}
+
 /// Connects to an address. Also returns the bytes that must be sent before the first request.
 pub(crate) async fn open_stream(
     options: &Options,

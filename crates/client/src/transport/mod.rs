@@ -5,6 +5,7 @@ pub(crate) mod background;
 pub(crate) mod connection;
 pub(crate) mod leader;
 pub(crate) mod members;
+mod names;
 pub(crate) mod polling;
 pub(crate) mod pool;
 pub(crate) mod spread;

@@ -84,4 +84,8 @@ impl Dial for TlsDial {
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
+
+    fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
+        PlainDial.learn_name(address)
+    }
 }

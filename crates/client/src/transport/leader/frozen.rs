@@ -148,7 +148,8 @@ impl Leaders {
         };
         let successor = async {
             sleep(limit / 4).await;
-            self.search(Some(silent), deadline).await
+            // From afar, TCP, TLS and the token alone can take longer than `limit`.
+            self.search(Some(silent), deadline + self.options.dial_timeout).await
         };
         match select(pin!(alive), pin!(successor)).await {
             Either::Left((connection, _)) => Verdict::Alive(connection),
