@@ -37,7 +37,7 @@ const (
 	silenceMax = 1100 * time.Millisecond
 	// Shortest time between two such checks of one node.
 	checkInterval = time.Second
-	// Time that a node has to answer before the client also asks the other nodes.
+	// Time that a near node has to answer before the client also asks the other nodes.
 	headStart = 400 * time.Millisecond
 	// The node adds a socket's idle time to the age of a request id. After this idle time the
 	// driver sends a small request first. Otherwise a new id could seem too old.
@@ -125,6 +125,7 @@ type connector struct {
 	tls        *tls.Config // nil for plain text.
 	token      string      // Empty without a token.
 	watchdog   watchdog
+	dialTime   atomic.Int64 // That of the last socket.
 
 	mutex  sync.Mutex
 	leader string // Address of the last known leader, or empty.

@@ -95,8 +95,11 @@ func (e *EventError) isTemporary() bool {
 }
 
 // followsLookup reports whether the refusal also holds for earlier attempts. If one of those had
-// been executed, the node would have found its key first.
+// been executed, the node would have found its key first. A proxy knows no keys.
 func (e *EventError) followsLookup() bool {
+	if e.Code == "" {
+		return false
+	}
 	return e.Status == http.StatusConflict || e.Code == "REWOUND" ||
 		e.Status == http.StatusBadRequest && e.Code != "SQLITE_INTERRUPT"
 }

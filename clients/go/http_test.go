@@ -25,11 +25,12 @@ type script struct {
 	steps  []http.HandlerFunc
 	seen   []seenRequest
 	frozen atomic.Value // Address of the member that answers no probe.
+	cutOff atomic.Value // Address of the member that is not ready.
 }
 
 type seenRequest struct{ member, target, key, body string }
 
-// newScript starts two members. The first one leads unless it is frozen.
+// newScript starts two members. The first one leads unless it is frozen or cut off.
 func newScript(t *testing.T, steps ...http.HandlerFunc) (*script, *Events) {
 	t.Helper()
 	s := &script{steps: steps}
@@ -40,7 +41,8 @@ func newScript(t *testing.T, steps ...http.HandlerFunc) (*script, *Events) {
 			switch frozen := s.frozen.Load(); {
 			case frozen == r.Host:
 				<-r.Context().Done()
-			case r.URL.Path == "/readyz" && !first && frozen == nil:
+			case s.cutOff.Load() == r.Host,
+				r.RequestURI == "/readyz?leader" && !first && frozen == nil && s.cutOff.Load() == nil:
 				w.WriteHeader(http.StatusServiceUnavailable)
 			case strings.HasPrefix(r.URL.Path, "/db/"):
 				s.takeStep(r)(w, r)
@@ -230,6 +232,27 @@ func TestWriteWaitsForASlowMember(t *testing.T) {
 }
 
 // The cluster cannot be reached. Another process may take the lease, so the work must stop.
+func TestWriteLeavesAMemberThatIsCutOff(t *testing.T) {
+	var s *script
+	s, events := newScript(t, func(_ http.ResponseWriter, r *http.Request) {
+		s.cutOff.Store(r.Host)
+		<-r.Context().Done()
+	}, appended)
+	_, err := events.Log("l").Append(context.Background(), NewEvent{Type: "A"})
+	check(t, err)
+	if seen := s.requests(); len(seen) != 2 || seen[0].key != seen[1].key {
+		t.Fatalf("the attempts are %v", seen)
+	}
+}
+
+func TestRefusalOfAProxyEndsNoDoubt(t *testing.T) {
+	_, events := newScript(t, reply(503, "", ""), reply(400, "", ""))
+	_, err := events.Log("l").Append(context.Background(), NewEvent{Type: "A"})
+	if !errors.Is(err, ErrOutcomeUnknown) {
+		t.Fatal(err)
+	}
+}
+
 func TestWorkEndsWhenItsLeaseMayHaveExpired(t *testing.T) {
 	t.Parallel()
 	done := reply(200, "", "{}")

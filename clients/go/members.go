@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,6 +24,7 @@ type member struct {
 	address       string
 	base          string // Start of each URL.
 	pooled, fresh *http.Transport
+	dialTime      atomic.Int64 // That of the last connection.
 }
 
 type members struct {
@@ -45,6 +47,7 @@ func newMember(c *connector, address string) *member {
 		if err != nil {
 			return nil, err
 		}
+		m.dialTime.Store(int64(s.dialTime))
 		return s, nil
 	}
 	m.fresh = &http.Transport{DialContext: dial, DisableKeepAlives: true}
@@ -160,11 +163,23 @@ func (ms *members) forget(m *member) {
 }
 
 // isFrozen reports whether another member answers on a new connection, and this one does not.
+// A member that is not ready while another one leads counts as frozen too. It may be cut off, and
+// then holds a request for seconds while it waits for a leader.
 func (ms *members) isFrozen(silent *member) bool {
-	lives := func(ctx context.Context, m *member) bool { return m.get(ctx, m.fresh, "/livez") != 0 }
-	return isOvertaken(
-		func(ctx context.Context) bool { return lives(ctx, silent) },
-		func(ctx context.Context) bool {
-			return ms.first(ctx, func(m *member) bool { return m != silent && lives(ctx, m) }) != nil
+	var isUnready atomic.Bool
+	serves := func(ctx context.Context) bool {
+		status := silent.get(ctx, silent.fresh, "/readyz")
+		isUnready.Store(status == http.StatusServiceUnavailable)
+		return status != 0 && !isUnready.Load()
+	}
+	anotherServes := func(ctx context.Context) bool {
+		return nil != ms.first(ctx, func(m *member) bool {
+			if m == silent {
+				return false
+			}
+			status := m.get(ctx, m.fresh, "/readyz?leader")
+			return status == http.StatusOK || status != 0 && !isUnready.Load()
 		})
+	}
+	return isOvertaken(headStartAfter(time.Duration(silent.dialTime.Load())), serves, anotherServes)
 }

@@ -26,6 +26,7 @@ type socket struct {
 	address    string
 	node       uint64
 	answeredAt time.Time
+	dialTime   time.Duration // For TCP and TLS. It shows how far the node is.
 }
 
 // Close sends no last message of TLS. That write could wait for seconds if the node is frozen.
@@ -148,14 +149,22 @@ func networkOf(address string) string {
 func (c *connector) dial(ctx context.Context, address string) (*socket, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	connection, err := new(net.Dialer).DialContext(ctx, networkOf(address), address)
+	targets, err := resolveAddress(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	connection, err := dialAny(ctx, targets)
 	if err == nil && c.tls != nil {
 		connection, err = c.beginTLS(ctx, connection, address)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}, nil
+	s := &socket{Conn: connection, reader: bufio.NewReader(connection), address: address}
+	s.dialTime = time.Since(began)
+	c.dialTime.Store(int64(s.dialTime))
+	return s, nil
 }
 
 // probe returns a socket if the node at the address leads. Otherwise it asks the leader that
@@ -226,7 +235,7 @@ func (c *connector) searchLeader(ctx context.Context) (*socket, error) {
 	go func() {
 		var leader *socket
 		for next := time.Now().Add(headStart); leader == nil && sleep(ctx, time.Until(next)); {
-			next = time.Now().Add(headStart)
+			next = time.Now().Add(c.headStart())
 			round, end := context.WithDeadline(ctx, next)
 			leader, _ = c.probeAll(round)
 			end()
@@ -296,7 +305,7 @@ func (c *connector) dialLeader(ctx context.Context) (*socket, error) {
 	address := c.leader
 	c.mutex.Unlock()
 	if address != "" {
-		first, cancel := context.WithTimeout(ctx, headStart)
+		first, cancel := context.WithTimeout(ctx, c.headStart())
 		defer cancel()
 		if s, err := c.probe(first, address, false); err == nil {
 			return s, nil
@@ -304,6 +313,10 @@ func (c *connector) dialLeader(ctx context.Context) (*socket, error) {
 		c.forgetLeader(address)
 	}
 	return c.searchLeader(ctx)
+}
+
+func (c *connector) headStart() time.Duration {
+	return headStartAfter(time.Duration(c.dialTime.Load()))
 }
 
 func (c *connector) forgetLeader(address string) {
@@ -326,7 +339,7 @@ func (c *connector) isReplaced(silent *socket) bool {
 		s.askLeader(ctx, c)
 		return !s.answeredAt.IsZero()
 	}
-	return isOvertaken(answers, func(ctx context.Context) bool {
+	return isOvertaken(headStartAfter(silent.dialTime), answers, func(ctx context.Context) bool {
 		s, err := c.searchLeader(ctx)
 		if err != nil {
 			return false

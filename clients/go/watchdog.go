@@ -63,15 +63,18 @@ func (w *watchdog) check(address string, isFrozen func() bool) time.Time {
 	return last.frozenAt
 }
 
+// headStartAfter gives a distant node the time for a connection and an answer on top.
+func headStartAfter(dialTime time.Duration) time.Duration { return headStart + 2*dialTime }
+
 // isOvertaken reports whether the other nodes answer before a node that has a head start.
 // A fixed time limit would take a slow network, or a busy client, for a frozen node.
-func isOvertaken(answers, othersAnswer func(context.Context) bool) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
+func isOvertaken(lead time.Duration, answers, othersAnswer func(context.Context) bool) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), lead+probeTimeout)
 	defer cancel()
 	go func() {
 		if answers(ctx) {
 			cancel()
 		}
 	}()
-	return sleep(ctx, headStart) && othersAnswer(ctx) && ctx.Err() == nil
+	return sleep(ctx, lead) && othersAnswer(ctx) && ctx.Err() == nil
 }
