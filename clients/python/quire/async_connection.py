@@ -10,13 +10,14 @@ that still runs.
 import asyncio
 import contextlib
 import os
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from sqlalchemy.exc import MissingGreenlet
 from sqlalchemy.util import await_only
 
+from .async_driver import DriverConnection, is_in_greenlet
 from .connection import Connection, Cursor
 from .link import Cluster
 from .session import Session
@@ -33,6 +34,25 @@ class AwaitingCursor(Cursor):
 
 
 class AwaitingConnection(Connection):
+    await_ = staticmethod(await_only)
+
+    @property
+    def driver_connection(self) -> DriverConnection:
+        return DriverConnection(self)
+
+    def run_async(self, function: Callable[[DriverConnection], Awaitable[Any]]) -> Any:
+        """Lets a plain function, such as the handler of an event, await the driver."""
+        return await_only(function(self.driver_connection))
+
+    @property
+    def total_changes(self) -> int:
+        if is_in_greenlet():
+            return super().total_changes
+        # Nothing can await a property, so the event loop waits for this one query.
+        guard = self._get_session().guard
+        asking = self._worker.submit(guard, lambda session: session.query("SELECT total_changes()"))
+        return int(asking.result()[0][0])
+
     def _open_session(self, cluster: Cluster, database: str, settings: list[str]) -> Session:
         self._cluster = cluster
         self._session = None

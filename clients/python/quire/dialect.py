@@ -11,6 +11,7 @@ from sqlalchemy.dialects.sqlite.pysqlite import SQLiteDialect_pysqlite
 import quire
 
 from .async_connection import AwaitingConnection
+from .async_driver import DriverConnection, is_in_greenlet
 from .credentials import FILE_OPTIONS, refuse_token
 from .link import DEFAULT_PORT, parse_address
 
@@ -120,6 +121,10 @@ class AsyncQuireDialect(QuireDialect):
 
     def connect(self, *arguments, **keywords):
         return AwaitingConnection(*arguments, **keywords)
+
+    def get_driver_connection(self, connection):
+        """A coroutine awaits the driver's methods. A plain function in a greenlet just calls them."""
+        return connection if is_in_greenlet() else DriverConnection(connection, serves_plain_code=True)
 
     def do_terminate(self, dbapi_connection):
         dbapi_connection.terminate()

@@ -20,7 +20,7 @@ from .support import (
 
 with contextlib.suppress(ImportError):
     from quire.sqlalchemy import retrying
-    from sqlalchemy import exc, text
+    from sqlalchemy import event, exc, text
     from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 
 ENDLESS = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n FROM c) SELECT count(*) FROM c"
@@ -97,6 +97,37 @@ class Asyncio(NodeTest, unittest.IsolatedAsyncioTestCase):
                 await session.commit()
         await self.store(2)
         self.assertEqual(self.stored(), [2])
+
+    async def test_the_driver_is_awaited_as_with_aiosqlite(self):
+        @event.listens_for(self.engine.sync_engine, "connect")
+        def prepare(connection, _):
+            connection.run_async(lambda driver: driver.execute("PRAGMA foreign_keys = ON"))
+
+        async with self.engine.connect() as connection:
+            driver = (await connection.get_raw_connection()).driver_connection
+            self.assertEqual(await driver.execute_fetchall("PRAGMA foreign_keys"), [(1,)])
+            self.assertEqual(driver.total_changes, 0)
+            await driver.executescript("INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)")
+            cursor = await asyncio.create_task(driver.executemany("INSERT INTO t VALUES (?)", [(3,), (4,)]))
+            self.assertEqual((cursor.rowcount, driver.in_transaction), (2, True))
+            self.assertEqual(await driver.execute_insert("INSERT INTO t VALUES (5)"), (5,))
+            await driver.commit()
+
+            driver.row_factory = lambda _, row: row[0]
+            async with driver.execute("SELECT n FROM t ORDER BY n") as cursor:
+                self.assertEqual(await cursor.fetchone(), 1)
+                self.assertEqual([n async for n in cursor], [2, 3, 4, 5])
+        self.assertEqual(self.stored(), [1, 2, 3, 4, 5])
+
+    async def test_a_plain_function_calls_the_driver_without_await(self):
+        def store(connection, given):
+            with connection.connection.driver_connection as driver:
+                driver.execute("INSERT INTO t VALUES (1)")
+                given.execute("INSERT INTO t VALUES (2)")
+
+        async with self.engine.connect() as connection:
+            await connection.run_sync(store, (await connection.get_raw_connection()).driver_connection)
+        self.assertEqual(self.stored(), [1, 2])
 
     async def test_a_timeout_ends_the_search_for_a_leader(self):
         self.engine = self.make_engine(f"sqlite+quire://{find_free_addresses(1)[0]}/shop?failover_timeout=600")
