@@ -15,13 +15,14 @@ import ssl
 import time
 from collections.abc import Callable, Collection
 
-from . import errors, wire
+from . import errors, names, wire
 from .credentials import Credentials
 
 DEFAULT_PORT = 9001
 # Time limit for one address to accept a connection, and for each step of its first answers.
 _PROBE_SECONDS = 1.5
 # Silence after which the client checks its node, and the time limit for each step of that check.
+# The check of a distant node gets twice the time of its last greeting on top.
 _SILENCE_SECONDS = 1.1
 _CHECK_SECONDS = 0.5
 # Pause between two checks while no node leads.
@@ -63,6 +64,15 @@ def parse_address(address: str, default_port: int = DEFAULT_PORT) -> str | tuple
     return host.strip("[]"), int(port)
 
 
+def prepare_names(addresses: Collection[str]) -> None:
+    """Begins the lookups for a search, which would else wait for one after the other."""
+    for address in addresses:
+        # The search reports a member's malformed address.
+        with contextlib.suppress(sqlite3.ProgrammingError):
+            if isinstance(target := parse_address(address), tuple):
+                names.prepare(target)
+
+
 def is_tls_refusal(error: BaseException) -> bool:
     return isinstance(error, ssl.SSLError) and not isinstance(error, _TLS_BREAKS)
 
@@ -70,7 +80,7 @@ def is_tls_refusal(error: BaseException) -> bool:
 def dial(address: str, ssl_context: ssl.SSLContext | None, seconds: float) -> socket.socket:
     target = parse_address(address)
     if isinstance(target, tuple):
-        sock = socket.create_connection(target, seconds)
+        sock = names.connect(target, seconds)
     else:
         sock = socket.socket(socket.AF_UNIX)
     try:
@@ -205,6 +215,9 @@ class Link:
             or (code == sqlite3.SQLITE_NOTFOUND and message.startswith("no database opened"))
             or (code == errors.TRANSACTION_ENDED and "because the leadership changed" in message)
         ):
+            # A node of an earlier release names itself even when it is cut off from the others.
+            if self._cluster is not None:
+                self._cluster.ask_last(self.address)
             raise LinkLost(f"{self.address}: {message}", maybe_executed=False)
         if code in (errors.OUTCOME_UNKNOWN, errors.LEADERSHIP_LOST, sqlite3.SQLITE_IOERR):
             raise LinkLost(f"{self.address}: {message}", maybe_executed=True)
@@ -284,6 +297,10 @@ class Cluster:
         self._given = addresses
         # The last leader is first. Addresses that failed are last.
         self._order = list(addresses)
+        self._round_trip_seconds = 0.0
+
+    def ask_last(self, address: str) -> None:
+        self._move(address, to_front=False)
 
     def check_cancelled(self) -> None:
         if self.is_cancelled:
@@ -298,6 +315,7 @@ class Cluster:
         """Asks each address at most once. Raises `LinkLost` if no node says that it leads."""
         waiting, results = list(self._order), dict.fromkeys(skip, "is silent")
         named_leaders, tls_failures = {}, set()
+        prepare_names(waiting)
         while waiting:
             address = waiting.pop(0)
             if address in results:
@@ -306,9 +324,11 @@ class Cluster:
                 with contextlib.ExitStack() as cleanup:
                     link = Link(address, self._credentials, _PROBE_SECONDS)
                     cleanup.callback(link.close)
+                    asked_at = time.monotonic()
                     leader_id, leader = link.greet(self.create, self.wants_types)
                     if leader_id == link.node_id != 0:
                         cleanup.pop_all()
+                        self._round_trip_seconds = time.monotonic() - asked_at
                         self._move(address, to_front=True)
                         return link
             except _GREETING_FAILURES as error:
@@ -330,8 +350,9 @@ class Cluster:
 
     def ask_for_leader_id(self, address: str) -> int | None:
         """Asks on a new connection. Returns 0 if the node knows no leader, `None` if it fails."""
+        seconds = _CHECK_SECONDS + 2 * self._round_trip_seconds
         try:
-            with contextlib.closing(Link(address, self._credentials, _CHECK_SECONDS)) as link:
+            with contextlib.closing(Link(address, self._credentials, seconds)) as link:
                 return link.greet(self.create, self.wants_types)[0]
         except _GREETING_FAILURES:
             return None

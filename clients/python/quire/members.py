@@ -1,7 +1,8 @@
 """HTTP/1.1 to the members of a cluster, for `quire.events` and for Django's test databases.
 
 Requests go to the leader if it is known, and else to any member. A request may take any time. The
-client leaves a silent member only if that member does not answer `/livez` on a new connection.
+client leaves a silent member only if that member does not answer `/readyz` on a new connection, or
+if it is not ready while another member leads.
 
 Invariant: each attempt of a request has the same bytes, and so the same `Idempotency-Key`.
 """
@@ -21,13 +22,14 @@ from typing import Any, TypeVar
 
 from .credentials import Credentials
 from .errors import REFUSALS, NoLeader, OutcomeUnknown, Refused, Rewound
-from .link import dial, is_tls_refusal, parse_address
+from .link import dial, is_tls_refusal, parse_address, prepare_names
 
 T = TypeVar("T")
 
 # Time limit for each step of a new connection.
 _DIAL_SECONDS = 1.5
 # Silence after which the client checks its member, and the time limit for each step of that check.
+# The check of a distant member gets the time of the last connect on top.
 _SILENCE_SECONDS = 1.1
 _CHECK_SECONDS = 0.5
 # A member sends a comment on a quiet stream every 15 s.
@@ -37,10 +39,8 @@ _IDLE_CHANNELS_MAX = 64
 _RECEIVE_BYTES = 64 << 10
 _HEAD_BYTES_MAX = 64 << 10
 ANSWER_BYTES_MAX = 64 << 20
-# After these statuses the client repeats the request. Only a proxy sends 502.
-_REPEATED = (502, 503, 504)
-# After these statuses a write may have been executed.
-_DOUBTFUL = (500, 502, 504)
+# Each error of a node has this header. A proxy's error lacks it.
+_CODE_HEADER = "quire-error"
 _JITTER = random.SystemRandom()
 
 
@@ -194,6 +194,15 @@ def _make_refusal(status: int, body: bytes) -> Refused:
         return Refused(status, {"code": f"HTTP_{status}", "message": message})
 
 
+def _leaves_doubt(status: int, is_from_node: bool) -> bool:
+    """True if a write may have been executed. A proxy also sends 503 if the node dies after it."""
+    return status in (500, 504) if is_from_node else status >= 500
+
+
+def _is_temporary(status: int, is_from_node: bool) -> bool:
+    return status in (503, 504) if is_from_node else status >= 500
+
+
 def _is_final(refusal: Refused) -> bool:
     """Returns true if no earlier attempt was executed. Other errors can precede a key's lookup."""
     is_judged = refusal.status in (400, 409, 413, 422) or isinstance(refusal, Rewound)
@@ -233,6 +242,7 @@ class Members:
         self._must_search = True
         self._idle: collections.deque[Channel] = collections.deque()
         self._is_closed = False
+        self._dial_seconds = 0.0
 
     def close(self) -> None:
         self._is_closed = True
@@ -275,12 +285,15 @@ class Members:
                     self._count_tls_refusal(address, error, tls_refusals)
                     reason: Exception = error
                 else:
+                    is_from_node = _CODE_HEADER in channel.headers
                     self._give_back(channel)
                     if 200 <= status < 300:
                         return answer
                     reason = refusal = _make_refusal(status, answer)
-                    in_doubt = status in _DOUBTFUL or (in_doubt and not _is_final(refusal))
-                    if status not in _REPEATED:
+                    if is_from_node and _is_final(refusal):
+                        in_doubt = False
+                    in_doubt |= _leaves_doubt(status, is_from_node)
+                    if not _is_temporary(status, is_from_node):
                         raise refusal
                 self.leave(address)
                 retries.pause(f"{address}: {reason}")
@@ -297,16 +310,16 @@ class Members:
             address = self._choose()
             try:
                 with contextlib.ExitStack() as cleanup:
-                    channel = Channel(address, self._credentials, _DIAL_SECONDS)
+                    channel = self._dial(address)
                     cleanup.callback(channel.close)
                     channel.watch(functools.partial(self._check_stream, channel))
                     status = channel.ask("GET", path, headers)
-                    if status == 200 and "quire-error" not in channel.headers:
+                    if status == 200 and _CODE_HEADER not in channel.headers:
                         cleanup.pop_all()
                         return channel
                     reason: Exception = _make_refusal(status, channel.read_body())
                     # A stream reports the status 503 as 200, with that header.
-                    if status != 200 and status not in _REPEATED:
+                    if status != 200 and not _is_temporary(status, _CODE_HEADER in channel.headers):
                         raise reason
             except OSError as error:
                 reason = error
@@ -328,6 +341,7 @@ class Members:
 
     def _find_leader(self) -> None:
         """Moves the leader to the front, and addresses without an answer to the end."""
+        prepare_names(self._order)
         for address in self._order:
             status = self._probe(address, "/readyz?leader")
             others = [it for it in self._order if it != address]
@@ -339,15 +353,22 @@ class Members:
 
     def _probe(self, address: str, path: str) -> int | None:
         """Returns the status of a request on a new connection, or `None` without an answer."""
+        seconds = _CHECK_SECONDS + self._dial_seconds
         try:
-            with contextlib.closing(Channel(address, self._credentials, _CHECK_SECONDS)) as channel:
+            with contextlib.closing(Channel(address, self._credentials, seconds)) as channel:
                 return channel.ask("GET", path)
         except OSError:
             return None
 
     def _check_alive(self, address: str) -> None:
-        if self._probe(address, "/livez") is None:
+        status = self._probe(address, "/readyz")
+        if status is None:
             raise ConnectionError("the member does not answer")
+
+        # A member that is cut off holds a request for seconds, while it waits for a leader.
+        others = (other for other in self._order if other != address)
+        if status == 503 and any(self._probe(other, "/readyz?leader") == 200 for other in others):
+            raise ConnectionError("the member is not ready, and another one leads")
 
     def _check_stream(self, channel: Channel) -> None:
         if time.monotonic() - channel.heard_at > _STREAM_SILENCE_SECONDS_MAX:
@@ -367,7 +388,13 @@ class Members:
             if channel.address == address and channel.is_reusable():
                 return channel
             channel.close()
-        return Channel(address, self._credentials, _DIAL_SECONDS)
+        return self._dial(address)
+
+    def _dial(self, address: str) -> Channel:
+        began = time.monotonic()
+        channel = Channel(address, self._credentials, _DIAL_SECONDS)
+        self._dial_seconds = min(time.monotonic() - began, _DIAL_SECONDS)
+        return channel
 
     def _pop_idle(self) -> Channel | None:
         try:

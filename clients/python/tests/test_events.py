@@ -176,8 +176,9 @@ class ScriptedMember(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
-        if self.path == "/livez":
+        if self.path == "/readyz":
             self.server.checks.release()
+            return self.answer(self.server.readiness, {})
         if not self.path.startswith("/db/"):
             return self.answer(200, {"node": 1, "members": []})
         key = self.headers["Idempotency-Key"]
@@ -193,11 +194,16 @@ class ScriptedMember(http.server.BaseHTTPRequestHandler):
 
     def answer(self, status, value):
         body = json.dumps(value).encode()
-        head = f"HTTP/1.1 {status} Scripted\r\nContent-Length: {len(body)}\r\n\r\n"
+        head = f"HTTP/1.1 {status} Scripted\r\nContent-Length: {len(body)}\r\n"
+        head += "\r\n" if status == 200 else "Quire-Error: SCRIPTED\r\n\r\n"
         self.wfile.write(head.encode() + body)
 
     def log_message(self, *_):
         pass
+
+
+def from_proxy(status):
+    return b"HTTP/1.1 %d Proxy\r\nConnection: close\r\nContent-Length: 0\r\n\r\n" % status
 
 
 def message(number):
@@ -207,9 +213,10 @@ def message(number):
 
 
 class OnAScriptedMember(unittest.TestCase):
-    def open_log(self, *steps, failover_timeout=WAIT_SECONDS_MAX):
+    def open_log(self, *steps, failover_timeout=WAIT_SECONDS_MAX, readiness=200):
         server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), ScriptedMember)
         self.enterContext(server)
+        server.readiness = readiness
         server.steps = list(steps)
         server.requests = self.requests = []
         server.checks = self.checks = threading.Semaphore(0)
@@ -233,6 +240,11 @@ class OnAScriptedMember(unittest.TestCase):
             (events.OutcomeUnknown, [504, 503]),
             (events.OutcomeUnknown, [b"", 401]),
             (events.OutcomeUnknown, [500]),
+            (events.OutcomeUnknown, [from_proxy(503), 503]),
+            (events.OutcomeUnknown, [from_proxy(520), 401]),
+            (events.OutcomeUnknown, [504, from_proxy(400)]),
+            (events.Refused, [from_proxy(413)]),
+            (events.Refused, [from_proxy(500), 409]),
             (events.Refused, [504, 409]),
             (events.Refused, [503, 401]),
         ]:
@@ -240,6 +252,16 @@ class OnAScriptedMember(unittest.TestCase):
             with self.subTest(steps), self.assertRaises(error):
                 self.open_log(*steps, failover_timeout=seconds).append([NewEvent("Placed")])
         self.assertRaises(events.NoLeader, self.open_log(b"", failover_timeout=0).read)
+
+    def test_a_member_that_is_cut_off_is_left_for_the_leader(self):
+        released = threading.Event()
+        log = self.open_log(lambda: b"" if released.wait(WAIT_SECONDS_MAX) else 400, readiness=503)
+        self.addCleanup(released.set)
+        held = self.requests
+        log._members._order += self.open_log(200)._members._order
+        log._members._must_search = False
+        log.append([NewEvent("Placed")])
+        self.assertEqual(held[0][:3], self.requests[0][:3])
 
     def test_a_slow_member_is_never_left(self):
         def answer_late():

@@ -40,6 +40,7 @@ fn the_python_client() -> Result<()> {
         "asyncio",
         "functions",
         "urls",
+        "names",
         "read_levels",
         "lost_messages",
         "concurrent",
