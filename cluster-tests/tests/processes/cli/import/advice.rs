@@ -96,12 +96,35 @@ async fn advice_works_on_the_values_at_hand() -> Result<()> {
     Ok(())
 }
 
+/// The options of one warning, copied in one piece, settle all its columns.
+#[tokio::test(flavor = "multi_thread")]
+async fn advice_settles_all_columns_of_its_warning() -> Result<()> {
+    let desk = Desk::new("all-columns").await?;
+    let booleans = "CREATE TABLE t(a BOOLEAN, b BOOLEAN)";
+    let dates = "--date-format a=%m/%d/%Y --date-format b=%m/%d/%Y";
+    let nulls = "--null-in a=NULL --null-in a=null --null-in b=NULL";
+    for (schema, values, cure, rows) in [
+        (NEW, "$1,5%\n$3,6%", "--type a=TEXT --type b=TEXT", "'$1','5%' '$3','6%'"),
+        (NEW, "1,2\nn/a,n/a", "--null-in a=n/a --null-in b=n/a", "1,2 NULL,NULL"),
+        (NEW, "x,y\nNULL,NULL\nnull,z", nulls, "'x','y' NULL,NULL NULL,'z'"),
+        (NEW, "12/30/2020,12/31/2020", dates, "'2020-12-30','2020-12-31'"),
+        (booleans, "on,off", "--booleans a=on/off --booleans b=on/off", "1,0"),
+    ] {
+        let text = format!("a,b\n{values}\n");
+        desk.check(schema, "import --strict", &text, Err("no warning")).await?;
+        let said = report(&desk, &text)?;
+        ensure!(said.contains(cure) && !said.contains("such as $"), "{said}");
+        desk.check(schema, &format!("import --strict {cure}"), &text, Ok((rows, ""))).await?;
+    }
+    Ok(())
+}
+
 /// Columns with the same form share their advice, so that of another column is not crowded out.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_form_is_proposed_once() -> Result<()> {
     let desk = Desk::new("shared-forms").await?;
     let said = report(&desk, &format!("a,b,c,d,e,f,g\n{}31.12.20\n", "12/31/2020,".repeat(6)))?;
-    ensure!(said.contains("a=%m/%d/%Y reads them (likewise for b, c, d, e, f)"), "{said}");
+    ensure!(said.contains("e=%m/%d/%Y --date-format f=%m/%d/%Y reads them"), "{said}");
     ensure!(said.contains("day, month and year: --date-format g=%d.%m.%y or"), "{said}");
     Ok(())
 }

@@ -6,7 +6,7 @@ use quire_base::sql::lexer::is_any;
 
 use crate::process::shell_word;
 
-use super::remarks::Remark;
+use super::remarks::{Remark, for_columns, listed};
 use super::spelling::{self, Decimal};
 use super::{date_forms, dates};
 
@@ -31,7 +31,7 @@ impl Cures {
     pub(super) fn add(&mut self, remark: Remark, text: &str) {
         let is_date = match remark {
             Remark::OtherDate | Remark::NoDate => true,
-            Remark::NotNumber | Remark::MadeText => false,
+            Remark::NotNumber | Remark::NotBoolean | Remark::MadeText => false,
             _ => return,
         };
         let text = text.trim();
@@ -67,44 +67,58 @@ impl Cures {
     }
 
     /// Returns the empty text for a remark that is not about such values.
-    pub(super) fn advice(&self, remark: Remark, column: &str) -> String {
-        let column = shell_word(column);
+    pub(super) fn advice(&self, remark: Remark, columns: &[&str]) -> String {
+        if remark == Remark::NotBoolean {
+            return self.advice_for_booleans(columns).unwrap_or_default();
+        }
         let mut parts = Vec::new();
-        parts.extend(self.forms.as_ref().map(|forms| date_forms::advice(&column, forms)));
-        parts.extend(self.marks.as_ref().map(|marks| advice_for_numbers(&column, marks)));
+        parts.extend(self.forms.as_ref().map(|forms| date_forms::advice(columns, forms)));
+        parts.extend(self.marks.as_ref().map(|marks| advice_for_numbers(columns, marks)));
         if !self.words.is_empty() {
-            parts.push(self.advice_for_words(remark, &column));
+            parts.push(self.advice_for_words(remark, columns));
         }
         parts.join(", and ")
     }
 
-    fn advice_for_words(&self, remark: Remark, column: &str) -> String {
-        if self.words.len() > WORDS_MAX {
-            return format!("correct the words of {column} in the file");
+    fn advice_for_booleans(&self, columns: &[&str]) -> Option<String> {
+        if !(1..=WORDS_MAX).contains(&self.words.len()) {
+            return None;
         }
         let has_all = |pair: &[&str; 2]| self.words.iter().all(|word| is_any(word, pair));
-        if remark == Remark::NotNumber
-            && let Some([yes, no]) = TRUTH_WORDS.into_iter().find(has_all)
-        {
-            return format!("--booleans {column}={yes}/{no} stores 1 and 0 among integers");
+        let pair = TRUTH_WORDS.into_iter().find(has_all)?;
+        Some(format!("{} stores 1 and 0", for_columns("--booleans", columns, &pair.join("/"))))
+    }
+
+    fn advice_for_words(&self, remark: Remark, columns: &[&str]) -> String {
+        if self.words.len() > WORDS_MAX {
+            return format!("correct the words of {} in the file", listed(columns));
         }
-        let option = |word: &String| format!("--null-in {column}={}", shell_word(word));
+        if remark == Remark::NotNumber
+            && let Some(advice) = self.advice_for_booleans(columns)
+        {
+            return format!("{advice} among integers");
+        }
+        let option = |word: &String| for_columns("--null-in", columns, &shell_word(word));
         let options: Vec<String> = self.words.iter().map(option).collect();
         format!("use {} if that means a missing value", options.join(" "))
     }
 }
 
-fn advice_for_numbers(column: &str, marks: &[Option<Decimal>]) -> String {
+fn advice_for_numbers(columns: &[&str], marks: &[Option<Decimal>]) -> String {
+    let names = listed(columns);
     let option = match marks {
         [] => {
             return format!(
-                "no option reads all of {column}, so remove units such as $ from the file"
+                "no option reads all of {names}, so write plain numbers such as 1234.5 in the file"
             );
         }
-        [None, ..] => return format!("--type {column}=NUMERIC stores them as numbers"),
+        [None, ..] => {
+            let options = for_columns("--type", columns, "NUMERIC");
+            return format!("{options} stores them as numbers");
+        }
         [Some(Decimal::Point)] => "--decimal point",
         [Some(Decimal::Comma)] => "--decimal comma",
         _ => "--decimal point (for 1,234.5) or --decimal comma (for 1.234,5)",
     };
-    format!("{option} reads the numbers of {column}")
+    format!("{option} reads the numbers of {names}")
 }

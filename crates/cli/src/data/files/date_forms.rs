@@ -6,6 +6,7 @@
 use crate::process::shell_word;
 
 use super::dates;
+use super::remarks::{for_columns, listed};
 
 /// A blank stands for each of the [`SEPARATORS`]. `%B` also reads the short name of a month.
 const DAYS: [&str; 13] = [
@@ -50,14 +51,17 @@ fn times() -> impl Iterator<Item = String> {
     std::iter::once(String::new()).chain(clocks)
 }
 
-/// Returns the advice for a column whose dates all fit each of `forms`. `column` is a shell word.
-pub(super) fn advice(column: &str, forms: &[String]) -> String {
+/// Returns the advice for columns whose dates all fit each of `forms`.
+pub(super) fn advice(columns: &[&str], forms: &[String]) -> String {
     let option = |form: &String| {
         let form = if form.contains(' ') { shell_word(form) } else { form.clone() };
-        format!("--date-format {column}={form}")
+        for_columns("--date-format", columns, &form)
     };
     match forms {
-        [] => format!("no usual form fits all of {column}, so give --date-format for each form"),
+        [] => format!(
+            "no usual form fits all of {}, so give --date-format for each form",
+            listed(columns)
+        ),
         [form] => format!("{} reads them", option(form)),
         _ => {
             let options: Vec<String> = forms.iter().map(option).collect();

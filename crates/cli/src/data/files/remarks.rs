@@ -1,9 +1,9 @@
 //! What the user is told about a file: one line for each kind of remark.
 //!
-//! *Invariant*: each warning names an option that settles it. `--accept` settles any of them, and
-//! keeps the result.
+//! *Invariant*: each warning names options that settle it in all columns that it names. `--accept`
+//! settles any warning, and keeps the result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::ValueEnum;
 
@@ -14,6 +14,9 @@ use super::cures::Cures;
 
 /// Most columns that one line names.
 const NAMED_MAX: usize = 5;
+
+/// Most times that one advice repeats an option.
+const REPEATS_MAX: usize = 20;
 
 /// A kind of note or warning. `--accept` takes the names of the warnings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -128,9 +131,10 @@ impl Remark {
     }
 
     /// Returns what happened, and the way to another result. In the latter, `{column}` and `{text}`
-    /// stand for the column's name and the first such value, and `{count}` for their number.
+    /// stand for the column's name and the first such value, and `{count}` for their number. An option
+    /// in square brackets is repeated for each column.
     fn words(self) -> (&'static str, &'static str) {
-        const AS_TEXT: &str = "a TEXT column keeps them, and --type {column}=TEXT gives a new \
+        const AS_TEXT: &str = "a TEXT column keeps them, and [--type {column}=TEXT] gives a new \
                                table one";
         const MARK: &str = "name the mark with --decimal comma or --decimal point";
         match self {
@@ -143,7 +147,7 @@ impl Remark {
             Remark::Literal => ("values were read as NULL or as bytes", "quotes keep them text"),
             Remark::Date => ("dates were rewritten as YYYY-MM-DD", ""),
             Remark::TruthWords => {
-                ("true and false stayed text", "--type {column}=BOOLEAN stores 1 and 0")
+                ("true and false stayed text", "[--type {column}=BOOLEAN] stores 1 and 0")
             }
             Remark::TruthNumbers => ("true and false became 1 and 0", "a TEXT column keeps them"),
             Remark::KeptCodes => ("values that look like codes stayed text", ""),
@@ -163,7 +167,7 @@ impl Remark {
             ),
             Remark::OtherName => (
                 "the values came from a name with other signs or numbers",
-                "add a column of that name, or leave its values out with --ignore={text}",
+                "add a column of that name, or leave its values out with [--ignore={text}]",
             ),
             Remark::MovedName => (
                 "--columns has a name of the header at another position, so its values went into \
@@ -194,7 +198,7 @@ impl Remark {
             }
             Remark::ViewBytes => (
                 "values were read as hexadecimal bytes, but this column of a view may have no type",
-                "--type {column}=TEXT, =NUMERIC or =BLOB says what they are",
+                "[--type {column}=TEXT], =NUMERIC or =BLOB says what they are",
             ),
             Remark::Ruler => ("a row of dashes was stored", "--skip-first 1 leaves it out"),
             Remark::RepeatedHeader => ("repeated headers were skipped", "--all-rows keeps them"),
@@ -228,19 +232,19 @@ impl Remark {
             Remark::NotNumber => ("values stayed text in a number column", AS_TEXT),
             Remark::NotBoolean => (
                 "values in a column for booleans are neither true nor false",
-                "--booleans names the words for 1 and 0, as in --booleans {column}=yes/no, and \
-                 --null-in a value for none",
+                "--booleans COLUMN=TRUE/FALSE names any words for 1 and 0, and --null-in a value \
+                 for none",
             ),
             Remark::NotBlob => (
                 "values in a BLOB column are not hexadecimal bytes",
-                "--type {column}=TEXT stores all its values as text",
+                "[--type {column}=TEXT] stores all its values as text",
             ),
             Remark::MadeText => (
                 "the type is TEXT, because values are no plain numbers",
-                "--type {column}=TEXT confirms the type",
+                "[--type {column}=TEXT] confirms the type",
             ),
             Remark::Mixed => {
-                ("texts stand among numbers", "--type {column}=TEXT or =NUMERIC sets one type")
+                ("texts stand among numbers", "[--type {column}=TEXT] or =NUMERIC sets one type")
             }
             Remark::LostDigits => ("numbers lost leading zeros or last digits", AS_TEXT),
             Remark::Code => ("values that may be codes became numbers", AS_TEXT),
@@ -251,7 +255,7 @@ impl Remark {
             ),
             Remark::DecimalComma => (
                 "a comma was read as the decimal mark, but may separate the items of a list",
-                "--decimal comma confirms it, and --type {column}=TEXT keeps the texts",
+                "--decimal comma confirms it, and [--type {column}=TEXT] keeps the texts",
             ),
             Remark::Fraction => ("fractions were stored in an INTEGER column", ""),
             Remark::Thousands => {
@@ -269,8 +273,8 @@ impl Remark {
             Remark::BooleanText => ("true and false became 1 and 0", ""),
             Remark::NullWord => (
                 "a word for a missing value stayed text",
-                "--null {text} reads it as NULL in all columns, and --null-in {column}={text} in \
-                 this one",
+                "[--null {text}] reads it as NULL in all columns, and [--null-in {column}={text}] \
+                 only there",
             ),
             Remark::QuotedNull => (
                 "values in quotes became NULL, but other columns have that word without quotes",
@@ -302,7 +306,7 @@ impl Remark {
             Remark::OtherDate => ("dates stayed in a form that SQLite cannot read", ""),
             Remark::DayCount => (
                 "values look like a spreadsheet's numbers for dates",
-                "--date-format {column}=spreadsheet converts them",
+                "[--date-format {column}=spreadsheet] converts them",
             ),
             Remark::Century => (
                 "years of two digits were read as 1970 to 2069",
@@ -314,7 +318,8 @@ impl Remark {
             ),
             Remark::TwoForms => (
                 "dates fit two forms, and were read by the first",
-                "name the column of each form, and give this one only one: --date-format {column}=FORM",
+                "name the column of each form, and give a column only one: \
+                 [--date-format {column}=FORM]",
             ),
             Remark::CodeAsDate => (
                 "values were rewritten as dates, but may be codes or versions",
@@ -432,6 +437,8 @@ struct Occurrences {
     count: u64,
     first_line: u64,
     first_text: String,
+    /// The different words of [`Remark::NullWord`]. Each needs an option of its own.
+    null_words: BTreeSet<String>,
     cures: Cures,
 }
 
@@ -444,11 +451,17 @@ impl Remarks {
             count: 0,
             first_line: line,
             first_text: text[..text.floor_char_boundary(2 * EXCERPT_BYTES)].to_owned(),
+            null_words: BTreeSet::new(),
             cures: Cures::default(),
         };
         let occurrences = self.0.entry((remark, column)).or_insert_with(first);
         occurrences.count += 1;
         occurrences.cures.add(remark, text);
+
+        let words = &mut occurrences.null_words;
+        if remark == Remark::NullWord && words.len() < NAMED_MAX && !words.contains(text.trim()) {
+            words.insert(text.trim().to_owned());
+        }
     }
 
     /// Gives the remarks of one kind about whole rows another kind.
@@ -501,6 +514,16 @@ struct Place<'a> {
     found: &'a Occurrences,
 }
 
+impl Place<'_> {
+    /// Returns a part of an advice for this column, once for each text that it may name.
+    fn fill(&self, part: &str) -> Vec<String> {
+        let Some(column) = self.column.map(shell_word) else { return Vec::new() };
+        let texts = std::iter::once(&self.found.first_text).chain(&self.found.null_words);
+        let words = texts.map(|text| shell_word(text.trim()));
+        words.map(|word| part.replace("{text}", &word).replace("{column}", &column)).collect()
+    }
+}
+
 /// Makes one finding of all `places`. The first of them is its example.
 fn summary(remark: Remark, places: &[Place<'_>]) -> Finding {
     let Occurrences { first_line, first_text, .. } = places[0].found;
@@ -519,9 +542,7 @@ fn summary(remark: Remark, places: &[Place<'_>]) -> Finding {
     };
 
     let advice = match names.first() {
-        Some(name) => advice
-            .replace("{text}", &shell_word(first_text.trim()))
-            .replace("{column}", &shell_word(name)),
+        Some(_) => fill(&advice, places),
         // The types of a dump stand in its own SQL.
         None if advice.contains("{column}") => {
             "a TEXT column keeps values that are in quotes".to_owned()
@@ -534,28 +555,48 @@ fn summary(remark: Remark, places: &[Place<'_>]) -> Finding {
     Finding { remark, what, advice: parts.join("; ") }
 }
 
+/// Puts the columns and their values into an advice of [`Remark::words`].
+fn fill(advice: &str, places: &[Place<'_>]) -> String {
+    let mut filled = String::new();
+    for (at, part) in advice.split(['[', ']']).enumerate() {
+        let mut forms = places.iter().flat_map(|place| place.fill(part));
+        let is_in_brackets = at % 2 == 1;
+        filled += &if is_in_brackets { repeated(forms) } else { forms.next().unwrap_or_default() };
+    }
+    filled
+}
+
 /// Returns the advice that follows from the values, once for all columns that need the same.
 fn cures(remark: Remark, places: &[Place<'_>]) -> Vec<String> {
     let mut groups = BTreeMap::<String, (&Cures, Vec<&str>)>::new();
     for place in places {
         let cures = &place.found.cures;
-        let unnamed = cures.advice(remark, "");
-        if let Some(column) = place.column.filter(|_| !unnamed.is_empty()) {
+        let unnamed = cures.advice(remark, &[""]);
+        let has_room = groups.len() < NAMED_MAX || groups.contains_key(&unnamed);
+        if let Some(column) = place.column.filter(|_| has_room && !unnamed.is_empty()) {
             groups.entry(unnamed).or_insert((cures, Vec::new())).1.push(column);
         }
     }
-
-    let advise = |(cures, names): (&Cures, Vec<&str>)| {
-        let advice = cures.advice(remark, names[0]);
-        match &names[1..] {
-            [] => advice,
-            others => format!("{advice} (likewise for {})", listed(others)),
-        }
-    };
-    groups.into_values().take(NAMED_MAX).map(advise).collect()
+    groups.into_values().map(|(cures, names)| cures.advice(remark, &names)).collect()
 }
 
-fn listed(names: &[&str]) -> String {
+/// Returns `option` with the same value for each column. `value` is a shell word.
+pub(super) fn for_columns(option: &str, columns: &[&str], value: &str) -> String {
+    repeated(columns.iter().map(|column| format!("{option} {}={value}", shell_word(column))))
+}
+
+/// Joins the different options, so that the user can copy them in one piece.
+fn repeated(options: impl Iterator<Item = String>) -> String {
+    let mut seen = BTreeSet::new();
+    let options: Vec<String> = options.filter(|option| seen.insert(option.clone())).collect();
+    if options.len() <= REPEATS_MAX {
+        return options.join(" ");
+    }
+    let more = options.len() - REPEATS_MAX;
+    format!("{} (likewise for {more} more)", options[..REPEATS_MAX].join(" "))
+}
+
+pub(super) fn listed(names: &[&str]) -> String {
     if names.len() <= NAMED_MAX {
         return names.join(", ");
     }
