@@ -50,3 +50,17 @@ pub(crate) fn advice(name: &str) -> String {
          {FILE}"
     )
 }
+
+/// Like [`advice`], for files that are refused together.
+pub(crate) fn advice_for_all(names: &[&str]) -> String {
+    if let [name] = names {
+        return advice(name);
+    }
+    let lines: Vec<String> =
+        names.iter().map(|name| format!("`{}`", name.escape_debug())).collect();
+    format!(
+        "only if you are sure that each of them must run, add the lines {} to the folder's file \
+         {FILE}",
+        lines.join(" and ")
+    )
+}

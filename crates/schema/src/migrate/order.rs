@@ -115,10 +115,25 @@ pub(super) fn check_journal(folder: &mut Folder, selection: &Selection) {
 }
 
 /// Refuses a pending file that may be no migration of its own, but belongs to one with its number.
-pub(super) fn check_shared_number(folder: &Folder, file: &File) -> Result<(), Error> {
+pub(super) fn check_shared_numbers(folder: &Folder, pending: &[&File]) -> Result<(), Error> {
+    for file in pending {
+        let Some(doubt) = doubt_of_number(folder, file) else { continue };
+        // The advice covers each file that would be refused next for this number.
+        let names: Vec<&str> = pending
+            .iter()
+            .filter(|other| other.number == file.number && doubt_of_number(folder, other).is_some())
+            .map(|other| other.name.as_str())
+            .collect();
+        let advice = as_written::advice_for_all(&names);
+        return Err(Error::other(format!("{doubt}: leave that one out with --skip; {advice}")));
+    }
+    Ok(())
+}
+
+fn doubt_of_number(folder: &Folder, file: &File) -> Option<String> {
     let is_of_prisma = folder.is_prisma && file.name.ends_with("/migration.sql");
     if file.number.is_none() || is_of_prisma || folder.journal.position(&file.name).is_some() {
-        return Ok(());
+        return None;
     }
 
     let words = |file: &File| -> Vec<String> {
@@ -136,14 +151,13 @@ pub(super) fn check_shared_number(folder: &Folder, file: &File) -> Result<(), Er
         } else {
             continue;
         };
-        return Err(Error::other(format!(
-            "{} has the same number as {}, and {doubt}: leave that one out with --skip; {}",
+        return Some(format!(
+            "{} has the same number as {}, and {doubt}",
             file.name.escape_debug(),
-            other.name.escape_debug(),
-            as_written::advice(&file.name)
-        )));
+            other.name.escape_debug()
+        ));
     }
-    Ok(())
+    None
 }
 
 /// Sorts the files that have a key, within the places that they have. Returns true if one moved.

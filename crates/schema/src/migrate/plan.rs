@@ -50,6 +50,7 @@ impl<'a> Plan<'a> {
             }
         }
 
+        let mut judged = Vec::new();
         let mut pending = Vec::new();
         for (place, (file, entry)) in folder.all().zip(&comparison.files).enumerate() {
             let is_baseline = match (&file.number, &file.text) {
@@ -67,13 +68,14 @@ impl<'a> Plan<'a> {
                 continue;
             }
             if !is_baseline && !file.is_as_written {
-                order::check_shared_number(folder, file)?;
+                judged.push(file);
                 if let Some(objection) = &file.objection {
                     return Err(Error::other(format!("{} {objection}", file.name.escape_debug())));
                 }
             }
             pending.push(Pending { file, is_baseline });
         }
+        order::check_shared_numbers(folder, &judged)?;
 
         let lacks_history = is_first_run && has_content && baseline.is_none();
         if lacks_history && !run.ignores_history {

@@ -107,6 +107,29 @@ async fn a_second_file_with_a_number_is_told_from_the_first() -> Result<()> {
     Ok(())
 }
 
+/// Two new files with one number may undo each other. Either advice of one message settles that.
+#[tokio::test(flavor = "multi_thread")]
+async fn one_message_settles_a_shared_number() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let pairs = [["2_create_b.sql", "2_drop_b.sql"], ["2_b/next.sql", "2_b/prev.sql"]];
+    for (at, [one, other]) in pairs.into_iter().enumerate() {
+        let name = &format!("m_settled{at}");
+        let dir = &folder(cluster, name, &[("1_a.sql", FIRST), (one, SECOND), (other, THIRD)])?;
+        let advice = format!("each of them must run, add the lines `{one}` and `{other}`");
+        refused(&cluster.quire(&["migrate", name, dir])?, &advice)?;
+
+        warned(&cluster.quire(&["migrate", name, dir, "--skip", other])?, "not run")?;
+        assert_eq!(integer(cluster, name, TRACE).await?, 12);
+        refused(&cluster.quire(&["migrate", name, dir])?, &format!("add the line `{other}`"))?;
+
+        let with_both = &format!("{name}_both");
+        fs::write(format!("{dir}/run-as-written"), format!("{one}\n{other}\n"))?;
+        run(cluster, &["migrate", with_both, dir])?;
+        assert_eq!(integer(cluster, with_both, TRACE).await?, 123);
+    }
+    Ok(())
+}
+
 /// Handwritten files beside drizzle's run, and an archive stays unused. Each kind gets one line.
 #[tokio::test(flavor = "multi_thread")]
 async fn leftovers_stop_no_run() -> Result<()> {
