@@ -54,7 +54,15 @@ class _Absent:
 
 
 class _LikeSqlite3(sqlite3.Connection):
-    """Passes the `isinstance` by which programs recognise SQLite. It opens no local database."""
+    """Passes the `isinstance` by which programs recognise SQLite."""
+
+    def __new__(cls, *arguments, **keywords):
+        # The C code of `sqlite3` crashes on a base that was never opened, and would write to one
+        # that is open. It refuses a closed one.
+        connection = super().__new__(cls)
+        sqlite3.Connection.__init__(connection, ":memory:", check_same_thread=False)
+        sqlite3.Connection.close(connection)
+        return connection
 
 
 for _name in vars(sqlite3.Connection):
@@ -168,7 +176,11 @@ class Connection(_LikeSqlite3):
 
     def cursor(self, factory=None) -> "Cursor":
         self._get_session()
+        if isinstance(factory, type) and issubclass(factory, sqlite3.Cursor):
+            factory = _adapt_cursor_class(factory)
         cursor = (factory or Cursor)(self)
+        if isinstance(cursor, sqlite3.Cursor) and not isinstance(cursor, Cursor):
+            raise NotSupportedError("a cursor of sqlite3 cannot reach Quire: pass its class to cursor()")
         cursor.row_factory = self.row_factory
         return cursor
 
@@ -407,8 +419,8 @@ class Cursor:
         if not self._rows:
             raise StopIteration
         row = tuple(map(self._convert, self._rows.popleft(), self._converters))
-        if self.row_factory is sqlite3.Row:
-            return sqlite3.Row(_make_standard_cursor(self.description), row)
+        if isinstance(self.row_factory, type) and issubclass(self.row_factory, sqlite3.Row):
+            return self.row_factory(_make_standard_cursor(self.description), row)
         return row if self.row_factory is None else self.row_factory(self, row)
 
     def close(self) -> None:
@@ -467,13 +479,49 @@ class Cursor:
             raise sqlite3.OperationalError(f"Could not decode to UTF-8: {error}") from None
 
 
+class _AdaptedCursor(Cursor, sqlite3.Cursor):
+    """Stands between a program's class and `sqlite3.Cursor`, so that `super()` finds our methods."""
+
+    # Hides the fields of `sqlite3.Cursor`, which are read-only or reset by its `__init__`.
+    connection = description = rowcount = arraysize = row_factory = None
+
+    def __new__(cls, connection: Connection):
+        # The program's `__init__` may not call ours.
+        cursor = super().__new__(cls)
+        sqlite3.Cursor.__init__(cursor, connection)
+        Cursor.__init__(cursor, connection)
+        return cursor
+
+    def _set_columns(self, names: tuple[str, ...]) -> None:
+        super()._set_columns(names)
+        if self.description is not None:
+            _set_standard_columns(self, self.description)
+
+
+@functools.lru_cache(maxsize=128)
+def _adapt_cursor_class(factory: type) -> type:
+    if issubclass(factory, Cursor):
+        return factory
+    if factory is sqlite3.Cursor:
+        return _AdaptedCursor
+    return type(factory.__name__, (factory, _AdaptedCursor), {})
+
+
 @functools.lru_cache(maxsize=128)
 def _make_standard_cursor(description: tuple) -> sqlite3.Cursor:
     """Returns a cursor of `sqlite3` with these columns. `sqlite3.Row` accepts no other cursor."""
+    cursor = sqlite3.Cursor.__new__(sqlite3.Cursor)
+    _set_standard_columns(cursor, description)
+    return cursor
+
+
+def _set_standard_columns(cursor: sqlite3.Cursor, description: tuple) -> None:
+    """Puts the names where `sqlite3.Row` reads them. Only a local query can do that."""
     names = (column[0].replace('"', '""') for column in description)
     columns = ", ".join(f'0 AS "{name}"' for name in names)
-    with contextlib.closing(sqlite3.connect(":memory:")) as memory:
-        return memory.execute(f"SELECT {columns} LIMIT 0")
+    with contextlib.closing(sqlite3.connect(":memory:", check_same_thread=False)) as memory:
+        sqlite3.Cursor.__init__(cursor, memory)
+        sqlite3.Cursor.execute(cursor, f"SELECT {columns} LIMIT 0")
 
 
 def _check_isolation_level(level: str | None) -> str | None:

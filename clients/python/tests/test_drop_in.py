@@ -4,6 +4,7 @@ import contextlib
 import json
 import sqlite3
 import warnings
+import weakref
 from unittest import mock
 
 import quire
@@ -29,11 +30,70 @@ class DropIn(NodeTest):
         with engine.begin() as link:
             self.assertEqual(link.exec_driver_sql("PRAGMA foreign_keys").scalar(), 1)
 
+    @needs("sqlalchemy")
+    def test_the_hook_of_the_readme_keeps_writers_out_from_the_first_read(self):
+        import sqlalchemy
+
+        engine = self.create_engine()
+        other = self.connect(timeout=0)
+
+        @sqlalchemy.event.listens_for(engine, "begin")
+        def begin(connection):
+            if connection.connection.isolation_level is not None:
+                connection.exec_driver_sql("BEGIN IMMEDIATE")
+
+        with engine.begin() as link:
+            link.exec_driver_sql("SELECT 1")
+            self.assertRaisesRegex(sqlite3.OperationalError, "locked", other.execute, "BEGIN IMMEDIATE")
+        with engine.execution_options(isolation_level="AUTOCOMMIT").connect() as link:
+            link.exec_driver_sql("CREATE TABLE kept AS SELECT 1")
+        self.assertEqual(self.query("SELECT * FROM kept"), [(1,)])
+
     def test_a_program_can_ask_which_methods_exist(self):
         shop = self.connect(uri=True)
         self.assertIsInstance(shop, sqlite3.Connection)
         for name in ["backup", "enable_load_extension", "iterdump"]:
             self.assertFalse(hasattr(shop, name), name)
+
+    def test_the_c_code_of_sqlite3_refuses_a_connection(self):
+        shop = self.connect()
+        local = self.enterContext(contextlib.closing(sqlite3.connect(":memory:")))
+        used = shop.cursor(sqlite3.Cursor).execute("SELECT 1")
+        for call, *arguments in [
+            (sqlite3.Cursor(shop).execute, "SELECT 1"),
+            (sqlite3.Cursor(shop).executescript, "CREATE TABLE lost(a)"),
+            (sqlite3.Cursor.execute, used, "CREATE TABLE lost(a)"),
+            (sqlite3.Connection.commit, shop),
+            (sqlite3.Connection.backup, shop, local),
+            (local.backup, shop),
+            (shop, "SELECT 1"),
+        ]:
+            self.assertRaises(sqlite3.ProgrammingError, call, *arguments)
+        self.assertRaises(quire.NotSupportedError, shop.cursor, lambda owner: sqlite3.Cursor(owner))
+
+    def test_a_dropped_connection_ends_at_once(self):
+        self.enterContext(warnings.catch_warnings(action="ignore", category=ResourceWarning))
+        self.assertIsNone(weakref.ref(quire.connect(self.url))())
+
+    def test_a_cursor_class_for_sqlite3_reaches_the_cluster(self):
+        class Own(sqlite3.Cursor):
+            def execute(self, text, parameters=()):
+                return super().execute(text.replace("%s", "?"), parameters)
+
+        class OwnRow(sqlite3.Row):
+            pass
+
+        shop = self.connect(isolation_level=None)
+        shop.cursor(sqlite3.Cursor).execute("CREATE TABLE own(a)")
+        cursor = shop.cursor(factory=Own).execute("INSERT INTO own VALUES (%s)", [7])
+        self.assertIsInstance(cursor, Own)
+        self.assertEqual((cursor.rowcount, cursor.lastrowid, cursor.connection), (1, 1, shop))
+        self.assertEqual(self.query("SELECT a FROM own"), [(7,)])
+
+        for factory, make_row in [(None, OwnRow), (Own, sqlite3.Row), (Own, lambda *row: OwnRow(*row))]:
+            shop.row_factory = make_row
+            rows = shop.cursor(factory).execute("SELECT a FROM own")
+            self.assertEqual([dict(row) for row in rows], [{"a": 7}])
 
     def test_declared_types_choose_the_converters(self):
         converters = {"DOC": json.loads, "DATETIME": bytes, "BOOLEAN": bytes}
