@@ -1,79 +1,93 @@
 #!/usr/bin/env python3
-"""Compares two builds: the time from `kill -9` of the leader to the next acknowledged write of
-go-dqlite, and the elections of a healthy cluster on a busy machine. Needs the packages of peers.py."""
+"""Measures how soon each client writes again after a fault of the leader, in each network.
+
+With two builds, it also compares them on loopback, and counts their elections on a busy machine.
+It fails if a client is late, or a write is lost or doubled. docs/performance.md has the method.
+Needs root, the packages of peers.py, iproute2, strace, nginx, haproxy and caddy."""
 
 import argparse
-import contextlib
-import os
-import statistics
-import subprocess
+import itertools
+import shutil
 import sys
-import threading
+import tempfile
 from pathlib import Path
 
+import failover_builds
+import network
 import stores
-
-SPINNERS_PER_CORE = 4
-LEASE_READ_SECONDS = 5
-
-
-def start(directory: Path, running: contextlib.ExitStack, quire: Path, has_leases: bool) -> stores.Quire:
-    cluster = stores.Quire(directory, running, quire)
-    if has_leases:
-        # After one such read, the leader expects more for 10 s.
-        cluster.run("database create leased")
-        cluster.run("sql --read lease leased VALUES(1)")
-        stopped = threading.Event()
-
-        def keep_reading() -> None:
-            while not stopped.wait(LEASE_READ_SECONDS):
-                cluster.run("sql --read lease leased VALUES(1)")
-
-        reader = threading.Thread(target=keep_reading)
-        reader.start()
-        running.callback(reader.join)
-        running.callback(stopped.set)
-    return cluster
+from failover_cell import FAULTS, NETWORKS, Cell, Outcome
+from failover_clients import NAMES, RELEASED, Programs
 
 
-def gap(load: str, quire: Path, args: argparse.Namespace) -> float:
-    with stores.scratch(args.disk) as place:
-        cluster = start(*place, quire, args.leases)
-        leader = cluster.nodes[cluster.leader()]
-        return float(subprocess.check_output([load, *cluster.flags, "-accounts=1", f"-kill={leader.pid}"], timeout=60))
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("old", nargs="?", type=Path, help="an earlier build, for the comparison")
+    parser.add_argument("new", type=Path, help="the build to measure")
+    parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
+
+    table = parser.add_argument_group("the table")
+    table.add_argument("--networks", nargs="+", choices=NETWORKS, default=list(NETWORKS))
+    table.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
+    table.add_argument("--clients", nargs="+", choices=NAMES, default=NAMES)
+    table.add_argument("--rust-writer", type=Path, help="a build of quire-client's example failover_writer")
+    table.add_argument("--logs", type=Path, help="keep the servers' log of each cell in this directory")
+    table.add_argument("--no-table", action="store_true", help="only compare the builds, which needs no root")
+
+    builds = parser.add_argument_group("the comparison")
+    builds.add_argument("--leases", action="store_true", help="let a client make lease reads meanwhile")
+    builds.add_argument("--kills", type=int, default=15)
+    builds.add_argument("--busy-seconds", type=float, default=30, help="of each of two rounds")
+
+    args = parser.parse_args()
+    if args.no_table and not args.old:
+        parser.error("--no-table needs two builds")
+    return args
 
 
-def elections(load: str, quire: Path, args: argparse.Namespace) -> int:
-    seconds = args.busy_seconds
-    with stores.scratch(args.disk) as (directory, running):
-        cluster = start(directory, running, quire, args.leases)
-        before = cluster.state(0)["term"]
-        for _ in range(SPINNERS_PER_CORE * len(os.sched_getaffinity(0))):
-            running.enter_context(stores.server(directory, sys.executable, "-c", "while True: pass"))
-        # An election ends the program with an error, and shows in the term.
-        command = [load, *cluster.flags, "-accounts=1", f"-seconds={seconds}", "insert:64"]
-        ended = subprocess.run(command, check=False, stdout=subprocess.DEVNULL, timeout=seconds + 60)
-        terms = max(cluster.state(node)["term"] for node in range(3)) - before
-        if not terms:
-            ended.check_returncode()
-        return int(terms)
+def find_late(outcome: Outcome, clients: list[str], seconds_max: float) -> list[str]:
+    late = [name for name, seconds in outcome.resumed.items() if seconds > seconds_max and name not in RELEASED]
+    return late + [name for name in clients if name not in outcome.resumed]
+
+
+def print_table(programs: Programs, args: argparse.Namespace) -> list[str]:
+    """Returns the failures."""
+    print(f"| Network | Fault | Limit, s | New leader | {' | '.join(args.clients)} |")
+    print("|---|---|" + "---:|" * (2 + len(args.clients)))
+    failures = []
+    notes = []
+    for name, fault in itertools.product(args.networks, args.faults):
+        with stores.scratch(args.disk) as (directory, running):
+            outcome = Cell(directory, running, programs, NETWORKS[name]).measure(fault, args.clients)
+            if args.logs:
+                args.logs.mkdir(parents=True, exist_ok=True)
+                shutil.copy(directory / "log", args.logs / f"{name}-{fault}.log")
+
+        limit = NETWORKS[name].resume_seconds_max
+        times = [outcome.elected, *map(outcome.resumed.get, args.clients)]
+        texts = ["none" if seconds is None else f"{seconds:.1f}" for seconds in times]
+        print(f"| {name} | {fault} | {limit} | {' | '.join(texts)} |", flush=True)
+
+        if late := find_late(outcome, args.clients, limit):
+            outcome.failures.append(f"late: {', '.join(late)}")
+        failures += [f"FAILED: {name}, {fault}: {text}" for text in outcome.failures]
+        notes += [f"{name}, {fault}: {text}" for text in outcome.notes]
+    print("", *notes, "", sep="\n", file=sys.stderr)
+    return failures
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("builds", nargs=2, type=Path, metavar="QUIRE", help="the old build, then the new one")
-    parser.add_argument("--leases", action="store_true", help="let a client make lease reads meanwhile")
-    parser.add_argument("--kills", type=int, default=15)
-    parser.add_argument("--busy-seconds", type=float, default=30, help="of each of two rounds")
-    parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
-    args = parser.parse_args()
-    builds = [build.resolve() for build in args.builds]
-    with stores.load_program() as load:
-        gaps = [[gap(load, build, args) for build in builds] for _ in range(args.kills)]
-        busy = [[elections(load, build, args) for build in builds] for _ in range(2)]
-    print("| Build | Median, ms | Longest, ms | Elections when busy |\n|---|---:|---:|---:|")
-    for name, times, terms in zip(("old", "new"), zip(*gaps, strict=True), zip(*busy, strict=True), strict=True):
-        print(f"| {name} | {statistics.median(times) * 1000:.0f} | {max(times) * 1000:.0f} | {sum(terms)} |")
+    args = parse_arguments()
+    if not args.no_table:
+        network.isolate()
+
+    failures = []
+    with stores.load_program() as load, tempfile.TemporaryDirectory() as directory:
+        if not args.no_table:
+            programs = Programs(Path(directory), args.clients, args.new.resolve(), load, args.rust_writer)
+            failures = print_table(programs, args)
+        if args.old:
+            failover_builds.compare(load, [args.old.resolve(), args.new.resolve()], args)
+    sys.exit("\n".join(failures) or None)
 
 
 if __name__ == "__main__":

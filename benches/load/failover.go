@@ -1,13 +1,43 @@
 package main
 
 import (
+	"bufio"
+	"context"
 	"fmt"
 	"math/rand"
+	"os"
 	"syscall"
 	"time"
 )
 
 const failoverMax = 30 * time.Second
+
+// Without a deadline, go-dqlite waits for a frozen leader for ever.
+const writeMax = 4 * time.Second
+
+// writeLines stores each line of the input, and answers with "ok" or the error.
+func (s sqlStore) writeLines() {
+	for keys := bufio.NewScanner(os.Stdin); keys.Scan(); {
+		if err := s.writeKey(keys.Text()); err != nil {
+			fmt.Printf("%q\n", err)
+		} else {
+			fmt.Println("ok")
+		}
+	}
+}
+
+func (s sqlStore) writeKey(key string) error {
+	// The search gets no deadline, because it waits 15 s for a frozen member before it asks the next.
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	limited, cancel := context.WithTimeout(ctx, writeMax)
+	defer cancel()
+	_, err = conn.ExecContext(limited, "INSERT INTO written VALUES ($1)", key)
+	return err
+}
 
 // failOver inserts rows, and kills the leader at a random moment. It returns the time until
 // an insert is acknowledged that began after the kill. The driver finds the new leader by itself.

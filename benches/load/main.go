@@ -236,6 +236,7 @@ func main() {
 	at := flag.String("at", "", "the store's addresses, URL or file")
 	leader := flag.Int("kill", 0, "instead of workloads: kill this process under writes, and time the gap")
 	relayed := flag.String("relay", "", "instead of workloads: listen at this address, and pass all on to -at with a delay")
+	lines := flag.Bool("lines", false, "instead of workloads: store each line of the input, and answer it")
 	flag.Parse()
 	if *relayed != "" {
 		relay(*relayed, *at)
@@ -246,6 +247,10 @@ func main() {
 		s = must(openEtcd(*at))
 	} else {
 		s = must(openSQL(*kind, *at))
+	}
+	if *lines {
+		s.(sqlStore).writeLines()
+		return
 	}
 	must(0, s.load())
 	if *leader != 0 {
