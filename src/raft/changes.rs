@@ -21,10 +21,12 @@ use std::time::Duration;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::raft::ClientWriteResponse;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use super::codec::messages::PeerRefusal;
+use super::contact::{is_lapse, silence_max};
 use super::core::Core;
 use super::joint::JointChange;
 use super::types::{Peer, TypeConfig, leading_term};
@@ -41,17 +43,15 @@ const TURN_MAX: Duration = Duration::from_secs(30);
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// A member has caught up when one *round* takes less than this time. In a round the member
-/// receives all entries that the leader had at the start of the round.
+/// receives all entries that the leader had at the start of the round. Each further round gets
+/// this time more, because a round of a distant member never takes less than a round trip.
 const ROUND_MAX: Duration = Duration::from_millis(200);
 
 /// A member that has not caught up after this many rounds gets no vote.
-const ROUNDS_MAX: usize = 100;
+const ROUNDS_MAX: u32 = 100;
 
 /// Interval between two checks of a member's progress.
 const LOOK: Duration = Duration::from_millis(10);
-
-/// Longest wait for answers from the remaining voters, before a member's vote is removed.
-const ANSWERS_MAX: Duration = Duration::from_secs(2);
 
 /// Reason why a change of the membership failed. The texts are dqlite's where dqlite has one.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -368,7 +368,7 @@ impl Core {
             if answering.len() > silent.len() {
                 return Ok(());
             }
-            if began.elapsed() >= ANSWERS_MAX {
+            if began.elapsed() >= silence_max(self.raft.config()) {
                 let silent: Vec<String> =
                     silent.iter().map(|member| member.id.to_string()).collect();
                 return Err(ChangeFailure::Refused(format!(
@@ -390,9 +390,9 @@ impl Core {
             return Err(ChangeFailure::InProgress);
         }
         let changing = async {
-            let first = self.raft.change_membership(JointChange(change), retain).await?;
+            let first = self.commit_step(JointChange(change), retain, term).await?;
             if first.membership.is_some_and(|it| it.get_joint_config().len() > 1) {
-                self.raft.change_membership(JointChange::finish(), retain).await?;
+                self.commit_step(JointChange::finish(), retain, term).await?;
             }
             Ok(())
         };
@@ -403,6 +403,23 @@ impl Core {
             () = tokio::time::sleep(COMMIT_MAX) => return Err(ChangeFailure::LeadershipLost),
         };
         changed.map_err(|error| failure_of(&error))
+    }
+
+    /// Commits one entry of a change. Outlasts a lapse of the lease.
+    async fn commit_step(
+        &self,
+        step: JointChange<Peer>,
+        retain: bool,
+        term: u64,
+    ) -> Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>
+    {
+        loop {
+            let changed = self.raft.change_membership(step.clone(), retain).await;
+            let has_lapsed = matches!(&changed, Err(RaftError::APIError(error)) if is_lapse(error));
+            if !has_lapsed || !self.wait_for_lease(term).await {
+                return changed;
+            }
+        }
     }
 
     /// Waits until this node does not lead in `term`.
@@ -418,11 +435,11 @@ impl Core {
     /// Waits until a member has almost all entries of this leader.
     async fn catch_up(&self, id: NodeId) -> Changed {
         let term = self.leading()?;
-        for _ in 0..ROUNDS_MAX {
+        for round in 1..=ROUNDS_MAX {
             let began = Instant::now();
             let last = self.progress().0;
             self.catch_up_to(id, term, last, limits::CATCH_UP_STALL_MAX).await?;
-            if began.elapsed() < ROUND_MAX {
+            if began.elapsed() < (ROUND_MAX * round).min(silence_max(self.raft.config())) {
                 return Ok(());
             }
         }

@@ -11,14 +11,16 @@
 //! - A follower acknowledges a request when the request's last entry is on its disk. A heartbeat
 //!   names an entry that is there already. The leader sends no further heartbeat before the answer.
 //! - A leader without a lease refuses writes (`LeaseExpired`) but stays leader. It accepts writes
-//!   again when acknowledgements arrive.
+//!   again when acknowledgements arrive ([`super::contact`]). So writes need a round trip to a
+//!   quorum that is shorter than `max`.
 //! - A follower campaigns when `lease + timeout` have passed since the leader's last request. It
 //!   draws the timeout from `[min, max)` for each campaign. So it waits at least `max + min`, and
 //!   at most `2 * max`.
 //! - A campaign is a pre-vote, then a vote: two round trips and one fsync at each end. Then the new
 //!   leader's first entry has to be committed.
 //! - A campaign fails if the votes split or if voters refuse because their leases have not expired.
-//!   The node campaigns again after another timeout.
+//!   The node campaigns again after another timeout. A campaign that is only slow gets more time
+//!   ([`super::campaigns`]).
 //! - If a campaigning node learns that a voter has a longer log, the node waits `2 * max` more, so
 //!   that another follower campaigns first. A restarted node waits until any lease from before its
 //!   restart has expired ([`super::lease`]).

@@ -7,9 +7,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::{MaybeDone, maybe_done};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
@@ -20,12 +22,14 @@ use openraft::type_config::alias::{OneshotReceiverOf, SerdeInstantOf, WatchRecei
 use openraft::{Instant as _, ServerState};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio::time::{Instant, timeout};
 
 use quire_base::{MemberInfo, NodeId, Role, limits};
 use quire_store::log::LogId;
 use quire_store::pages::Store;
 
 use super::codec::membership::Members;
+use super::contact::{is_lapse, silence_max};
 use super::machine::Machine;
 use super::types::{
     Command, Membership, Metrics, Outcome, Peer, RaftOf, ServerMetrics, TransferRequest,
@@ -51,16 +55,23 @@ pub enum WriteFailure {
     Unknown,
 }
 
-pub struct Written(OneshotReceiverOf<TypeConfig, WriteResult>);
+pub struct Written(MaybeDone<OneshotReceiverOf<TypeConfig, WriteResult>>);
 
 impl Written {
     /// Waits until the command is applied here. Returns its outcomes.
-    pub async fn applied(self) -> Result<Vec<Outcome>, WriteFailure> {
-        match self.0.await {
-            Ok(Ok(response)) => Ok(response.data.outcomes),
-            Ok(Err(ClientWriteError::ForwardToLeader(_))) => Err(WriteFailure::NotAppended),
-            Ok(Err(_)) | Err(_) => Err(WriteFailure::Unknown),
+    pub async fn applied(mut self) -> Result<Vec<Outcome>, WriteFailure> {
+        (&mut self.0).await;
+        match Pin::new(&mut self.0).take_output().and_then(Result::ok) {
+            Some(Ok(response)) => Ok(response.data.outcomes),
+            Some(Err(ClientWriteError::ForwardToLeader(_))) => Err(WriteFailure::NotAppended),
+            Some(Err(_)) | None => Err(WriteFailure::Unknown),
         }
+    }
+
+    /// True if openraft has refused the command already, because the lease has lapsed.
+    async fn has_met_lapse(&mut self) -> bool {
+        let _ = futures::poll!(tokio::task::unconstrained(&mut self.0));
+        matches!(&self.0, MaybeDone::Done(Ok(Err(error))) if is_lapse(error))
     }
 }
 
@@ -110,6 +121,7 @@ pub struct Core {
     pub(super) changes: Arc<tokio::sync::Mutex<()>>,
     /// Runs changes of the membership to their end, even if the caller stops waiting.
     pub(super) runtime: Handle,
+    pub(super) started: Instant,
     against: Arc<Mutex<CampaignBlocks>>,
 }
 
@@ -134,9 +146,16 @@ impl CampaignBlocks {
 impl Core {
     /// Wraps `raft`. Must be called on the runtime that `raft` was built on.
     pub fn new(id: NodeId, raft: Raft) -> Core {
-        let (metrics, server) = (raft.metrics(), raft.server_metrics());
-        let (changes, against) = (Arc::default(), Arc::default());
-        Core { id, raft, metrics, server, changes, runtime: Handle::current(), against }
+        Core {
+            id,
+            metrics: raft.metrics(),
+            server: raft.server_metrics(),
+            raft,
+            changes: Arc::default(),
+            runtime: Handle::current(),
+            started: Instant::now(),
+            against: Arc::default(),
+        }
     }
 
     /// openraft's own handle, which answers the requests of peers.
@@ -147,49 +166,40 @@ impl Core {
     /// Queues a command for the log if this node leads in `term`. Returns once the command is
     /// queued, so commands are appended in the order of the calls.
     ///
-    /// openraft refuses appends after the lease has run out. A refused command is lost, together
-    /// with all transactions executed on top of it. So if more than half of the lease has passed,
-    /// this call first waits for a quorum to renew the lease.
+    /// openraft refuses appends while the lease has lapsed. A refused command would be lost, together
+    /// with all transactions executed on top of it. So near the end of the lease, this call waits for
+    /// openraft's decision, and repeats a refused command when a quorum has renewed the lease.
     pub async fn write(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
-        if self.lease_needs_renewal(term) {
-            self.wait_for_lease(term).await;
+        if !self.lease_may_lapse() {
+            return self.submit(command, term).await;
         }
+        let repeating = async {
+            loop {
+                let mut written = self.submit(command.clone(), term).await?;
+                // openraft handles requests in order, so it has decided when it answers this one.
+                let _ = self.raft.with_raft_state(|_| ()).await;
+                if !written.has_met_lapse().await || !self.wait_for_lease(term).await {
+                    return Ok(written);
+                }
+            }
+        };
+        let repeated = Box::pin(timeout(limits::COMMIT_TIMEOUT, repeating)).await;
+        repeated.unwrap_or(Err(WriteFailure::Unknown))
+    }
+
+    async fn submit(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
         let (responder, completed) = ProgressResponder::complete_only();
         match self.raft.write(command).with_leader(term).responder(responder).await {
-            Ok(()) => Ok(Written(completed)),
+            Ok(()) => Ok(Written(maybe_done(completed))),
             Err(_) => Err(WriteFailure::Unknown),
         }
-    }
-
-    /// True when this node leads in `term` and more than half of its lease has passed. Normally
-    /// heartbeats renew the lease earlier, so this means that the quorum is slow.
-    fn lease_needs_renewal(&self, term: u64) -> bool {
-        let metrics = self.metrics.borrow_watched();
-        let lease = Duration::from_millis(self.raft.config().election_timeout_max);
-        let mut voters = metrics.membership_config.membership().voter_ids();
-        let is_alone = voters.all(|id| id == self.id);
-        let acked = metrics.last_quorum_acked.as_ref();
-        leading_term(&metrics) == Some(term)
-            && !is_alone
-            && acked.is_some_and(|at| age_of(at) > lease / 2)
-    }
-
-    /// Waits until a quorum renews the lease, or this node stops leading, or a timeout passes.
-    async fn wait_for_lease(&self, term: u64) {
-        let renewed = async {
-            let mut metrics = self.metrics.clone();
-            while self.lease_needs_renewal(term) && metrics.changed().await.is_ok() {}
-        };
-        // A timeout is ignored: `write` submits the command anyway. If the lease has run out by
-        // then, openraft refuses the command, and the result is `NotAppended`.
-        let _ = tokio::time::timeout(limits::QUORUM_WAIT_MAX, renewed).await;
     }
 
     /// Confirms with a new round of messages to a quorum that this node leads. Then waits until all
     /// earlier commits are applied here. Returns the index that it waited for.
     pub async fn read_index(&self) -> Result<u64, WriteFailure> {
         let round = LinearizerOption::from(ReadPolicy::ReadIndex)
-            .with_wait_timeout(limits::QUORUM_WAIT_MAX);
+            .with_wait_timeout(silence_max(self.raft.config()));
         let linearizer =
             self.raft.get_read_linearizer(round).await.map_err(|_| WriteFailure::NotAppended)?;
         let state =

@@ -15,7 +15,7 @@ use openraft::{ChangeMembers, Membership, Node};
 use quire_base::NodeId;
 
 /// A change that gives a joint membership if it changes the voters.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct JointChange<N: Node>(pub(super) ChangeMembers<NodeId, N>);
 
 impl<N: Node> JointChange<N> {

@@ -17,6 +17,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
 
 use futures::stream::{self, Stream};
 use openraft::OptionalSend;
@@ -27,6 +28,7 @@ use openraft::storage::{
 };
 use tokio::sync::oneshot;
 
+use super::campaigns::Campaigns;
 use super::types::{
     RaftEntry, RaftLeaderId, RaftLogId, RaftVote, TypeConfig, log_entry, log_id, log_vote,
     raft_entry, raft_log_id, raft_vote,
@@ -39,11 +41,17 @@ use quire_store::log::{Done, Log, LogId};
 pub(crate) struct LogStore {
     log: Log,
     executor: Executor,
+    campaigns: Arc<Campaigns>,
 }
 
 impl LogStore {
     pub(crate) fn new(log: Log, executor: Executor) -> LogStore {
-        LogStore { log, executor }
+        LogStore { log, executor, campaigns: Arc::default() }
+    }
+
+    /// Reports each new vote to `campaigns`.
+    pub(crate) fn with_campaigns(self, campaigns: Arc<Campaigns>) -> LogStore {
+        LogStore { campaigns, ..self }
     }
 
     /// Reads the first entries of `from..to`. Returns at least one entry if the range has any.
@@ -252,7 +260,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
         let vote = log_vote(vote);
-        self.durable(|log, done| log.save_vote(vote, done)).await
+        self.campaigns.note_storing(vote);
+        self.durable(|log, done| log.save_vote(vote, done)).await?;
+        self.campaigns.note_stored(vote);
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> io::Result<()> {

@@ -252,7 +252,7 @@ impl Trio {
             self.member(*id).core().set_candidate(false);
         }
         self.net.cut(&address(leader));
-        sleep(Duration::from_secs(3)).await;
+        sleep(Duration::from_secs(1)).await;
         assert!(self.member(leader).core().view().leads);
         assert_eq!(self.member(leader).leading_term().ok(), Some(term), "nothing was refused yet");
         term

@@ -221,11 +221,12 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
     });
 
     let core = member.core().clone();
-    let propose = |delta: &quire_store::pages::Outgoing| {
+    let propose = |delta: &quire_store::pages::Outgoing, term| {
         let (core, command) = (core.clone(), command::deltas(std::slice::from_ref(&delta.bytes)));
         async move { core.write(command, term).await?.applied().await }
     };
-    assert_eq!(propose(&one).await, Err(WriteFailure::NotAppended));
+    // A wrong term is refused at once, while the leader still takes writes.
+    assert_eq!(propose(&one, term + 1).await, Err(WriteFailure::NotAppended));
     trio.net.heal();
     until("the lease to be there again", || {
         core.quorum_age(term).filter(|age| *age < Duration::from_millis(400))
@@ -238,7 +239,7 @@ async fn the_first_of_three_proposals_is_refused_and_the_others_are_appended() {
         leadership.wait_for(|now| now.open_term.is_none()).await.unwrap();
         net.cut(&address(leader));
     });
-    let (two, three) = (propose(&two), propose(&three));
+    let (two, three) = (propose(&two, term), propose(&three, term));
     let appended = tokio::spawn(async move { tokio::join!(two, three) });
     closing.await.unwrap();
 

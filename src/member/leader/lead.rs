@@ -1,6 +1,6 @@
 //! Gain and loss of leadership. The write slots open when this node leads and has applied all
-//! earlier log entries. When another node leads or a newer term begins, pending transactions are
-//! dropped.
+//! earlier log entries. When another node leads, a newer term begins, or this node is cut off,
+//! pending transactions are dropped.
 //!
 //! Slots are opened and closed on the apply thread. Opening or closing a slot may block until a
 //! writer has published its version, and the consensus thread must never block. The task in this
@@ -26,10 +26,15 @@ impl Leader {
     pub(crate) async fn run(self: Arc<Self>) {
         let core = &self.shared.core;
         loop {
-            let (view, outdated) = core.watch_view();
+            let (mut view, outdated) = core.watch_view();
             self.shared.network.learn(&view.members);
             if view.fatal.is_some() {
                 return self.end(&view).await;
+            }
+            let is_cut_off = core.is_cut_off();
+            if is_cut_off {
+                view.leader = None;
+                self.reconfirm(view.term);
             }
             if self.follow(&view).await {
                 continue;
@@ -40,6 +45,8 @@ impl Leader {
                     return self.end(&core.view()).await;
                 },
                 () = self.reconfirmation.notified() => {}
+                () = core.wait_until_cut_off(), if !is_cut_off => {}
+                () = core.wait_for_contact(), if is_cut_off => {}
             }
         }
     }
@@ -178,7 +185,7 @@ impl Leader {
 
     /// Makes this node refuse writes until a quorum confirms its leadership again, even in the same
     /// term. Wakes [`Leader::run`], which closes the slots. Called after a proposal of
-    /// `term` failed, or after the state machine rewound a database.
+    /// `term` failed, after the state machine rewound a database, or when no quorum answers.
     pub(super) fn reconfirm(&self, term: u64) {
         let closed = self.leadership.send_if_modified(|now| {
             let mine = now.open_term == Some(term);

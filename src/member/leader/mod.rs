@@ -24,7 +24,9 @@ pub(crate) use stamps::STAMP_LEAD_MAX_MS;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// Id and address of the leader. This node names itself only while it accepts writes.
+    /// Id and address of the leader: the node's one answer to "who leads?". This node names itself
+    /// only while it accepts writes. It names nobody when it has heard no leader, or as the leader
+    /// no quorum, for about two seconds.
     pub leader: Option<(NodeId, String)>,
     /// Term in which this node may execute writes.
     pub open_term: Option<u64>,

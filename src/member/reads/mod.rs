@@ -32,8 +32,8 @@ use quire_base::{Freshness, ReadLevel};
 use rounds::{Awake, Reader, Rounds};
 pub(crate) use waivers::Waivers;
 
-/// Time limit of [`Reads::try_to_catch_up`].
-const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+/// Time limit of [`Reads::try_to_catch_up`], which takes up to four round trips.
+const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
 /// Time limit of [`Reads::outwait_election`].
 const ELECTION_WAIT_MAX: Duration = Duration::from_millis(400);
@@ -192,8 +192,16 @@ impl Reads {
     pub(crate) async fn confirm_by_leader(&self) -> Result<(), Failure> {
         let (id, address) = self.leader.other_leader().ok_or(Failure::NotLeader)?;
         let limit = self.shared.options.commit_timeout;
-        let asked =
-            self.shared.network.call(id, &address, Question::ReadIndex, Bytes::new(), limit).await;
+        let asking =
+            self.shared.network.call(id, &address, Question::ReadIndex, Bytes::new(), limit);
+        let mut leadership = self.leader.watch_leadership();
+        let replaced = leadership.wait_for(|now| now.leader.as_ref().is_none_or(|it| it.0 != id));
+        let asked = tokio::select! {
+            biased;
+            asked = asking => asked,
+            // A frozen leader would keep the read for the whole limit.
+            _ = replaced => return Err(Failure::NotLeader),
+        };
         let answer = asked.map_err(|error| {
             tracing::debug!(leader = id, %error, "the leader gave no read index");
             Failure::NotLeader

@@ -110,13 +110,14 @@ impl Node {
         let network = Network::new(dialer.clone(), identity.clone(), lease.clone(), env.executor);
         let toy = Toy::default();
         let config = Arc::new(raft_config(&timeouts).unwrap());
-        let store = LogStore::new(log.clone(), env.executor);
+        let store = LogStore::new(log.clone(), env.executor).with_campaigns(network.campaigns());
         let raft = RaftOf::<Toy>::new(self.id, config, network.clone(), store, toy.clone());
         let raft = raft.await.unwrap();
         let handler = Arc::new(PeerHandler {
             raft: Arc::new(raft.clone()),
             identity,
             lease,
+            campaigns: network.campaigns(),
             hooks: Arc::new(Hooks(log.clone(), network.clone())),
             executor: Executor::Threads,
             refused: Mutex::default(),

@@ -143,6 +143,7 @@ fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<Door>
         raft: door.clone(),
         identity: Identity::new(node, cluster),
         lease: Arc::new(lease),
+        campaigns: Arc::default(),
         hooks: hooks.clone(),
         executor: Executor::Threads,
         refused: Mutex::default(),

@@ -5,12 +5,16 @@
 //! One task owns the connection and opens it when there is a request. The task tries once to
 //! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
 //!
+//! A caller's time limit is for the answer alone. A request that needs a new connection gets more
+//! time, unless the peer was silent at the last attempt.
+//!
 //! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
 //! peer may have executed the request.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,6 +28,9 @@ use crate::raft::codec::messages::{
 };
 use quire_base::{Fate, limits};
 use quire_client::Dial;
+
+/// Round trips of a new connection: TCP, TLS and the hello. Each is shorter than a lease.
+const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
@@ -71,6 +78,9 @@ impl Caller {
 #[derive(Clone)]
 pub struct CallClient {
     asked: mpsc::Sender<PendingCall>,
+    handshake_time: Duration,
+    /// True while there is no connection, and no reason to believe that the peer is frozen or gone.
+    expects_handshake: Arc<AtomicBool>,
 }
 
 impl CallClient {
@@ -83,22 +93,41 @@ impl CallClient {
         address: impl Into<PeerAddress>,
     ) -> CallClient {
         let address = address.into();
-        let (asked, questions) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
+        let (asked, mut questions) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
+        let lease = Duration::from_millis(identity.lease_ms().into());
+        let expects_handshake = Arc::new(AtomicBool::new(true));
+        let client = CallClient {
+            asked,
+            handshake_time: lease * HANDSHAKE_ROUND_TRIPS,
+            expects_handshake: expects_handshake.clone(),
+        };
         tokio::spawn(async move {
-            let mut questions = questions;
             while let Some(first) = questions.recv().await {
                 let to = connect(&dialer, &identity, target, &address.get(), Channel::Requests);
-                match to.await {
-                    Ok(connection) => ask(connection, first, &mut questions).await,
-                    Err(error) => fail(&Arc::new(error), first, &mut questions),
-                }
+                let was_silent = match to.await {
+                    Ok(connection) => {
+                        expects_handshake.store(false, Ordering::Relaxed);
+                        ask(connection, first, &mut questions)
+                            .await
+                            .is_err_and(|it| is_silence(&it))
+                    }
+                    Err(error) => {
+                        let error = Arc::new(error);
+                        fail(&error, first, &mut questions);
+                        matches!(&*error, ConnectError::Unreachable { error, .. } if is_silence(error))
+                    }
+                };
+                expects_handshake.store(!was_silent, Ordering::Relaxed);
             }
         });
-        CallClient { asked }
+        client
     }
 
     pub async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, CallError> {
-        let deadline = Instant::now() + limit;
+        let mut deadline = Instant::now() + limit;
+        if self.expects_handshake.load(Ordering::Relaxed) {
+            deadline += self.handshake_time;
+        }
         let (tell, receiver) = oneshot::channel();
         let asked = PendingCall { request, answer: Caller { tell, deadline } };
         let answer = async {
@@ -136,6 +165,10 @@ impl CallClient {
     }
 }
 
+fn is_silence(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::TimedOut | io::ErrorKind::HostUnreachable)
+}
+
 /// Fails all waiting requests, because the peer was not reached.
 fn fail(
     error: &Arc<ConnectError>,
@@ -154,15 +187,14 @@ async fn ask(
     connection: PeerConnection,
     first: PendingCall,
     questions: &mut mpsc::Receiver<PendingCall>,
-) {
+) -> io::Result<()> {
     let mut waiting = BTreeMap::new();
-    if let Err(error) = exchange(connection, first, questions, &mut waiting).await {
-        tracing::debug!(%error, "the connection for requests to a peer ended");
+    let ended = exchange(connection, first, questions, &mut waiting).await;
+    for caller in waiting.into_values() {
+        caller.tell(Err(CallError::Lost));
     }
-    for (_, answer) in waiting {
-        let answer: Caller = answer;
-        answer.tell(Err(CallError::Lost));
-    }
+    ended
+        .inspect_err(|error| tracing::debug!(%error, "the connection for requests to a peer ended"))
 }
 
 async fn exchange(
@@ -176,7 +208,10 @@ async fn exchange(
     let mut alarm = tokio::time::interval(limits::PEER_SILENCE_MAX / 3);
     let mut next = Some(first);
     loop {
-        if let Some(PendingCall { request, answer }) = next.take() {
+        // A request whose caller has given up during the dial may be outdated.
+        if let Some(PendingCall { request, answer }) = next.take()
+            && Instant::now() < answer.deadline
+        {
             connection.writer.push(encode_request(next_id, &request));
             waiting.insert(next_id, answer);
             next_id += 1;

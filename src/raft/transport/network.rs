@@ -32,6 +32,7 @@ use super::append::{AppendClient, AppendError};
 use super::calls::{CallClient, CallError};
 use super::connection::{Identity, PeerAddress, connect};
 use super::pause::Pauses;
+use crate::raft::campaigns::Campaigns;
 use crate::raft::codec::frames::Channel;
 use crate::raft::codec::messages::{
     Inquiry, PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
@@ -41,9 +42,9 @@ use crate::raft::promises::Promises;
 use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
     AppendRequest, AppendResult, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
-    TypeConfig, VoteAnswer, VoteRequest,
+    TypeConfig, VoteAnswer, VoteRequest, log_vote,
 };
-use quire_base::{Executor, MemberInfo, NodeId};
+use quire_base::{Executor, MemberInfo, NodeId, limits};
 use quire_client::Dial;
 
 type RpcError = RPCError<TypeConfig>;
@@ -64,6 +65,7 @@ struct Shared {
     dialer: Arc<dyn Dial>,
     identity: Arc<Identity>,
     lease: Arc<LeaseGuard>,
+    campaigns: Arc<Campaigns>,
     executor: Executor,
     /// Runtime of all connections to peers.
     runtime: Handle,
@@ -92,11 +94,23 @@ impl Network {
         lease: Arc<LeaseGuard>,
         executor: Executor,
     ) -> Network {
-        let (runtime, peers) = (Handle::current(), Mutex::new(BTreeMap::new()));
-        let (pauses, announced_commit) = (Arc::default(), AtomicU64::new(0));
-        let shared =
-            Shared { dialer, identity, lease, executor, runtime, peers, pauses, announced_commit };
+        let granted = Duration::from_millis(identity.lease_ms().into());
+        let shared = Shared {
+            dialer,
+            campaigns: Arc::new(Campaigns::new(identity.node(), granted)),
+            identity,
+            lease,
+            executor,
+            runtime: Handle::current(),
+            peers: Mutex::default(),
+            pauses: Arc::default(),
+            announced_commit: AtomicU64::new(0),
+        };
         Network { shared: Arc::new(shared) }
+    }
+
+    pub(crate) fn campaigns(&self) -> Arc<Campaigns> {
+        self.shared.campaigns.clone()
     }
 
     /// Sends a request that is not part of Raft (a [`Question`]) to the peer `target`.
@@ -317,16 +331,41 @@ fn append_error(error: AppendError) -> RpcError {
 }
 
 impl PeerClient {
-    /// Sends a request that belongs to an election.
-    async fn ask(&self, request: PeerRequest, option: &RPCOption) -> Result<Bytes, RpcError> {
+    /// Sends a request that belongs to an election. openraft's own time limit is too short for a
+    /// distant or slow peer. It also takes a late answer, if that campaign still runs.
+    async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
         identity.promises().check(identity.node()).map_err(NetworkError::from_string)?;
         identity.promises().trust().check_election(&request).map_err(NetworkError::from_string)?;
         self.shared.lease.check().map_err(NetworkError::from_string)?;
-        self.known.calls.ask(request, option.soft_ttl()).await.map_err(|error| match error {
+        self.known.calls.ask(request, limit).await.map_err(|error| match error {
             CallError::Unreachable(_) => unreachable(error).into(),
             other => NetworkError::from_string(other).into(),
         })
+    }
+
+    async fn ask_for_vote(
+        &self,
+        request: PeerRequest,
+        limit: Duration,
+    ) -> Result<VoteAnswer, RpcError> {
+        let answer = self.ask(request, limit).await?;
+        Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
+    }
+
+    async fn announce_handover(
+        &self,
+        request: TransferRequest,
+    ) -> Result<TransferAnswer, RpcError> {
+        let answer = self.ask(PeerRequest::Transfer(request), limits::PEER_SILENCE_MAX).await?;
+        Ok(decode_transfer_answer(answer).map_err(NetworkError::from_string)?)
+    }
+
+    fn check_may_campaign(&self) -> Result<(), RpcError> {
+        match self.shared.campaigns.may_begin() {
+            true => Ok(()),
+            false => Err(NetworkError::from_string("another campaign runs").into()),
+        }
     }
 
     async fn send_snapshot(
@@ -382,28 +421,46 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn vote(
         &mut self,
         request: VoteRequest,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteAnswer, RpcError> {
-        let answer = self.ask(PeerRequest::Vote(request), &option).await?;
-        Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
+        let campaigns = &self.shared.campaigns;
+        let term = log_vote(&request.vote).term;
+        campaigns.note_asking(term);
+        let answer = self.ask_for_vote(PeerRequest::Vote(request), campaigns.longest_wait()).await;
+        campaigns.note_answer(term, answer.as_ref().is_ok_and(|answer| !answer.vote_granted));
+        answer
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteAnswer, RpcError> {
-        let answer = self.ask(PeerRequest::PreVote(request), &option).await?;
-        Ok(decode_vote_answer(answer).map_err(NetworkError::from_string)?)
+        self.check_may_campaign()?;
+        let request = PeerRequest::PreVote(request);
+        let answer = self.ask_for_vote(request, limits::PEER_SILENCE_MAX).await?;
+        // A rival's request may have crossed this one.
+        self.check_may_campaign()?;
+        Ok(answer)
     }
 
     async fn transfer_leader(
         &mut self,
         request: TransferRequest,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferAnswer, RpcError> {
-        let answer = self.ask(PeerRequest::Transfer(request), &option).await?;
-        Ok(decode_transfer_answer(answer).map_err(NetworkError::from_string)?)
+        if *request.to_node_id() != self.target {
+            return self.announce_handover(request).await;
+        }
+        let campaigns = &self.shared.campaigns;
+        let leader = log_vote(request.from_leader());
+        campaigns.note_handover(leader);
+        campaigns.note_asking(leader.term + 1);
+        let answer = self.announce_handover(request).await;
+        if !matches!(answer, Ok(Ok(()))) {
+            campaigns.note_answer(leader.term + 1, true);
+        }
+        answer
     }
 
     async fn full_snapshot(

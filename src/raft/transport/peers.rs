@@ -28,11 +28,13 @@ use parking_lot::Mutex;
 use super::connection::{
     Identity, PeerConnection, admit, lost_its_data, not_listed_yet, read_hello,
 };
+use crate::raft::campaigns::Campaigns;
 use crate::raft::codec::frames::{Admission, Cause, Channel, Hello, Rejection, Standing, kind};
 use crate::raft::codec::messages::{
     PeerRefusal, PeerRequest, Question, decode_append, decode_request, encode_answer,
     encode_appended, encode_transfer_answer, encode_vote_answer,
 };
+use crate::raft::contact::{quorum_silence, silence_max};
 use crate::raft::lease::LeaseGuard;
 use crate::raft::promises::{Promise, Silent};
 use crate::raft::snapshot::transfer::{self, TransferError};
@@ -102,7 +104,14 @@ where
 
     fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
         let raft = self.clone();
-        Box::pin(async move { raft.pre_vote(request).await.map_err(stopped) })
+        Box::pin(async move {
+            let mut answer = raft.pre_vote(request).await.map_err(stopped)?;
+            // openraft's leader helps to replace itself whenever its lease has lapsed.
+            let silence = quorum_silence(&raft.metrics().borrow_watched());
+            let has_quorum = silence.is_some_and(|silence| silence < silence_max(raft.config()));
+            answer.vote_granted &= !has_quorum;
+            Ok(answer)
+        })
     }
 
     fn transfer(
@@ -190,6 +199,7 @@ pub struct PeerHandler {
     pub raft: Arc<dyn PeerRaft>,
     pub identity: Arc<Identity>,
     pub lease: Arc<LeaseGuard>,
+    pub campaigns: Arc<Campaigns>,
     pub hooks: Arc<dyn PeerHooks>,
     /// Runs blocking calls.
     pub executor: Executor,
@@ -431,6 +441,7 @@ async fn serve_appends(
                     let (sequence, request) = decode_append(body)?;
                     handler.check_leader(from, &request.vote)?;
                     handler.check_entries(from, &request)?;
+                    handler.campaigns.note_leader(log_vote(&request.vote).term);
                     appends.push(sequence, bytes, handler.raft.append(request)).await?;
                 }
                 Some(_) => return Err(io::ErrorKind::InvalidData.into()),
@@ -541,15 +552,17 @@ async fn answer(
     vote.map_or(Ok(()), |vote| handler.check_term(from, vote)).map_err(PeerRefusal::new)?;
     let answer = match request {
         PeerRequest::Vote(vote) => handler.raft.vote(vote).await.map(|a| encode_vote_answer(&a)),
-        PeerRequest::PreVote(vote) => {
-            handler.raft.pre_vote(vote).await.map(|a| encode_vote_answer(&a))
-        }
+        PeerRequest::PreVote(vote) => handler.raft.pre_vote(vote).await.map(|mut answer| {
+            answer.vote_granted = answer.vote_granted && handler.campaigns.grant_pre_vote(from);
+            encode_vote_answer(&answer)
+        }),
         PeerRequest::Transfer(transfer)
             if *transfer.to_node_id() == handler.identity.node() && !handler.hooks.may_lead() =>
         {
             return Err(PeerRefusal::new("a database is damaged on this node"));
         }
         PeerRequest::Transfer(transfer) => {
+            handler.campaigns.note_handover(log_vote(transfer.from_leader()));
             handler.raft.transfer(transfer).await.map(|a| encode_transfer_answer(&a))
         }
         PeerRequest::Call { .. } => unreachable!("answered above"),

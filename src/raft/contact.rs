@@ -1,0 +1,102 @@
+//! What a node concludes from the time since it has heard its quorum, or its leader.
+//!
+//! After a short time, the leader's lease has *lapsed*. openraft then appends nothing until the next
+//! answer. That is no fault: a lease runs from the sending of a heartbeat, so between distant
+//! members it lapses before each answer.
+//!
+//! After about two seconds, the node is *cut off*, and names no leader.
+
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use openraft::errors::{ClientWriteError, ForwardReason};
+use tokio::time::{sleep, timeout};
+
+use super::core::Core;
+use super::types::{Metrics, TypeConfig, leading_term};
+use quire_base::limits;
+
+/// Pause of a leader that waits for its lease.
+const RENEWAL_PAUSE: Duration = Duration::from_millis(5);
+
+/// True if openraft has appended nothing, only because the lease has lapsed.
+pub(super) fn is_lapse(error: &ClientWriteError<TypeConfig>) -> bool {
+    matches!(error, ClientWriteError::ForwardToLeader(to) if to.reason == ForwardReason::LeaseExpired)
+}
+
+/// Time since the sending of the last request that a quorum has answered. `None` if this node does
+/// not lead, needs no answer, or has had none.
+pub(super) fn quorum_silence(metrics: &Metrics) -> Option<Duration> {
+    leading_term(metrics)?;
+    let mut voters = metrics.membership_config.membership().voter_ids();
+    let acked = metrics.last_quorum_acked.as_ref()?;
+    voters.any(|id| id != metrics.id).then(|| acked.into_inner().elapsed())
+}
+
+/// Returns the longest silence of a healthy quorum. It lasts two round trips.
+pub(super) fn silence_max(config: &openraft::Config) -> Duration {
+    limits::QUORUM_WAIT_MAX.max(2 * Duration::from_millis(config.election_timeout_max))
+}
+
+impl Core {
+    fn lease(&self) -> Duration {
+        Duration::from_millis(self.raft.config().election_timeout_max)
+    }
+
+    /// True if this leader's lease may lapse before openraft handles the next request.
+    pub(super) fn lease_may_lapse(&self) -> bool {
+        quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > self.lease() / 2)
+    }
+
+    /// Waits until a quorum has renewed the lapsed lease. Returns false if that takes too long, or if
+    /// this node does not lead in `term`.
+    pub(super) async fn wait_for_lease(&self, term: u64) -> bool {
+        let silence_max = silence_max(self.raft.config());
+        let renewed = async {
+            loop {
+                // The next heartbeat leaves after the answer to the last, but its lease runs from
+                // the time at which it was ordered. So a new order gives a longer lease.
+                let _ = self.raft.trigger().heartbeat().await;
+                sleep(RENEWAL_PAUSE).await;
+                match self.quorum_age(term) {
+                    Some(age) if age < self.lease() => return true,
+                    Some(age) if age < silence_max => {}
+                    _ => return false,
+                }
+            }
+        };
+        timeout(silence_max, renewed).await.unwrap_or(false)
+    }
+
+    fn time_until_cut_off(&self) -> Duration {
+        let metrics = self.metrics.borrow_watched();
+        let silence = match &metrics.last_leader_contact {
+            _ if leading_term(&metrics).is_some() => quorum_silence(&metrics).unwrap_or_default(),
+            Some(heard) => heard.into_inner().elapsed(),
+            None => self.started.elapsed(),
+        };
+        // Writes that wait for the lease give up a moment earlier. So their clients learn that
+        // nothing was written, before the rewind leaves each other outcome unknown.
+        let config = self.raft.config();
+        let limit = silence_max(config) + Duration::from_millis(config.heartbeat_interval);
+        limit.saturating_sub(silence)
+    }
+
+    /// True if this node has heard no leader for too long or, as the leader, no quorum.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.time_until_cut_off().is_zero()
+    }
+
+    pub(crate) async fn wait_until_cut_off(&self) {
+        while !self.is_cut_off() {
+            sleep(self.time_until_cut_off()).await;
+        }
+    }
+
+    /// Waits until this node is not cut off, or the core has ended.
+    pub(crate) async fn wait_for_contact(&self) {
+        let mut metrics = self.metrics.clone();
+        while self.is_cut_off() && metrics.changed().await.is_ok() {}
+    }
+}
