@@ -352,7 +352,7 @@ async fn a_migration_takes_as_long_as_it_takes() {
     // The node rolls back an idle transaction that is not a migration.
     let mut idle = database.begin().await.unwrap();
     idle.execute("CREATE TABLE idle(x)", vec![]).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    tokio::time::sleep(quire_base::limits::BUSY_TIMEOUT + Duration::from_secs(1)).await;
     assert!(idle.commit().await.is_err());
 
     let mut module = Module::new("app");
