@@ -76,6 +76,7 @@ metrics! {
     archive_gaps: Series<Gauge> = gauges, "Gaps in the time that an archive keeps";
     has_leader: Gauge = Gauge::default, "1 if the node knows a leader";
     is_leader: Gauge = Gauge::default, "1 if the node leads";
+    writes_blocked: Gauge = Gauge::default, "1 if the node knows that writes fail or hang";
     leader_changes_seen: Counter = Counter::default, "New leaders that the node has seen";
     proposals_committed: Counter = Counter::default, "Log entries that are committed";
     proposals_applied: Counter = Counter::default, "Log entries that are applied";
@@ -90,6 +91,7 @@ metrics! {
     checkpoint_duration_seconds: Histogram = seconds, "Time of one checkpoint";
     pages_overlay_bytes: Gauge = Gauge::default, "Pages that wait for a checkpoint";
     disk_free_bytes: Gauge = Gauge::default, "Free space above the reserve of the node";
+    disk_stalled: Gauge = Gauge::default, "1 while a write or a sync of the node hangs";
     memory_bytes: Series<Gauge> = gauges, "Memory for clients";
     sessions: Gauge = Gauge::default, "Sessions of clients";
     transactions_open: Gauge = Gauge::default, "Open transactions of clients";
@@ -117,6 +119,7 @@ metrics! {
     events_checkpoints_without_lag: Series<Gauge> = gauges, "Checkpoints whose lag is not known";
     events_unmeasured_databases: Gauge = Gauge::default, "Databases whose lags are out of date";
     backup_last_success_timestamp_seconds: Series<Gauge> = gauges, "Last scheduled backup";
+    backup_due_timestamp_seconds: Series<Gauge> = gauges, "Next scheduled backup";
     import_bytes: Counter = Counter::default, "Imported bytes";
 }
 

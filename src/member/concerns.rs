@@ -23,10 +23,12 @@ pub(crate) enum Concern {
     Build,
     /// A member does not answer the leader.
     Members,
+    /// The disk of another member is stalled.
+    MemberDisks,
 }
 
 impl Concern {
-    pub(crate) const ALL: [Concern; 7] = [
+    pub(crate) const ALL: [Concern; 8] = [
         Concern::LostWrites,
         Concern::Checkpoints,
         Concern::Backups,
@@ -34,6 +36,7 @@ impl Concern {
         Concern::Certificates,
         Concern::Build,
         Concern::Members,
+        Concern::MemberDisks,
     ];
 
     /// Label in the metrics.
@@ -46,6 +49,7 @@ impl Concern {
             Concern::Certificates => "certificates",
             Concern::Build => "build",
             Concern::Members => "members",
+            Concern::MemberDisks => "member_disks",
         }
     }
 

@@ -15,11 +15,12 @@ use super::executor::SqlExecutor;
 use super::health::builds::Builds;
 use super::health::diagnosis::{ClusterStatus, Diagnosis};
 use super::health::repair::Repair;
+use super::health::stalls::Stalls;
 use super::leader::propose::spawn_proposer;
 use super::membership::{JoinAnswer, Membership, Past};
 use super::{
-    Archiving, Concerns, DiskSpace, Failure, ImportTarget, Leader, Leadership, MemberOptions,
-    Reads, Shared,
+    Archiving, Concerns, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership,
+    MemberOptions, Reads, Shared,
 };
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
@@ -63,6 +64,7 @@ pub struct Member {
     membership: Arc<Membership>,
     diagnosis: Arc<Diagnosis>,
     repair: Arc<Repair>,
+    stalls: Arc<Stalls>,
     pub(crate) builds: Builds,
     tasks: Mutex<Vec<AbortHandle>>,
     /// Runtime that serves the clients.
@@ -75,10 +77,14 @@ impl Member {
     /// Starts a member. Its tasks run on the caller's runtime. Only the task that confirms the
     /// leadership for reads runs on the clients' runtime.
     pub fn start(parts: MemberParts) -> Arc<Member> {
-        Member::start_with(parts, Config::default())
+        Member::start_with(parts, Config::default(), DiskWatch::default())
     }
 
-    pub(crate) fn start_with(parts: MemberParts, config: Config) -> Arc<Member> {
+    pub(crate) fn start_with(
+        parts: MemberParts,
+        config: Config,
+        disk_watch: DiskWatch,
+    ) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, options, memory, .. } = parts;
         let (metrics, concerns) = (Metrics::default(), Concerns::default());
         let syncs = metrics.log_fsync_duration_seconds.clone();
@@ -97,6 +103,7 @@ impl Member {
             memory,
             concerns,
             archiving: Archiving::default(),
+            disk_watch,
         };
         let shared = Arc::new(shared);
         let executor = Arc::new(SqlExecutor::new(shared.env.executor));
@@ -112,7 +119,9 @@ impl Member {
             parts.space,
         );
         let membership = Membership::new(shared.clone(), leader.clone(), reads.clone());
-        let diagnosis = Diagnosis::new(shared.clone(), disk_space.clone(), membership.clone());
+        let stalls = Stalls::new(shared.clone(), leader.clone());
+        let diagnosis =
+            Diagnosis::new(shared.clone(), disk_space.clone(), membership.clone(), stalls.clone());
         let member = Arc::new(Member {
             repair: Repair::new(shared.clone(), leader.clone(), diagnosis.clone()),
             builds: Builds::new(shared.clone()),
@@ -124,6 +133,7 @@ impl Member {
             databases,
             membership,
             diagnosis,
+            stalls,
             tasks: Mutex::default(),
             clients: parts.clients,
             backup_permit: Semaphore::new(1),
@@ -145,9 +155,10 @@ impl Member {
         let cleaner = tokio::spawn(self.databases.clone().run_cleaner());
         let reads = self.reads.clone();
         let waivers = tokio::spawn(async move { reads.waivers.run().await });
+        let stalls = tokio::spawn(self.stalls.clone().run());
         let tasks = [
             lead, proposer, outcomes, rounds, recovery, disk, repair, roles, diagnosis, cleaner,
-            waivers,
+            waivers, stalls,
         ];
         self.tasks.lock().extend(tasks.map(|task| self.shared.catalog.node_end().watch(task)));
         let member = self.clone();
@@ -212,7 +223,8 @@ impl Member {
         &self.shared.core
     }
 
-    pub(crate) fn log(&self) -> &Log {
+    #[doc(hidden)]
+    pub fn log(&self) -> &Log {
         &self.shared.log
     }
 
@@ -398,9 +410,16 @@ impl Member {
         pub fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
         pub(crate) fn note_stopping(&self);
-        pub(crate) fn abstention(&self) -> &'static str;
+        pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str;
+        pub(crate) fn why_out_of_service(&self) -> Option<String>;
+        pub(crate) fn are_writes_blocked(&self) -> bool;
         pub(crate) fn time_without_leader(&self) -> Option<Duration>;
         pub(crate) async fn wait_without_leader(&self, limit: Duration);
+    }
+
+    delegate! { stalls:
+        pub(crate) fn own_stall(&self) -> Option<String>;
+        pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes;
     }
 
     delegate! { repair:

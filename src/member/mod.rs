@@ -6,14 +6,16 @@
 //! | part | contents |
 //! |---|---|
 //! | `failure`, `options`, `concerns`, `description`, `archiving` | plain values |
+//! | `disk_watch` | notices that the disk hangs |
 //! | `shared` | handles to Raft, the log, the network and the catalog |
+//! | `disk_inquiry` | asks another member if its disk works |
 //! | `executor` | limits on the threads that statements use |
 //! | `leader` | gain, loss and handover of leadership; the task that appends deltas to the log |
 //! | `reads` | checks of the read levels |
 //! | `disk_space` | refusal of writes when disks are full |
 //! | `databases` | connections and write slots; creating, renaming, dropping and importing |
 //! | `membership` | members, their roles, and the admission of clients |
-//! | `health` | diagnosis, and repair of a damaged copy |
+//! | `health` | diagnosis, stalled disks, and repair of a damaged copy |
 //! | `facade` | [`Member`], which starts the parts and passes calls to them |
 //! | [`session`] | statements, transactions and answers of one client |
 //! | `system` | SQL that the node runs for itself |
@@ -25,7 +27,9 @@ mod archiving;
 mod concerns;
 mod databases;
 mod description;
+mod disk_inquiry;
 mod disk_space;
+mod disk_watch;
 mod executor;
 mod facade;
 mod failure;
@@ -48,6 +52,7 @@ pub use session::Session;
 pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Parked};
 pub(crate) use concerns::{Concern, Concerns};
 pub(crate) use databases::{database, write};
+pub(crate) use disk_watch::DiskWatch;
 pub(crate) use health::diagnosis;
 pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use membership::roles;

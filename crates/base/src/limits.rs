@@ -357,8 +357,8 @@ pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);
 /// for newer rules, or for the end of a refused body.
 pub const STRANGERS_WAITING_MAX: usize = 512;
 
-/// Longest time that a stopping node spends on handing over the leadership.
-pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(4);
+/// Longest time that a stopping node spends on handing over its leadership and its vote.
+pub const HANDOVER_AT_STOP_MAX: Duration = Duration::from_secs(7);
 
 /// Idle time after which a stopping node closes a client's connection. Until then the node answers
 /// requests with "not leader". An immediate close could lose a request that has just arrived, and

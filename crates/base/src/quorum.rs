@@ -52,8 +52,10 @@ pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
         let needed = votes_needed(of);
         let votes = plural(needed, "vote is", "votes are");
         match needed.saturating_sub(count) {
+            // Members that answer the caller may still be cut off from each other.
             0 => text.push_str(&format!(
-                "; {needed} {votes} needed, so the members that answer can elect a leader"
+                "; {needed} {votes} needed; if this lasts, check the network between the members, \
+                 and their disks"
             )),
             missing => text.push_str(&format!(
                 "; {needed} {votes} needed, {missing} more {} missing",
@@ -96,8 +98,8 @@ mod tests {
         let two: Vec<_> = ["a:1", "b:2"].map(|a| (a.to_owned(), Reachability::Answers)).into();
         assert_eq!(
             no_leader(&two, true),
-            "no leader: 2 of 2 members answer (a:1, b:2); 2 votes are needed, so the members that \
-             answer can elect a leader"
+            "no leader: 2 of 2 members answer (a:1, b:2); 2 votes are needed; if this lasts, check \
+             the network between the members, and their disks"
         );
     }
 }

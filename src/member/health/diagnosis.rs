@@ -1,8 +1,8 @@
 //! Reasons why there is no leader, for clients and for this node's log.
 //!
 //! If a follower hears no leader, or a leader hears no quorum, the node pings all other members
-//! once a second. This module keeps the results of these pings. At all other times it sends no
-//! pings.
+//! once a second. So does a follower that gets such pings from its leader. This module keeps the
+//! results of these pings. At all other times it sends no pings.
 //!
 //! *Invariant*: this module only reports, and never acts on the cluster. A reason is logged only
 //! when it changes.
@@ -16,6 +16,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
+use super::commits::CommitWatch;
+use super::stalls::Stalls;
 use crate::member::membership::Membership;
 use crate::member::reads::Reads;
 use crate::member::{DiskSpace, Shared};
@@ -25,22 +27,32 @@ use crate::raft::connection::ConnectError;
 use crate::raft::messages::Inquiry;
 use crate::raft::trust::Certainty;
 use quire_base::quorum::Reachability;
-use quire_base::{Freshness, MemberInfo, NodeId, Role, quorum};
+use quire_base::{Freshness, MemberInfo, NodeId, Role, limits, quorum};
 
-/// Shortest time without a leader or a quorum before the diagnosis starts.
-const SILENCE_MIN: Duration = Duration::from_secs(1);
+/// Shortest time without a leader or a quorum before the diagnosis starts. At about this time, the
+/// node also stops naming a leader.
+const SILENCE_MIN: Duration = limits::QUORUM_WAIT_MAX;
 
 /// Interval between checks for a leader.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// Interval between pings of the members, and the time limit of an answer.
+/// Interval between pings of the members.
 const ASK_EVERY: Duration = Duration::from_secs(1);
+
+/// Time limit of an answer. A new connection to a distant member takes several round trips.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// Time for which a ping of the leader shows that it hears no quorum. The next one comes sooner.
+const DOUBT_LASTS: Duration = Duration::from_secs(4);
 
 /// A follower is not healthy if its copy is older than this: see [`CopyAge`].
 const BEHIND_MAX: Duration = Duration::from_secs(5);
 
 /// Longest wait of a rollout's probe for the leader's last commit.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
+
+/// Why a member cannot store a vote.
+const STALLED: &str = "has a stalled disk";
 
 /// Age of this node's copy of the data: how far it lags behind the cluster's commits. The lag is
 /// measured in time and not in log entries, because entries differ in size.
@@ -81,10 +93,16 @@ pub(crate) struct Diagnosis {
     shared: Arc<Shared>,
     disk_space: Arc<DiskSpace>,
     membership: Arc<Membership>,
+    stalls: Arc<Stalls>,
     /// Last leader that this node heard, and when.
     heard: Mutex<Option<(NodeId, Instant)>>,
     contacts: Mutex<BTreeMap<NodeId, Contact>>,
     copy_age: Mutex<CopyAge>,
+    commits: CommitWatch,
+    /// Time of the last ping by this node's leader.
+    leader_asked: Mutex<Option<Instant>>,
+    /// Set while this node hears a leader, but neither of them reaches a majority.
+    is_in_minority: AtomicBool,
     began: Instant,
     /// Result of the last check for a leader. It spares each request a check of its own.
     was_leaderless: AtomicBool,
@@ -128,14 +146,19 @@ impl Diagnosis {
         shared: Arc<Shared>,
         disk_space: Arc<DiskSpace>,
         membership: Arc<Membership>,
+        stalls: Arc<Stalls>,
     ) -> Arc<Diagnosis> {
         Arc::new(Diagnosis {
+            commits: CommitWatch::new(shared.clone()),
             shared,
             disk_space,
             membership,
+            stalls,
             heard: Mutex::default(),
             contacts: Mutex::default(),
             copy_age: Mutex::default(),
+            leader_asked: Mutex::default(),
+            is_in_minority: AtomicBool::new(false),
             began: Instant::now(),
             was_leaderless: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
@@ -154,6 +177,7 @@ impl Diagnosis {
             look.tick().await;
             // Called only for its side effect: it updates `copy_age`.
             self.entries_behind();
+            self.commits.check().await;
             let view = self.shared.core.view();
             is_founding &= !view.leads && view.members.len() <= 1;
             if is_founding {
@@ -166,6 +190,7 @@ impl Diagnosis {
                     let leader = self.status().leader;
                     tracing::info!(node, term = view.term, leader, "there is a leader");
                 }
+                self.check_majority(&view).await;
                 continue;
             }
             self.ask_around(&view).await;
@@ -177,6 +202,40 @@ impl Diagnosis {
             }
             tokio::time::sleep(ASK_EVERY).await;
         }
+    }
+
+    /// A leader without a quorum still sends heartbeats. Its followers learn of the outage only by
+    /// its pings, and then count the voters themselves.
+    async fn check_majority(&self, view: &CoreView) {
+        let has_doubt = self.leader_asked.lock().is_some_and(|at| at.elapsed() < DOUBT_LASTS);
+        let mut is_in_minority = false;
+        if has_doubt && !view.leads {
+            self.ask_around(view).await;
+            let voters = self.voices(view);
+            let answering = voters.iter().filter(|(_, voice)| *voice == Reachability::Answers);
+            is_in_minority = answering.count() < quorum::votes_needed(voters.len());
+        }
+        self.is_in_minority.store(is_in_minority, Ordering::Relaxed);
+    }
+
+    /// True if this node knows that the cluster's writes fail or hang, although it may have a
+    /// leader. A closed gate or a damaged copy on the leader stops the writes to one database.
+    pub(crate) fn are_writes_blocked(&self) -> bool {
+        if self.stalls.why_no_majority().is_some() {
+            return true;
+        }
+        let view = self.shared.core.view();
+        if !view.leads || self.is_leaderless(&view) {
+            return false;
+        }
+        let cause = self
+            .commits
+            .why_no_commits()
+            .or_else(|| self.stalls.own_stall())
+            .or_else(|| self.why_no_clients())
+            .or_else(|| self.what_is_damaged())
+            .or_else(|| self.what_is_full());
+        cause.is_some()
     }
 
     /// Notes that this node accepted an append from `leader`.
@@ -221,7 +280,9 @@ impl Diagnosis {
             Some((leader, at)) => (Some(leader), Some(at.elapsed())),
             None => (None, None),
         };
-        let why = (self.speaks() && self.is_leaderless(&view)).then(|| self.why(&view));
+        let is_in_minority = !view.leads && self.is_in_minority.load(Ordering::Relaxed);
+        let lacks_leader = is_in_minority || self.is_leaderless(&view);
+        let why = (self.speaks() && lacks_leader).then(|| self.why(&view));
         let wrong = self.what_is_wrong();
         let lags = if view.leads { self.shared.core.lags() } else { BTreeMap::new() };
         let contacts = self.contacts.lock();
@@ -230,7 +291,8 @@ impl Diagnosis {
             let answered = contact.and_then(|contact| contact.answered).map(|at| at.elapsed());
             let answered = if id == self.shared.id { Some(Duration::ZERO) } else { answered };
             let trouble = contact.and_then(|contact| contact.trouble.clone());
-            let behind = if id == self.shared.id { Some(0) } else { lags.get(&id).copied() };
+            let is_level = id == self.shared.id && !self.shared.disk_watch.is_stalled();
+            let behind = if is_level { Some(0) } else { lags.get(&id).copied() };
             let room_bytes = match id == self.shared.id {
                 true => Some(self.shared.catalog.room().beyond_bytes()),
                 false => self.shared.network.room_bytes(id).filter(|_| view.leads),
@@ -251,7 +313,15 @@ impl Diagnosis {
     }
 
     /// Answers [`Inquiry::Abstention`].
-    pub(crate) fn abstention(&self) -> &'static str {
+    pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str {
+        let heard = *self.heard.lock();
+        if heard.is_some_and(|(leader, at)| leader == from && at.elapsed() < SILENCE_MIN) {
+            *self.leader_asked.lock() = Some(Instant::now());
+        }
+        if self.shared.disk_watch.is_stalled() { STALLED } else { self.abstention() }
+    }
+
+    fn abstention(&self) -> &'static str {
         let promises = self.shared.network.promises();
         match (promises.is_silent(), promises.trust().certainty()) {
             (true, _) => "has lost data and does not vote",
@@ -270,6 +340,7 @@ impl Diagnosis {
         // A script that has just sent the signal must not take this process for the next one.
         let stopping = self.is_stopping.load(Ordering::Relaxed).then(|| "it stops".to_owned());
         let known = stopping
+            .or_else(|| self.stalls.why_out_of_service())
             .or_else(|| self.status().why)
             .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients().filter(|_| !self.membership.waits_for_others()))
@@ -298,9 +369,21 @@ impl Diagnosis {
         self.membership.refusal_reason().map(|why| format!("it accepts no clients yet: {why}"))
     }
 
-    /// Returns the reason why this node does not serve, other than a missing leader.
+    /// Returns the reason why this node is not healthy, other than a missing leader.
     fn what_is_wrong(&self) -> Option<String> {
-        self.why_no_vote()
+        self.stalls
+            .own_stall()
+            .or_else(|| self.why_out_of_service())
+            .or_else(|| self.stalls.why_no_majority())
+            .or_else(|| self.commits.why_no_commits())
+    }
+
+    /// Returns the reason why clients should use another node, other than a missing leader. If most
+    /// disks hang, no node is better than this one, and it can still answer reads.
+    pub(crate) fn why_out_of_service(&self) -> Option<String> {
+        self.stalls
+            .why_out_of_service()
+            .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients())
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.what_is_full())
@@ -374,32 +457,47 @@ impl Diagnosis {
     }
 
     fn why(&self, view: &CoreView) -> String {
-        let contacts = self.contacts.lock();
-        let voice = |id: &NodeId| match contacts.get(id) {
-            _ if *id == self.shared.id => Reachability::Answers,
-            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Silent(trouble.clone()),
-            Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
-            _ => Reachability::Silent("was not asked yet".to_owned()),
-        };
-        let voters: Vec<(String, Reachability)> = view
-            .members
-            .iter()
-            .filter(|member| member.votes())
-            .map(|member| (member.address.clone(), voice(&member.id)))
-            .collect();
+        if self.stalls.is_dispensable() {
+            return "no leader is known here: this node cannot follow one while its disk is stalled"
+                .to_owned();
+        }
+        let voters = self.voices(view);
         if voters.is_empty() {
             return "no leader: this node belongs to no cluster yet".to_owned();
         }
         quorum::no_leader(&voters, true)
     }
 
+    /// Returns the address of each voter, with the result of its last ping.
+    fn voices(&self, view: &CoreView) -> Vec<(String, Reachability)> {
+        let is_stalled = self.shared.disk_watch.is_stalled();
+        let contacts = self.contacts.lock();
+        let voice = |id: &NodeId| match contacts.get(id) {
+            _ if *id == self.shared.id && is_stalled => Reachability::Silent(STALLED.to_owned()),
+            _ if *id == self.shared.id => Reachability::Answers,
+            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Silent(trouble.clone()),
+            Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
+            _ => Reachability::Silent("was not asked yet".to_owned()),
+        };
+        let voters = view.members.iter().filter(|member| member.votes());
+        voters.map(|member| (member.address.clone(), voice(&member.id))).collect()
+    }
+
+    /// Adds to the description of a failed ping that the member's name does not resolve.
+    fn with_lookup(&self, how: String, address: &str) -> String {
+        match self.shared.network.identity().name_failure(address) {
+            Some(failure) if !how.contains(&failure.why) => format!("{how} ({failure})"),
+            _ => how,
+        }
+    }
+
     /// Pings all other members at once, and stores the results.
     async fn ask_around(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.shared.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
-            match self.shared.network.inquire(*id, address, Inquiry::Abstention, ASK_EVERY).await {
+            match self.shared.network.inquire(*id, address, Inquiry::Abstention, ANSWER_MAX).await {
                 Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
-                answer => (*id, trouble(answer.err())),
+                answer => (*id, trouble(answer.err()).map(|how| self.with_lookup(how, address))),
             }
         });
         let answers = futures::future::join_all(ask).await;

@@ -14,8 +14,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::member::Member;
 
-/// Longest wait for open transactions. A client may never end its transaction.
-const DRAIN_MAX: Duration = Duration::from_secs(1);
+/// Longest wait for the end of the next transaction. A client may never end its transaction.
+const NEXT_END_MAX: Duration = Duration::from_secs(1);
+
+/// Longest wait for all of them. With distant members or slow disks, they end slowly, one by one.
+const DRAIN_MAX: Duration = Duration::from_secs(2);
 
 const PAUSE: Duration = Duration::from_millis(2);
 
@@ -53,9 +56,16 @@ impl Member {
 
         let Transactions { entrance, open } = &self.leader.transactions;
         let closed = entrance.write().await;
-        let deadline = Instant::now() + DRAIN_MAX;
-        while open.load(Ordering::Relaxed) > 0 && Instant::now() < deadline {
+        let began = Instant::now();
+        let mut last_end = began;
+        let mut left = open.load(Ordering::Relaxed);
+        while left > 0 && last_end.elapsed() < NEXT_END_MAX && began.elapsed() < DRAIN_MAX {
             sleep(PAUSE).await;
+            let still_open = open.load(Ordering::Relaxed);
+            if still_open < left {
+                last_end = Instant::now();
+            }
+            left = still_open;
         }
         Some(closed)
     }

@@ -4,20 +4,25 @@ use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::try_join;
 use futures::stream::{FuturesOrdered, StreamExt as _};
 use tokio::time::Instant;
 
 use super::Leader;
 use crate::member::description::Description;
+use crate::member::disk_inquiry::DiskState;
 use crate::raft::ChangeFailure;
 use quire_base::NodeId;
 
-/// Time limit of a handover of leadership. After a timeout this node stays the leader.
+/// Time limit of each step of a handover: to find a successor, to bring it level, and to step down.
 pub(crate) const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
 /// After a handover: longest wait until this node knows the new leader, and the new leader accepts
-/// writes.
-const SUCCESSION_MAX: Duration = Duration::from_secs(5);
+/// writes. Between distant members with slow disks, one election can take 3 s.
+const SUCCESSION_MAX: Duration = Duration::from_secs(8);
+
+/// Longest wait for pending writes while the disk is stalled. They may never end.
+const STALLED_WRITES_MAX: Duration = Duration::from_secs(1);
 
 /// Largest number of log entries that a voter may lack when it is chosen as the next leader. Writes
 /// are paused while that voter receives the missing entries.
@@ -37,10 +42,11 @@ const MISSES_MAX: usize = 2;
 impl Leader {
     /// Returns true if this member would accept a handover of leadership. The member refuses while
     /// a copy is damaged here, while a lease that it granted before its restart may still be valid,
-    /// and while it is not sure of its data directory.
+    /// while it is not sure of its data directory, and while its disk is stalled.
     pub(crate) fn may_lead(&self) -> bool {
         let is_sure = self.shared.network.promises().trust().is_sure();
-        !self.has_damaged_copy() && self.lease.check().is_ok() && is_sure
+        let is_sound = !self.has_damaged_copy() && !self.shared.disk_watch.is_stalled();
+        is_sound && self.lease.check().is_ok() && is_sure
     }
 
     /// Returns true while this member avoids leadership because one of its copies is damaged. A
@@ -90,6 +96,7 @@ impl Leader {
         let successor = tokio::select! {
             biased;
             successor = self.successor_ready() => successor,
+            () = self.wait_until_leads(chosen) => Some(chosen),
             () = target_lost => None,
         };
         match successor {
@@ -108,6 +115,33 @@ impl Leader {
         }
     }
 
+    /// Waits until the member `id` says that it leads. A node whose disk hangs learns that in no
+    /// other way, because it cannot store the new term.
+    async fn wait_until_leads(&self, id: NodeId) {
+        loop {
+            tokio::time::sleep(WATCH_PAUSE).await;
+            if !self.shared.disk_watch.is_waiting() {
+                continue;
+            }
+            let (_, answer) = self.shared.describe(id).await;
+            if answer.is_some_and(|said| said.leads) {
+                return;
+            }
+        }
+    }
+
+    /// Asks a member for its description. It may lead only if its disk passes a test now: an idle
+    /// member notices a stall late.
+    async fn examine(&self, id: NodeId) -> (NodeId, Option<Description>) {
+        let described = async { self.shared.describe(id).await.1.ok_or(()) };
+        let disk = async { Ok(self.shared.ask_about_disk(id).await) };
+        let Ok((mut description, disk)) = try_join(described, disk).await else {
+            return (id, None);
+        };
+        description.may_lead &= disk.is_some_and(DiskState::works);
+        (id, Some(description))
+    }
+
     /// Returns the first of `candidates` that is fit to lead: it reports `may_lead`, and lacks at
     /// most `SUCCESSOR_LAG_MAX` entries. Prefers candidates that admit clients. If no candidate is
     /// fit, asks them again until `limit` has passed, because a member that has just started
@@ -123,7 +157,7 @@ impl Leader {
     ) -> Result<NodeId, String> {
         let deadline = Instant::now() + limit;
         loop {
-            let ask = |id: &NodeId| self.shared.describe(*id);
+            let ask = |id: &NodeId| self.examine(*id);
             let mut answers: FuturesOrdered<_> = candidates.iter().map(ask).collect();
             let (mut silent, mut fit, mut behind) = (Vec::new(), None, None);
             let lags = self.shared.core.lags();
@@ -154,7 +188,7 @@ impl Leader {
                 }
                 return Err(format!(
                     "none of the voters {candidates:?} can lead now: they do not answer, have a \
-                     damaged database or have just started"
+                     damaged database or a stalled disk, or have just started"
                 ));
             }
             tokio::time::sleep(FITNESS_PAUSE).await;
@@ -162,22 +196,39 @@ impl Leader {
     }
 
     /// Pauses writes, waits until `to` has all log entries, and hands leadership to `to`. Returns
-    /// true if this node stopped leading within `limit`.
+    /// true if this node stopped leading. The wait and the transfer may each take `limit`.
     pub(crate) async fn hand_over(&self, to: NodeId, limit: Duration) -> bool {
-        let handed = async {
-            self.pause_writes().await;
-            // Writes are paused, so they must not wait for a member that has died.
-            tokio::select! {
-                biased;
-                () = self.shared.core.wait_level(to) => {}
-                () = self.wait_until_lost(to) => return false,
-            }
+        if tokio::time::timeout(limit, self.bring_level(to)).await != Ok(true) {
+            return false;
+        }
+
+        let stepped_down = async {
             self.shared.core.transfer(to).await;
             let mut core = self.shared.core.clone();
             while core.leads_in().is_some() && core.changed().await {}
-            true
         };
-        tokio::time::timeout(limit, handed).await.unwrap_or(false)
+        tokio::select! {
+            biased;
+            done = tokio::time::timeout(limit, stepped_down) => done.is_ok(),
+            () = self.wait_until_leads(to) => true,
+        }
+    }
+
+    /// Pauses writes, and waits until `to` has all log entries. Returns false if `to` is lost.
+    async fn bring_level(&self, to: NodeId) -> bool {
+        if self.shared.disk_watch.is_stalled() {
+            // Writes that are still pending then end as after any other loss of leadership.
+            let _ = tokio::time::timeout(STALLED_WRITES_MAX, self.pause_writes()).await;
+        } else {
+            self.pause_writes().await;
+        }
+
+        // Writes are paused, so they must not wait for a member that has died.
+        tokio::select! {
+            biased;
+            () = self.shared.core.wait_level(to) => true,
+            () = self.wait_until_lost(to) => false,
+        }
     }
 
     /// Waits until another node says that it leads and accepts writes.

@@ -221,12 +221,14 @@ pub(crate) enum Inquiry {
     Checkpoint = 58,
     /// Asks for the first log index that an archive may lack, and for the concern about archives.
     Archive = 59,
+    /// Reports the state of the sender's disk. The receiver tests its own, and answers the same.
+    Disk = 62,
 }
 
 impl Inquiry {
     pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
         use Inquiry::*;
-        let all = [Progress, Abstention, Stop, Build, Waiver, Checkpoint, Archive];
+        let all = [Progress, Abstention, Stop, Build, Waiver, Checkpoint, Archive, Disk];
         all.into_iter().find(|inquiry| *inquiry as u8 == number)
     }
 }

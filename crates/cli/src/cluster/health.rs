@@ -89,9 +89,10 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
         api::probe(address, "/readyz?rollout", within).await?;
     }
     let status = ask::status(address, within).await?;
-    for trouble in [&status.why, &status.wrong] {
-        ensure!(args.rollout || trouble.as_bytes().is_empty(), "{address}: {trouble}");
-    }
+    // The second may be the cause of the first.
+    let mut troubles = vec![status.why.to_string(), status.wrong.to_string()];
+    troubles.retain(|trouble| !trouble.is_empty());
+    ensure!(args.rollout || troubles.is_empty(), "{address}: {}", troubles.join("; "));
     let leader = status.members.iter().find(|member| member.id == status.leader);
     let Some(leader) = leader else { bail!("{address}: it knows no leader") };
     Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))

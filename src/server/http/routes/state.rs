@@ -2,6 +2,7 @@
 //!
 //! *Invariant*: without `?leader`, every answer is this node's own, and comes even without a leader.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -20,7 +21,7 @@ use crate::server::http::problem::{Answer, JSON, json, typed};
 use crate::server::http::request::{Arrival, HttpRequest};
 use crate::server::http::{forward, options};
 use crate::server::net::accepted::Origin;
-use quire_base::{Permission, ReadLevel, address};
+use quire_base::{NodeId, Permission, ReadLevel, address};
 
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -64,7 +65,14 @@ fn why_not_ready(context: &ConnectionContext) -> Option<String> {
     let status = context.member.status();
     let no_leader =
         || context.member.leadership().leader.is_none().then(|| "it knows no leader".into());
-    status.why.or(status.wrong).or_else(no_leader).or_else(|| why_no_rules(context))
+    let own = || context.member.why_out_of_service();
+    status.why.or_else(own).or_else(no_leader).or_else(|| why_no_rules(context))
+}
+
+/// Returns the leader that this node names, unless it knows that this leader has no quorum.
+fn known_leader(member: &Member) -> Option<NodeId> {
+    let (leader, _) = member.leadership().leader?;
+    member.status().why.is_none().then_some(leader)
 }
 
 fn why_no_rules(context: &ConnectionContext) -> Option<String> {
@@ -117,9 +125,9 @@ fn describe_cluster(client: &Client) -> serde_json::Value {
         "cluster": quire_backup::owner::cluster_name(context.member.network().cluster()),
         "disk_free_bytes": context.member.catalog().room().beyond_bytes(),
         "term": status.term,
-        "leader": context.member.leadership().leader.map(|(id, _)| id),
+        "leader": known_leader(&context.member),
         "members": status.members.iter().map(member).collect::<Vec<_>>(),
-        "trouble": why_not_ready(context),
+        "trouble": why_not_ready(context).or(status.wrong.clone()),
         "warnings": warnings,
         "unreachable": concerns.text(Concern::Members),
         "roles": {
@@ -152,13 +160,16 @@ async fn scrape(call: &HttpRequest) -> Answer {
     // Without a leader, a node that has just started cannot read. The other metrics must not wait.
     let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
     let mut backups = backups.await.unwrap_or_default();
-    backups.retain(|(database, _)| shows(database));
+    backups.retain(|database, _| shows(database));
     let lags = call.event_lags().lock().await.refresh(&context.member).await;
     // One scrape at a time: each clears and fills the series of gauges.
     static SCRAPING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _scraping = SCRAPING.lock();
     let metrics = context.member.metrics();
-    set_all(&metrics.backup_last_success_timestamp_seconds, "database", backups);
+    let successes = backups.iter().map(|(database, times)| (database, times.succeeded));
+    set_all(&metrics.backup_last_success_timestamp_seconds, "database", successes);
+    let due = backups.iter().map(|(database, times)| (database, times.due));
+    set_all(&metrics.backup_due_timestamp_seconds, "database", due);
     set_consensus(context);
     set_node(context);
     set_archives(context.member.as_ref(), shows);
@@ -187,9 +198,15 @@ fn set_consensus(context: &ConnectionContext) {
     metrics.proposals_committed.inner().store(committed, Ordering::Relaxed);
     metrics.proposals_pending.set(entries(core.progress().0).saturating_sub(committed) as f64);
     metrics.apply_lag_entries.set((committed - applied) as f64);
-    let (leads, has_quorum) = (member.leading_term().is_ok(), member.status().why.is_none());
-    metrics.is_leader.set(f64::from(leads));
-    metrics.has_leader.set(f64::from(has_quorum && member.leadership().leader.is_some()));
+
+    let leader = known_leader(member);
+    metrics.is_leader.set(f64::from(leader == Some(member.id())));
+    metrics.has_leader.set(f64::from(leader.is_some()));
+    metrics.writes_blocked.set(f64::from(member.are_writes_blocked()));
+
+    // A leader without a quorum still reports who is missing. A stalled one may have handed over.
+    let is_elected = core.leads_in().is_some() && member.own_stall().is_none();
+    let leads = is_elected || member.leading_term().is_ok();
     let lags = core.lags().into_iter().filter(|_| leads);
     set_all(&metrics.member_lag_entries, "node", lags.map(|(id, lag)| (id, lag as f64)));
     let silences = core.silences().into_iter().filter(|(id, _)| leads && *id != member.id());
@@ -208,6 +225,7 @@ fn set_node(context: &ConnectionContext) {
     let (in_memory, in_files) = member.catalog().overlay_held();
     metrics.pages_overlay_bytes.set((in_memory + in_files) as f64);
     metrics.disk_free_bytes.set(member.catalog().room().beyond_bytes() as f64);
+    metrics.disk_stalled.set(f64::from(member.own_stall().is_some()));
     let memory = [("used", member.memory().used_bytes()), ("limit", member.memory().bytes_max())];
     set_all(&metrics.memory_bytes, "account", memory.map(|(name, bytes)| (name, bytes as f64)));
     let (sessions, transactions) = context.sessions.counts();
@@ -221,21 +239,37 @@ fn set_node(context: &ConnectionContext) {
 fn set_archives(member: &Member, shows: impl Fn(&str) -> bool) {
     let mut archives = history::status::all(member);
     archives.retain(|it| !it.is_dropped && shows(&it.database));
-    let lags = archives.iter().map(|it| (&it.database, it.lag_seconds));
+
+    // A database may have several archives. A sound one must not hide another.
+    let mut lags = BTreeMap::<&str, f64>::new();
+    let mut gaps = BTreeMap::<&str, f64>::new();
+    for archive in &archives {
+        let lag = lags.entry(&archive.database).or_default();
+        *lag = lag.max(archive.lag_seconds);
+        *gaps.entry(&archive.database).or_default() += archive.gaps.len() as f64;
+    }
     set_all(&member.metrics().archive_lag_seconds, "database", lags);
-    let gaps = archives.iter().map(|it| (&it.database, it.gaps.len() as f64));
     set_all(&member.metrics().archive_gaps, "database", gaps);
 }
 
-/// Returns the time of the last success of each scheduled database: the oldest, if it has several.
-async fn last_backups(context: &ConnectionContext) -> Vec<(String, f64)> {
-    let mut times = std::collections::BTreeMap::<String, f64>::new();
+/// Unix times of a database's last and next backup: the earliest, if it has several schedules.
+struct BackupTimes {
+    succeeded: f64,
+    due: f64,
+}
+
+async fn last_backups(context: &ConnectionContext) -> BTreeMap<String, BackupTimes> {
+    let mut all = BTreeMap::new();
     for status in schedule::read(&context.member, ReadLevel::Local).await.unwrap_or_default() {
         let name = status.schedule.database.to_string();
-        let has_room = times.len() < DATABASE_SERIES_MAX || times.contains_key(&name);
-        let time =
-            times.entry(if has_room { name } else { "other".to_owned() }).or_insert(f64::MAX);
-        *time = time.min(status.succeeded_ms as f64 / 1000.0);
+        let has_room = all.len() < DATABASE_SERIES_MAX || all.contains_key(&name);
+        let label = if has_room { name } else { "other".to_owned() };
+
+        let succeeded = status.succeeded_ms as f64 / 1000.0;
+        let due = succeeded + status.schedule.every_ms as f64 / 1000.0;
+        let times = all.entry(label).or_insert(BackupTimes { succeeded, due });
+        times.succeeded = times.succeeded.min(succeeded);
+        times.due = times.due.min(due);
     }
-    times.into_iter().collect()
+    all
 }
