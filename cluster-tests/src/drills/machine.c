@@ -33,7 +33,7 @@ ssize_t pwrite64(int file, const void *bytes, size_t len, off64_t offset) {
         kill(getpid(), SIGKILL);
         pause();
     }
-    while (has_fault("stalled")) {
+    while (has_fault("stalled") || (has_fault("checkpoint-stalled") && is_database(file))) {
         usleep(1000);
     }
     if (has_fault("read-only")) {
@@ -41,6 +41,16 @@ ssize_t pwrite64(int file, const void *bytes, size_t len, off64_t offset) {
         return -1;
     }
     return syscall(SYS_pwrite64, file, bytes, len, offset);
+}
+
+int fdatasync(int file) {
+    while (has_fault("syncs-stalled")) {
+        usleep(1000);
+    }
+    if (has_fault("syncs-slow")) {
+        usleep(500 * 1000);
+    }
+    return syscall(SYS_fdatasync, file);
 }
 
 int clock_gettime(clockid_t clock, struct timespec *time) {

@@ -17,10 +17,10 @@ use crate::raw::{Raw, open};
 use crate::{Options, wait_for};
 
 /// Faults of disks and clocks. Each node preloads the library `machine.c`, which causes them.
-struct Faults(TempDir);
+pub struct Faults(TempDir);
 
 impl Faults {
-    async fn start() -> Result<(Drill, Faults)> {
+    pub async fn start() -> Result<(Drill, Faults)> {
         Faults::start_with(Options::new(3)).await
     }
 
@@ -42,7 +42,7 @@ impl Faults {
 
     /// Begins a fault of node `id` by creating a file that `machine.c` looks for. Returns the
     /// file's path. The fault lasts until the file is removed or the node's process ends.
-    fn begin(&self, drill: &Drill, id: usize, fault: &str) -> Result<PathBuf> {
+    pub fn begin(&self, drill: &Drill, id: usize, fault: &str) -> Result<PathBuf> {
         let pid = drill.cluster.pid(id).context("the node does not run")?;
         let file = self.0.path().join(format!("{pid}.{fault}"));
         fs::write(&file, "")?;

@@ -12,12 +12,16 @@ mod drill;
 mod machines;
 mod members;
 mod sizes;
+mod stalls;
 mod transfers;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail, ensure};
+
+pub use drill::Drill;
+pub use machines::Faults;
 
 /// Amount of data and number of repetitions in a drill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +76,11 @@ drills! { size:
     "all-disks-full" => machines::all_disks_full(),
     "disk-read-only" => machines::disk_read_only(),
     "disks-stalled" => machines::disks_stalled(),
+    "leader-stalled" => stalls::leader_stalled(),
+    "follower-stalled" => stalls::follower_stalled(),
+    "all-stalled" => stalls::all_stalled(),
+    "disks-slow" => stalls::disks_slow(),
+    "members-distant" => stalls::members_distant(),
     "clock-wrong" => machines::clock_wrong(),
     "machine-slept" => machines::machine_slept(),
     "checkpoint-torn" => machines::checkpoint_torn(),

@@ -279,7 +279,7 @@ impl DiskFile for RealFile {
     fn sync(&self) -> io::Result<()> {
         note_blocking();
         self.unsynced_bytes.store(0, Ordering::Relaxed);
-        Ok(retry_on_intr(|| rustix::fs::fdatasync(&*self.file))?)
+        self.file.sync_data()
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
