@@ -53,6 +53,11 @@ pub fn minio() -> Result<PathBuf> {
     installed("QUIRE_TEST_MINIO", "servers/bin/minio")
 }
 
+/// Returns `prometheus` or `promtool`. Both are in one directory.
+pub fn prometheus(program: &str) -> Result<PathBuf> {
+    Ok(installed("QUIRE_TEST_PROMTOOL", "prometheus/usr/bin/promtool")?.with_file_name(program))
+}
+
 pub fn mysql() -> Result<PathBuf> {
     installed("QUIRE_TEST_MYSQL", "servers/bin/mysqld")
 }

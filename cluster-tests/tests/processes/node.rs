@@ -1,5 +1,6 @@
 //! The life of a node: its start, its upgrades, its recovery, and what its operator is told.
 
+pub mod alerts;
 pub mod containers;
 pub mod copies;
 pub mod drills;
