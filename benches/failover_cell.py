@@ -31,13 +31,11 @@ class Surroundings:
     client_seconds: float = 0
     sync_seconds: float = 0
     has_slow_names: bool = False
-    # The time that a client of a proxy gives each attempt.
-    attempt_seconds: float = 4
 
 
 NETWORKS = {
-    "loopback": Surroundings(4, attempt_seconds=2),
-    "30ms": Surroundings(4, member_seconds=0.03, attempt_seconds=2),
+    "loopback": Surroundings(4),
+    "30ms": Surroundings(4, member_seconds=0.03),
     "300ms": Surroundings(10, member_seconds=0.3),
     "syncs": Surroundings(10, sync_seconds=0.5),
     "lookups": Surroundings(10, has_slow_names=True),
@@ -152,7 +150,7 @@ class Cell:
     def _start_writer(self, name: str, writing: contextlib.ExitStack) -> Writer:
         # go-dqlite gives a lookup and its connection 5 s together, so it needs quick lookups.
         host = network.HERE if name == "go-dqlite" and self.around.has_slow_names else self.client_host
-        command = self.programs.command(name, self._addresses(), self.proxy_host.ip, self.around.attempt_seconds)
+        command = self.programs.command(name, self._addresses(), self.proxy_host.ip)
         return Writer(name, [*host.enter, *command], writing)
 
     def _warm_up(self, writers: list[Writer]) -> None:
@@ -161,7 +159,7 @@ class Cell:
             if writer.errors or not writer.acknowledged:
                 self.outcome.failures.append(f"{writer.name} failed before the fault: {writer.errors[-1:]}")
         # The fault must not keep step with heartbeats or health checks.
-        time.sleep(random.uniform(0.5, 1.5))
+        time.sleep(random.uniform(1, 2))
 
         leader = wait_for_leader(self.members)
         if leader != self.leader:

@@ -41,7 +41,7 @@ class Programs:
             archive = subprocess.check_output(["git", "archive", f"{RELEASE_0_16}:clients/python", "quire"], cwd=ROOT)
             subprocess.run(["tar", "-x"], input=archive, check=True, cwd=directory)
 
-    def command(self, name: str, members: str, proxy_ip: str, attempt_seconds: float) -> list[object]:
+    def command(self, name: str, members: str, proxy_ip: str) -> list[object]:
         url = f"quire://{members}/{DATABASE}"
         package = self.directory if name == "python-0.16" else ROOT / "clients/python"
         python = ["env", f"PYTHONPATH={package}", sys.executable, "-B", ROOT / "benches/writers/writer.py"]
@@ -58,7 +58,7 @@ class Programs:
                 return [*python, kind, url]
             case "command", _, _:
                 return [*python, "command", self.quire, "sql", "--server", members, DATABASE]
-        return [*python, "http", f"http://{proxy_ip}:{failover_proxies.port(name)}/db/{DATABASE}/query", attempt_seconds]
+        return [*python, "http", f"http://{proxy_ip}:{failover_proxies.port(name)}/db/{DATABASE}/query"]
 
 
 @dataclass(frozen=True)

@@ -109,9 +109,10 @@ class Network:
             self._one_way_seconds[one.ip, other.ip] = self._one_way_seconds[other.ip, one.ip] = seconds
 
     def _add_host(self, number: int) -> Host:
-        # This process keeps the namespace until its input is closed.
+        # This process keeps the namespace until its input is closed. Ctrl-C must not end it earlier.
         command = ["unshare", "--net", "sh", "-c", "echo; exec cat"]
-        keeper = self._running.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        keeper = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, process_group=0)
+        self._running.enter_context(keeper)
         if keeper.stdout is None or not keeper.stdout.readline():
             sys.exit("cannot make a network namespace")
         host = Host(f"10.9.0.{number}", f"host{number}.bench.test", ("nsenter", f"--net=/proc/{keeper.pid}/ns/net"))

@@ -13,7 +13,7 @@ import (
 const failoverMax = 30 * time.Second
 
 // Without a deadline, go-dqlite waits for a frozen leader for ever.
-const writeMax = 4 * time.Second
+const writeMax = 8 * time.Second
 
 // writeLines stores each line of the input, and answers with "ok" or the error.
 func (s sqlStore) writeLines() {

@@ -16,7 +16,7 @@ import urllib.request
 from typing import Any
 
 INSERT = "INSERT INTO written VALUES (?)"
-# For all attempts of a write, as in our Python client.
+# As long as our Python client waits. So the proxy has to notice a fault, and not its client.
 HTTP_SECONDS_MAX = 30
 HTTP_PAUSE_SECONDS = 0.1
 
@@ -34,14 +34,14 @@ def open_log(url: str) -> Any:
     return importlib.import_module("quire.events").connect(url).log("written")
 
 
-def post(url: str, key: str, attempt_seconds: float) -> None:
+def post(url: str, key: str) -> None:
     """Repeats the write with its key, as docs/proxies.md advises."""
     body = json.dumps({"sql": INSERT, "args": [key]}).encode()
     request = urllib.request.Request(url, body, {"Idempotency-Key": key, "Content-Type": "application/json"})
     deadline = time.monotonic() + HTTP_SECONDS_MAX
     while True:
         try:
-            with urllib.request.urlopen(request, timeout=attempt_seconds):
+            with urllib.request.urlopen(request, timeout=HTTP_SECONDS_MAX):
                 return
         except (OSError, http.client.HTTPException):
             if time.monotonic() > deadline:
@@ -58,8 +58,8 @@ def write(key: str) -> None:
                 connection.execute(INSERT, [key])
         case ["events", url]:
             open_log(url).append([importlib.import_module("quire.events").NewEvent(key)])
-        case ["http", url, seconds]:
-            post(url, key, float(seconds))
+        case ["http", url]:
+            post(url, key)
         case ["command", *words]:
             command = [*words, INSERT.replace("?", f"'{key}'")]
             done = subprocess.run(command, check=False, stdin=subprocess.DEVNULL, capture_output=True, text=True)
