@@ -255,7 +255,7 @@ impl Waivers {
         let sent_at = self.shared.now();
         let inquiry =
             network.inquire_with(member.id, &member.address, Inquiry::Waiver, body, limit);
-        let has_no_waiver = match inquiry.await {
+        let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::Late)) {
             Ok(answer) => answer[..] == [0],
             // The member knows no waivers, or has just started.
             Err(CallError::Refused(_)) => true,

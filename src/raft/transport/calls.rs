@@ -5,8 +5,9 @@
 //! One task owns the connection and opens it when there is a request. The task tries once to
 //! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
 //!
-//! A caller's time limit is for the answer alone. A request that needs a new connection gets more
-//! time, unless the peer was silent at the last attempt.
+//! A caller's time limit is for the answer alone, and is never shorter than the longest round trip.
+//! A request that needs a new connection gets more time, unless the peer was silent at the last
+//! attempt.
 //!
 //! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
 //! peer may have executed the request.
@@ -29,7 +30,7 @@ use crate::raft::codec::messages::{
 use quire_base::{Fate, limits};
 use quire_client::Dial;
 
-/// Round trips of a new connection: TCP, TLS and the hello. Each is shorter than a lease.
+/// Round trips of a new connection: TCP, TLS and the hello.
 const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
@@ -78,7 +79,8 @@ impl Caller {
 #[derive(Clone)]
 pub struct CallClient {
     asked: mpsc::Sender<PendingCall>,
-    handshake_time: Duration,
+    /// The lease, because no cluster can write with a longer round trip.
+    round_trip_max: Duration,
     /// True while there is no connection, and no reason to believe that the peer is frozen or gone.
     expects_handshake: Arc<AtomicBool>,
 }
@@ -94,11 +96,10 @@ impl CallClient {
     ) -> CallClient {
         let address = address.into();
         let (asked, mut questions) = mpsc::channel(limits::PEER_REQUESTS_IN_FLIGHT_MAX);
-        let lease = Duration::from_millis(identity.lease_ms().into());
         let expects_handshake = Arc::new(AtomicBool::new(true));
         let client = CallClient {
             asked,
-            handshake_time: lease * HANDSHAKE_ROUND_TRIPS,
+            round_trip_max: Duration::from_millis(identity.lease_ms().into()),
             expects_handshake: expects_handshake.clone(),
         };
         tokio::spawn(async move {
@@ -124,9 +125,9 @@ impl CallClient {
     }
 
     pub async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, CallError> {
-        let mut deadline = Instant::now() + limit;
+        let mut deadline = Instant::now() + limit.max(self.round_trip_max);
         if self.expects_handshake.load(Ordering::Relaxed) {
-            deadline += self.handshake_time;
+            deadline += self.round_trip_max * HANDSHAKE_ROUND_TRIPS;
         }
         let (tell, receiver) = oneshot::channel();
         let asked = PendingCall { request, answer: Caller { tell, deadline } };
