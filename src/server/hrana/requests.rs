@@ -180,7 +180,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
                 Err(end) => end,
             }
         } else {
-            match Box::pin(call.forward(baton.node)).await {
+            match Box::pin(call.forward(call.recipient(baton.node))).await {
                 Ok(answer) => return Ok(answer),
                 Err(Unanswered::Lost) => return Err(run::unknown("the stream's member is gone")),
                 _ if call.is_local() => StreamEnd::MemberGone,

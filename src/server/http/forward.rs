@@ -1,5 +1,5 @@
 //! Passes a request on to another member, over HTTP/2 on a connection between the two members. So
-//! clients need no redirects, and work behind any load balancer.
+//! clients need no redirects, and work behind a load balancer.
 //!
 //! The member sends the caller's proof along, and the receiver judges that proof again.
 //!
@@ -9,6 +9,7 @@
 //! *Invariant*: [`Unanswered::NotExecuted`] only if the request was not sent, or was refused.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper::http::{Request, Response, Uri};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::member::Leadership;
 use crate::server::context::ConnectionContext;
@@ -37,13 +38,20 @@ const ANSWER_WINDOW_BYTES: u32 = 128 << 10;
 const PING_EVERY: Duration = Duration::from_secs(2);
 const PING_MAX: Duration = Duration::from_secs(8);
 
+/// Time for a new connection: a lookup and four round trips. A leader's successor ends it earlier.
+const CONNECT_MAX: Duration = Duration::from_secs(8);
+
 /// Time that a member has to finish a request after another member has become the leader. Then it
 /// is asked for `/livez`.
 const REPLACED_WAIT: Duration = Duration::from_millis(100);
 
-/// Time in which a replaced leader must answer `/livez`, and the pause after its answer.
+/// Time in which a replaced leader must answer `/livez`, beyond its usual round trip, and the pause
+/// after its answer.
 const LIVE_MAX: Duration = Duration::from_millis(500);
 const LIVE_PAUSE: Duration = Duration::from_secs(1);
+
+/// A first answer that takes longer shows a busy member, and not its distance.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
 /// Time without any leader after which the last one is asked for `/livez`. With that question, a
 /// request ends when its wait for a leader does.
@@ -58,13 +66,16 @@ pub(crate) struct Link {
     /// True when the member has said, on this connection, that it honours the request ids of
     /// followers. A member that restarts with another release gets a new connection.
     pub honours_ids: bool,
+    /// Time that the first `/livez` took, up to [`ROUND_TRIP_MAX`].
+    round_trip: Duration,
 }
 
 #[derive(Default)]
 pub(crate) struct Forwarder {
     links: Mutex<BTreeMap<NodeId, Link>>,
-    /// Held while a connection is made, so that waiting requests share that connection.
-    connecting: tokio::sync::Mutex<()>,
+    /// Held while a connection is made, so that waiting requests share that connection. Each member
+    /// has its own lock, or a frozen leader would hold up the connection to its successor.
+    connecting: Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 pub(crate) enum Unanswered {
@@ -103,7 +114,7 @@ fn is_unheard(context: &ConnectionContext, to: Recipient) -> bool {
 }
 
 async fn is_frozen(mut link: Link) -> bool {
-    timeout(LIVE_MAX, link.sender.send_request(livez())).await.is_err()
+    timeout(LIVE_MAX + link.round_trip, link.sender.send_request(livez())).await.is_err()
 }
 
 fn livez() -> Request<Full<Bytes>> {
@@ -126,7 +137,7 @@ impl Forwarder {
             }
             return Ok(link);
         }
-        let connect = timeout(PING_EVERY, Box::pin(self.connect(context, to)));
+        let connect = timeout(CONNECT_MAX, Box::pin(self.connect(context, to)));
         let too_late = async {
             if !is_unheard(context, to) {
                 replaced(context, to).await;
@@ -180,8 +191,14 @@ impl Forwarder {
         Some(Link { to, ..link })
     }
 
+    fn lock_for_connecting(&self, to: NodeId) -> Arc<tokio::sync::Mutex<()>> {
+        let mut locks = self.connecting.lock();
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        locks.entry(to).or_default().clone()
+    }
+
     async fn connect(&self, context: &ConnectionContext, to: Recipient) -> Option<Link> {
-        let _one_at_a_time = self.connecting.lock().await;
+        let _one_at_a_time = self.lock_for_connecting(to.id).lock_owned().await;
         if let Some(link) = self.open_link(to) {
             return Some(link);
         }
@@ -199,10 +216,12 @@ impl Forwarder {
         tokio::spawn(connection);
 
         // The answer to a write may be lost, so the follower must know this before it sends one.
+        let asked = Instant::now();
         let live = sender.send_request(livez()).await.ok()?;
+        let round_trip = asked.elapsed().min(ROUND_TRIP_MAX);
         let honours_ids = live.headers().get(HONOURS_HEADER).is_some_and(|it| it == "1");
 
-        let link = Link { to, sender, honours_ids };
+        let link = Link { to, sender, honours_ids, round_trip };
         let mut links = self.links.lock();
         links.retain(|_, link| !link.sender.is_closed());
         links.insert(to.id, link.clone());

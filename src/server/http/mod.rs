@@ -57,7 +57,7 @@ use hyper::http::{Method, StatusCode, Version};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tower_service::Service as _;
 
 use crate::metrics::{Histogram, series};
@@ -67,7 +67,7 @@ use super::context::ConnectionContext;
 use super::net::accepted::{Accepted, Counted, Origin};
 use super::net::sockets::{CLOSED_FOR_ANOTHER, WatchedStream};
 use request::{Arrival, HttpConnection, Services, UnreadBody};
-use router::RanSql;
+use router::{FinalSlashes, RanSql};
 
 /// Bytes of a request that a client of HTTP/2 may send before the node reads them.
 const WINDOW_BYTES: u32 = 256 << 10;
@@ -115,7 +115,15 @@ impl Http {
         let services = self.services.clone();
         let (next, mut upgraded) = mpsc::channel(1);
         let id = rand::random();
-        let connection = Arc::new(HttpConnection { id, services, permit, caller, origin, next });
+        let connection = Arc::new(HttpConnection {
+            id,
+            services,
+            permit,
+            caller,
+            origin,
+            next,
+            found_no_leader: Notify::new(),
+        });
         Box::pin(self.serve_requests(stream, connection)).await?;
 
         // A request may have turned the connection into a WebSocket.
@@ -173,6 +181,7 @@ impl Http {
         let context = &self.services.context;
         let clock = &context.member.env().clock;
         let began = clock.monotonic();
+        FinalSlashes::note(&mut request);
         if let Err(problem) = router::skip_empty_parts(request.uri_mut(), routes::routes) {
             return Ok(problem.into_response());
         }
@@ -180,12 +189,16 @@ impl Http {
         // The body does not pass the router, so that it can still be read after any refusal.
         let (mut head, body) = request.into_parts();
         let version = head.version;
+        let is_from_console = origins::is_from_console(&head.headers);
         let body = UnreadBody::new(Body::new(body));
         let socket = (version == Version::HTTP_10).then(|| connection.permit.state().clone());
         head.extensions.insert(Arrival { connection, body: body.clone() });
 
         let mut response = self.route(hyper::Request::from_parts(head, Body::empty())).await?;
         body.discard(&context.access, version).await;
+        if is_from_console {
+            origins::ask_for_no_password(response.headers_mut());
+        }
 
         let has_run_sql = response.extensions().get::<RanSql>().is_some();
         if let Some(socket) = socket {

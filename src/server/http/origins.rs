@@ -7,10 +7,10 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hyper::http::header::{HOST, ORIGIN};
+use hyper::http::header::{HOST, ORIGIN, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use hyper::http::{HeaderMap, HeaderName, Method};
+use hyper::http::{HeaderMap, HeaderName, HeaderValue, Method};
 use tower_http::cors::{AllowHeaders, AllowOrigin, CorsLayer};
 
 use crate::server::context::ConnectionContext;
@@ -59,14 +59,43 @@ pub(super) fn refusal(context: &ConnectionContext, head: &Parts) -> Option<&'sta
             && head.headers.get("sec-fetch-dest")? != "document";
         return is_foreign.then_some("this node is no part of other web pages");
     };
-    let page = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
-    let is_own = page
-        .zip(authority(head))
-        .is_some_and(|((_, page), node)| node == page && is_own_name(context, node.host()));
-    (!is_own && !is_listed(context, &head.headers)).then_some(
+    if is_listed(context, &head.headers) {
+        return None;
+    }
+
+    // A hostile page that points its own name at this node has the same origin too.
+    let Some(page) = page_of(origin).filter(|page| is_own_name(context, page.host())) else {
+        return Some(
+            "this node takes no requests from this web page: add its Origin to cors_origins (\"*\" \
+             needs access control), or for the console its name to extra_names",
+        );
+    };
+
+    // A proxy may have changed `Host`. No page can set `Sec-Fetch-Site`, but a browser sends it
+    // only over HTTPS and to loopback.
+    let is_same_origin = authority(head) == Some(page)
+        || head.headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin");
+    (!is_same_origin).then_some(
         "this node takes no requests from this web page: add its Origin to cors_origins (\"*\" \
-         needs access control), or for the console its name to extra_names",
+         needs access control), or for the console let the proxy pass Host on, with its port",
     )
+}
+
+fn page_of(origin: &HeaderValue) -> Option<Authority> {
+    let (_scheme, page) = origin.to_str().ok()?.split_once("://")?;
+    page.parse().ok()
+}
+
+/// True if the request says that it is the console's. That is no proof, and gives no right.
+pub(super) fn is_from_console(headers: &HeaderMap) -> bool {
+    headers.get("x-requested-with").is_some_and(|name| name == "quire-console")
+}
+
+/// Keeps a browser from opening its own dialog for a password. The console asks for a token.
+pub(super) fn ask_for_no_password(answer: &mut HeaderMap) {
+    if let Some(challenge) = answer.get_mut(WWW_AUTHENTICATE) {
+        *challenge = HeaderValue::from_static("Bearer realm=\"quire\"");
+    }
 }
 
 /// Lets a page read the answers. Use it only for a request with a [listed](is_listed) origin.

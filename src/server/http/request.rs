@@ -27,7 +27,7 @@ use hyper::http::{Method, StatusCode, Version, header::AsHeaderName};
 use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
 use crate::access::{Access, Caller, Need};
@@ -101,6 +101,8 @@ pub(crate) struct HttpConnection {
     pub origin: Origin,
     /// Gets the work that serves the connection after an upgrade.
     pub next: mpsc::Sender<BoxFuture<'static, ()>>,
+    /// Tells a WebSocket that one of its requests has given up waiting for a leader.
+    pub found_no_leader: Notify,
 }
 
 /// The body of a request, until a route takes it.
@@ -500,6 +502,13 @@ impl RequestParts {
         }
     }
 
+    /// True on a leader that has lost its quorum. The others have probably elected a successor, of
+    /// which this member will not hear. So a request that waits here only keeps its client from it.
+    fn is_cut_off_leader(&self) -> bool {
+        let core = self.member().core();
+        core.is_cut_off() && core.view().leads
+    }
+
     /// Waits until this member has all acknowledged writes. Waits a few seconds for a leader.
     pub(crate) async fn catch_up(&self) -> Result<(), Problem> {
         let (member, deadline) = (self.member(), Instant::now() + limits::HTTP_LEADER_WAIT_MAX);
@@ -516,7 +525,8 @@ impl RequestParts {
                 }
             };
             match self.unless_ended(check).await? {
-                Err(Failure::NotLeader) if Instant::now() < deadline => {}
+                Err(Failure::NotLeader)
+                    if Instant::now() < deadline && !self.is_cut_off_leader() => {}
                 checked => return Ok(checked?),
             }
             tokio::time::sleep(LEADER_PAUSE).await;

@@ -163,6 +163,20 @@ async fn no_route(uri: Uri) -> Response {
     Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", why).into_response()
 }
 
+/// Number of slashes at the end of the path that the client has sent, if there are any. A browser
+/// resolves a page's links against that path.
+#[derive(Clone, Copy)]
+pub(super) struct FinalSlashes(pub usize);
+
+impl FinalSlashes {
+    pub(super) fn note<B>(request: &mut hyper::Request<B>) {
+        let count = request.uri().path().bytes().rev().take_while(|byte| *byte == b'/').count();
+        if count > 0 {
+            request.extensions_mut().insert(FinalSlashes(count));
+        }
+    }
+}
+
 /// Removes the empty parts of a path. libSQL's Rust client sends `/db/NAME//v3/pipeline`.
 pub(super) fn skip_empty_parts(uri: &mut Uri, routes: fn() -> Vec<Route>) -> Result<(), Problem> {
     let path = uri.path();

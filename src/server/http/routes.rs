@@ -20,6 +20,7 @@ mod lists;
 mod members;
 mod naming;
 mod query;
+mod readiness;
 mod replicas;
 mod sessions;
 mod state;
@@ -64,7 +65,7 @@ fn of_node() -> Rows {
             ],
         ),
         ("/livez", vec![get(state::live)]),
-        ("/readyz", vec![get(state::ready)]),
+        ("/readyz", vec![get(readiness::ready)]),
         ("/openapi.json", vec![get(state::openapi)]),
         ("/version", vec![get(state::version)]),
         ("/metrics", vec![get(state::metrics)]),

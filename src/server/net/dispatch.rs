@@ -13,6 +13,7 @@
 //! *Invariant*: each step has a time limit. The consensus thread performs no incoming handshake. If
 //! the node demands TLS of peers, no frame reaches consensus without a peer's certificate.
 
+use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -57,6 +58,15 @@ fn is_tls(word: Word) -> bool {
 fn is_http(word: Word) -> bool {
     let letters = word.iter().take_while(|byte| byte.is_ascii_uppercase()).count();
     letters >= 3 && word.get(letters) == Some(&b' ')
+}
+
+/// True when the client has only gone away, as a proxy's health check does. One that dislikes the
+/// handshake sends an alert.
+fn has_left(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::ConnectionReset | ErrorKind::BrokenPipe | ErrorKind::UnexpectedEof
+    )
 }
 
 impl Dispatcher {
@@ -124,6 +134,12 @@ impl Dispatcher {
         let Accepted { stream, permit, mut caller, origin } = accepted;
         let accept = self.context.tls.as_ref()?.accept(stream);
         let shaken = self.in_time(permit.state(), Box::pin(accept), "a TLS handshake").await;
+        if let Some(Err(error)) = &shaken
+            && has_left(error)
+        {
+            tracing::debug!(%error, "a client left during its TLS handshake");
+            return None;
+        }
         let result = if matches!(shaken, Some(Ok(_))) { "ok" } else { "failed" };
         series(&self.context.member.metrics().handshakes, &[("result", result)]).inc();
         let (stream, visitor) = match shaken? {

@@ -51,3 +51,34 @@ async fn only_listed_pages_and_the_console_get_in() -> Result<()> {
     let mut any = Http::plain(cluster.address(leader)).with("origin", "https://any.example");
     any.send("GET /db", "").await?.refuses(401, "UNAUTHORIZED")
 }
+
+/// A proxy changes `Host`. The browser's word for the same origin then counts, but only for a page
+/// with one of the node's names.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_gets_in_through_a_proxy_that_changes_the_host() -> Result<()> {
+    let cluster = Cluster::start_with(Options::new(1).set("extra_names", "db.example")).await?;
+    let page = |origin, site| {
+        Http::plain(cluster.address(1)).with("origin", origin).with("sec-fetch-site", site)
+    };
+    page("https://db.example:8443", "same-origin").rows("main", "SELECT 1").await?;
+
+    for (origin, site, advice) in [
+        ("https://evil.example", "same-origin", "extra_names"),
+        ("null", "same-origin", "extra_names"),
+        ("https://db.example:8444", "same-site", "pass Host on"),
+        ("http://db.example", "cross-site", "pass Host on"),
+    ] {
+        let reply = page(origin, site).send("PUT /db/evil", "").await?;
+        reply.refuses(403, "REFUSED")?;
+        ensure!(reply.text().contains(advice), "{origin}: {}", reply.text());
+    }
+
+    // The console sends cookies, so the usual challenge would open the browser's own dialog.
+    control(cluster.dir(1), "access on")?;
+    for (sender, scheme) in [("quire-console", "Bearer"), ("XMLHttpRequest", "Basic")] {
+        let mut http = Http::plain(cluster.address(1)).with("x-requested-with", sender);
+        let reply = http.send("GET /db", "").await?;
+        ensure!(reply.headers["www-authenticate"].to_str()?.starts_with(scheme));
+    }
+    Ok(())
+}

@@ -59,7 +59,7 @@ impl Attempts {
 
     /// Sends the request to `leader`. Returns `None` if the request may be sent again.
     async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: Repeat) -> Option<Answer> {
-        let link = call.link(leader).await.ok()?;
+        let link = call.link(call.recipient(leader)).await.ok()?;
         let (sent, key) = match self.repeat() {
             // This leader would execute the request a second time.
             Some(_) if !link.honours_ids => return Some(Err(unknown())),
@@ -161,7 +161,10 @@ impl HttpRequest {
                 Instant::now() + limits::HTTP_LEADER_WAIT_MAX.saturating_sub(waited)
             });
             // The member that has forwarded a request looks for the leader itself.
-            if self.is_forwarded || Instant::now() >= deadline {
+            if self.is_forwarded || Instant::now() >= deadline || self.is_cut_off_leader() {
+                if member.time_without_leader().is_some() {
+                    self.connection.found_no_leader.notify_waiters();
+                }
                 break Err(problem);
             }
             let pause = Box::pin(self.unless_ended(tokio::time::sleep(LEADER_PAUSE)));
@@ -226,8 +229,13 @@ impl HttpRequest {
 
     // ---- the follower's side
 
+    /// Returns the member `id` as the one that runs this request's SQL.
+    pub(crate) fn recipient(&self, id: NodeId) -> Recipient {
+        Recipient { id, is_leader: !self.is_local() }
+    }
+
     /// Passes the request, with the body that was read, on to the member `to`.
-    pub(crate) async fn forward(&self, to: NodeId) -> Result<Response, Unanswered> {
+    pub(crate) async fn forward(&self, to: Recipient) -> Result<Response, Unanswered> {
         self.send(self.link(to).await?, None).await
     }
 
@@ -249,12 +257,11 @@ impl HttpRequest {
         HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()
     }
 
-    async fn link(&self, to: NodeId) -> Result<Link, Unanswered> {
+    async fn link(&self, to: Recipient) -> Result<Link, Unanswered> {
         if self.is_forwarded {
             return Err(Unanswered::NotExecuted);
         }
         let Services { forwarder, context, .. } = &*self.connection.services;
-        let to = Recipient { id: to, is_leader: !self.is_local() };
         let link = self.unless_ended(forwarder.link(context, to)).await;
         link.unwrap_or(Err(Unanswered::NotExecuted))
     }

@@ -22,12 +22,14 @@ impl HttpRequest {
         let _ = self.connection.next.try_send(work);
     }
 
-    /// Waits until the node stops, or needs the place of this idle connection. Returns the reason.
+    /// Waits until the node stops, needs the place of this idle connection, or finds no leader for
+    /// it. A proxy can choose another member only for a new connection. Returns the reason.
     pub(crate) async fn must_close(&self) -> &'static str {
         tokio::select! {
             biased;
             () = self.stopped() => "the node stops",
             () = self.connection.permit.state().closed() => CLOSED_FOR_ANOTHER,
+            () = self.connection.found_no_leader.notified() => "this member has no leader",
         }
     }
 

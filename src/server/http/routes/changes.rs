@@ -134,6 +134,8 @@ pub(super) fn for_event_source(call: &HttpRequest, answer: Answer) -> Answer {
         answer => answer?,
     };
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
+    // Otherwise nginx holds the events back until its buffer is full.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     Ok(response)
 }
 

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::Response;
@@ -14,11 +15,15 @@ use hyper::http::{HeaderValue, StatusCode};
 
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, Problem, typed};
+use crate::server::http::router::FinalSlashes;
 
 /// The page may use only its own node, stands in no frame, and cannot turn a text into HTML.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// Keeps the page small, whatever its path is.
+const FINAL_SLASHES_MAX: usize = 8;
 
 macro_rules! files {
     ($($name:literal),*) => { [$(($name, include_str!(concat!("console/", $name)))),*] };
@@ -57,10 +62,17 @@ const FILES: &[(&str, &str)] = &files![
     "style.css"
 ];
 
-pub(super) async fn page(State(context): State<Arc<ConnectionContext>>) -> Answer {
+pub(super) async fn page(
+    State(context): State<Arc<ConnectionContext>>,
+    slashes: Option<Extension<FinalSlashes>>,
+) -> Answer {
     // The page must know whether to ask for a token before its first request.
     let access = if context.access.rules().is_open() { "open" } else { "users" };
     let page = include_str!("console/index.html").replace("{access}", access);
+
+    // The links are relative, because a proxy may have removed a prefix from the path.
+    let depth = slashes.map_or(0, |Extension(FinalSlashes(count))| count.min(FINAL_SLASHES_MAX));
+    let page = page.replace("{root}", &"../".repeat(depth));
     Ok(guarded(typed("text/html; charset=utf-8", page)))
 }
 

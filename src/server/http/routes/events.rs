@@ -37,8 +37,10 @@ use super::changes::{COMMENT_EVERY, READ_PAUSE, for_event_source, wants_events};
 /// Interval of a stream's checks that this member has a leader. All streams share these checks.
 const LEADER_CHECK_EVERY: Duration = Duration::from_millis(400);
 
-/// Time limit of such a check.
-const LEADER_CHECK_MAX: Duration = Duration::from_millis(1200);
+/// Time limit of such a check while the member hears no leader, and while it hears one. A distant
+/// leader needs several round trips.
+const LEADER_SILENCE_MAX: Duration = Duration::from_millis(1200);
+const LEADER_CHECK_MAX: Duration = Duration::from_secs(5);
 
 /// The name of a log, a checkpoint or a lease.
 #[derive(Deserialize)]
@@ -374,7 +376,12 @@ async fn leader_lost(member: &Member) {
     loop {
         sleep(LEADER_CHECK_EVERY).await;
         let check = member.confirm_local(Some(LEADER_CHECK_EVERY));
-        if !matches!(timeout(LEADER_CHECK_MAX, check).await, Ok(Ok(()))) {
+        let is_confirmed = tokio::select! {
+            biased;
+            checked = timeout(LEADER_CHECK_MAX, check) => matches!(checked, Ok(Ok(()))),
+            () = member.wait_without_leader(LEADER_SILENCE_MAX) => false,
+        };
+        if !is_confirmed {
             return;
         }
     }

@@ -14,8 +14,8 @@ use quire_base::NodeId;
 
 use super::state::VERSION;
 
-/// Time in which a member must answer.
-const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// Time in which a member must answer. On a new connection, that takes five round trips.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// A field is `None` if the member has not told it.
 #[derive(Serialize)]
@@ -42,7 +42,7 @@ async fn facts_of(call: &HttpRequest, id: NodeId) -> Facts {
         return Facts { id, version: Some(VERSION.to_owned()), disk_free_bytes };
     }
 
-    // Connections to members are made one at a time, so a frozen member would hold up the others.
+    // A frozen member would delay each answer by the whole time.
     let silence = member.core().silences().get(&id).copied();
     if silence.is_some_and(|time| time.is_none_or(|time| time > ANSWER_MAX)) {
         return Facts { id, version: None, disk_free_bytes: None };

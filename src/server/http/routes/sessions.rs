@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::access::Need;
 use crate::server::admin::Operation;
 use crate::server::client::records::Ended;
-use crate::server::http::forward::Unanswered;
+use crate::server::http::forward::{Recipient, Unanswered};
 use crate::server::http::options::check_no_body;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
@@ -61,7 +61,8 @@ pub(super) async fn end(
     };
     if node != call.member().id() {
         let why = format!("node {node} is no member, or does not answer");
-        return call.forward(node).await.map_err(|unanswered| match unanswered {
+        let to = Recipient { id: node, is_leader: false };
+        return call.forward(to).await.map_err(|unanswered| match unanswered {
             Unanswered::NotExecuted => Problem::unavailable("UNAVAILABLE", why),
             Unanswered::Lost => Problem::unknown(why),
         });

@@ -32,6 +32,8 @@ import { Sql } from "./sql.mjs";
 const ATTEMPTS_MAX = 4;
 const ATTEMPT_MS = 40_000;
 
+const PROXY_LOGIN = "A proxy has refused the request. Reload the page to sign in there again.";
+
 export const OLD_LEADER = "The leader seems to run an earlier release. This page works once it is upgraded.";
 
 export const token = {
@@ -69,11 +71,17 @@ export const randomKey = () => `console-${crypto.getRandomValues(new Uint32Array
 export async function call(path, options = {}) {
   const headers = new Headers(options.headers);
   if (token.get()) headers.set("Authorization", `Bearer ${token.get()}`);
-  // Without credentials, the browser asks for no password of its own.
-  const response = await fetch(path, { ...options, headers, credentials: "omit", cache: "no-store" });
+  // With this header, the node's 401 does not make the browser ask for a password.
+  headers.set("X-Requested-With", "quire-console");
+  // A proxy may serve the node below a prefix, and may want the cookie of its own login.
+  const url = new URL(`..${path}`, import.meta.url);
+  const response = await fetch(url, { ...options, headers, redirect: "manual", cache: "no-store" });
   if (response.ok) return response;
   const body = await response.json().catch(() => null);
-  if (!body?.code) throw new Error(`status ${response.status}`);
+  if (typeof body?.code !== "string" || typeof body.message !== "string") {
+    const wantsLogin = response.type === "opaqueredirect" || [401, 403].includes(response.status);
+    throw new Error(wantsLogin ? PROXY_LOGIN : `status ${response.status}`);
+  }
   const isNotUnderstood = body.code === "NO_ROUTE" || body.message.startsWith("the JSON is wrong: unknown field");
   throw new Problem(response.status, isNotUnderstood ? { ...body, message: `${body.message}\n${OLD_LEADER}` } : body);
 }
