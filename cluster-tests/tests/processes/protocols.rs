@@ -18,6 +18,7 @@ mod kills;
 mod marks;
 mod monitoring;
 mod origins;
+mod proxies;
 mod query;
 mod replicas;
 pub mod requests;
