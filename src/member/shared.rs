@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::description::{Description, decode_description, is_before_0_16};
-use super::{Archiving, Concerns, Failure, MemberOptions};
+use super::{Archiving, Concerns, DiskWatch, Failure, MemberOptions};
 use crate::metrics::Metrics;
 use crate::raft::Core;
 use crate::raft::messages::Question;
@@ -33,6 +33,7 @@ pub(crate) struct Shared {
     pub memory: Arc<Memory>,
     pub concerns: Concerns,
     pub archiving: Archiving,
+    pub disk_watch: DiskWatch,
 }
 
 impl Shared {
@@ -104,6 +105,11 @@ impl Shared {
     /// Copies all applied pages into the base files. Returns the index of the last log entry that
     /// the checkpoint includes.
     pub(crate) async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
+        // Takes no thread while the log is stalled. `wait_durable` reports an error of the log.
+        let (tell, written) = tokio::sync::oneshot::channel();
+        self.log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
+        let _ = written.await;
+
         let (catalog, log) = (self.catalog.clone(), self.log.clone());
         let checkpoint = move || catalog.checkpoint_after_log_sync(&|| wait_durable(&log));
         let began = self.now();
@@ -121,11 +127,5 @@ impl Shared {
 /// Waits until everything appended so far is durable. The log finishes appends in order, so it is
 /// enough to wait for an empty append.
 pub(crate) fn wait_durable(log: &Log) -> std::io::Result<()> {
-    let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-    let on_durable = move |result| {
-        // The receiver below waits for this message.
-        let _ = sender.send(result);
-    };
-    log.append(Vec::new(), Box::new(on_durable));
-    receiver.recv().unwrap_or_else(|_| Err(std::io::ErrorKind::BrokenPipe.into()))
+    crate::raft::machine::block_on_log(log, |done| log.append(Vec::new(), done))
 }

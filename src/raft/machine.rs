@@ -408,9 +408,15 @@ pub fn replay(catalog: &Catalog, entry: &log::Entry) -> io::Result<()> {
 /// cover `last`.
 pub fn purge(log: &Log, last: LogId) -> io::Result<()> {
     log.set_purge_limit(Some(last.index));
+    block_on_log(log, |done| log.purge(last, done))
+}
+
+/// Makes a call to the log, and blocks until its effect is durable.
+pub(crate) fn block_on_log(log: &Log, call: impl FnOnce(quire_store::log::Done)) -> io::Result<()> {
     let (tell, receiver) = mpsc::sync_channel(1);
-    let done = Box::new(move |result| drop(tell.send(result)));
-    log.purge(last, done);
+    call(Box::new(move |result| drop(tell.send(result))));
+    // A simulation has no other thread that could end a slow sync.
+    log.hold_calls_after(None);
     receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
 }
 

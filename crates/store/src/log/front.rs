@@ -75,6 +75,8 @@ pub(super) struct Front {
     pub committed_is_new: bool,
     pub failed: Option<Ended>,
     pub stopped: bool,
+    /// In a simulation: number of the last call that the lane may take.
+    pub held_after: Option<u64>,
     pub purge_limit: Option<u64>,
     pub index: Index,
     pub segments: BTreeMap<u64, Arc<dyn DiskFile>>,

@@ -283,6 +283,10 @@ impl Writer {
             let (committed, failed) = {
                 let mut front = self.front.lock();
                 std::mem::swap(&mut calls, &mut front.queue);
+                if let Some(last) = front.held_after.filter(|_| !front.stopped) {
+                    let due = calls.partition_point(|call| call.number <= last);
+                    front.queue = calls.split_off(due);
+                }
                 // The committed index alone is not worth a sync, except when the log stops.
                 let ride = !calls.is_empty() || front.stopped;
                 let committed = (ride && front.committed_is_new).then_some(front.state.committed);
