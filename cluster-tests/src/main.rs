@@ -36,6 +36,13 @@ enum Command {
     },
     /// Plays one seed of random deployments on three simulated nodes.
     Deployments(Seed),
+    /// Plays one failover on a simulated slow network or disk, and prints its times.
+    Failover {
+        #[command(flatten)]
+        case: sim::failover::Case,
+        #[command(flatten)]
+        seed: Seed,
+    },
     /// Runs one drill of docs/troubleshooting.md.
     Drill {
         name: String,
@@ -95,6 +102,7 @@ fn main() -> ExitCode {
     let done = match Program::parse().command {
         Command::Sim { seed, seconds } => simulate(&seed, seconds),
         Command::Deployments(seed) => deploy(&seed),
+        Command::Failover { case, seed } => fail_over(case, &seed),
         Command::Drill { name, small } => {
             drill(&name, if small { Size::Small } else { Size::Full })
         }
@@ -138,6 +146,12 @@ fn deploy(seed: &Seed) -> Result<()> {
     prepare(seed)?;
     let report = sim::deployments::run(seed.seed, seed.print)?;
     println!("{}", serde_json::to_string(&report)?);
+    Ok(())
+}
+
+fn fail_over(case: sim::failover::Case, seed: &Seed) -> Result<()> {
+    prepare(seed)?;
+    println!("{}", sim::failover::run(case, seed.seed, seed.print).map_err(anyhow::Error::msg)?);
     Ok(())
 }
 

@@ -1,7 +1,9 @@
 //! The faults of a simulation, drawn from the seed. Each lasts a limited time, and some overlap.
 //!
-//! *Invariant*: after [`Faults::heal`] every node runs or is starting, every network link works,
-//! and no clock is shifted. Data that a fault has removed from a disk is not restored.
+//! *Invariant*: after [`Faults::heal`] every node can start, every network link works, nothing is
+//! slow, and no clock is shifted. Data that a fault has removed from a disk is not restored.
+
+mod slow;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,9 +15,11 @@ use quire_disk::Disk as _;
 use quire_fake_disk::{Cut, Fault};
 use turmoil::Sim;
 
+use super::links::Silence;
 use super::load::{Ask, Shared};
 use super::place::{Place, host};
 use super::trace::Trace;
+use slow::Delay;
 
 /// Highest latency of a link without faults.
 pub const LATENCY: Duration = Duration::from_millis(8);
@@ -54,6 +58,8 @@ enum Repair {
     Upgrade(NodeId),
     /// Stops the node that runs on a copy of another's directory.
     Twin(NodeId),
+    Delay(Delay, Vec<NodeId>),
+    Silence(Silence),
 }
 
 pub struct Faults {
@@ -75,6 +81,8 @@ pub struct Faults {
     upgraded: bool,
     /// Time at which the nodes begin to restart with a newer schema. Only for runs with a gate.
     upgrade_at: Duration,
+    /// True if half of the faults come from [`slow`].
+    has_slow_kinds: bool,
     counts: BTreeMap<&'static str, u64>,
 }
 
@@ -93,6 +101,7 @@ impl Faults {
             trace: trace.clone(),
             next: Duration::ZERO,
             repairs: Vec::new(),
+            has_slow_kinds: false,
             counts: BTreeMap::new(),
         }
     }
@@ -117,6 +126,11 @@ impl Faults {
     pub fn step(&mut self, sim: &mut Sim<'_>) {
         let now = self.trace.now();
         self.repair_until(sim, now);
+        for (_, repair) in &self.repairs {
+            if let Repair::Silence(silence) = repair {
+                silence.let_pass(sim);
+            }
+        }
         for id in 1..=self.nodes() {
             let ended = self.place(id).ended().is_some() && !sim.is_host_running(host(id));
             let planned =
@@ -166,6 +180,8 @@ impl Faults {
             Repair::Room(id) => self.place(*id).repair_disk(),
             Repair::Clock(id) => self.place(*id).set_clock_off(0),
             Repair::Twin(number) => sim.crash(host(*number)),
+            Repair::Delay(delay, ids) => self.set_delay(sim, *delay, ids, Duration::ZERO),
+            Repair::Silence(silence) => silence.end(sim),
             Repair::Upgrade(id) => {
                 self.place(*id).upgrade();
                 self.place(*id).stop();
@@ -176,7 +192,8 @@ impl Faults {
 
     fn begin(&mut self, sim: &mut Sim<'_>, until: Duration) {
         let id = self.pick();
-        let kind = match self.below(20) {
+        let kinds = if self.has_slow_kinds { 40 } else { 20 };
+        let kind = match self.below(kinds) {
             0..=2 => self.crash(sim, id, until),
             3 => self.crash_all(sim, until),
             4 => self.stop(id, until),
@@ -200,6 +217,7 @@ impl Faults {
                 "nothing"
             }
             18 => self.twin(sim, id, until),
+            20.. => self.begin_slow(sim, id, until),
             _ => self.clock(id, until),
         };
         *self.counts.entry(kind).or_default() += 1;
@@ -292,12 +310,17 @@ impl Faults {
         "ring"
     }
 
+    /// Turmoil, the network simulator, cannot hold and cut links at the same time.
+    fn has_broken_link(&self) -> bool {
+        self.repairs.iter().any(|(_, repair)| {
+            matches!(repair, Repair::Link(..) | Repair::Release(..) | Repair::Silence(_))
+        })
+    }
+
     /// Delays all messages between two nodes, and then delivers them at once.
     fn hold(&mut self, sim: &mut Sim<'_>, id: NodeId, until: Duration) -> &'static str {
         let other = 1 + (id + self.below(self.nodes() - 1)) % self.nodes();
-        let cut = |repair: &Repair| matches!(repair, Repair::Link(..) | Repair::Release(..));
-        if other == id || self.repairs.iter().any(|(_, repair)| cut(repair)) {
-            // Turmoil, the network simulator, cannot hold and cut links at the same time.
+        if other == id || self.has_broken_link() {
             return "nothing";
         }
         self.trace.note(|| format!("hold between {id} and {other}"));
@@ -430,16 +453,6 @@ impl Faults {
         }
     }
 
-    /// Starts all stopped nodes. The simulation keeps calling this after `heal`, because a graceful
-    /// stop that began earlier may finish only then.
-    pub fn start_all(&self, sim: &mut Sim<'_>) {
-        for id in 1..=self.nodes() {
-            if !sim.is_host_running(host(id)) {
-                sim.bounce(host(id));
-            }
-        }
-    }
-
     pub fn heal(&mut self, sim: &mut Sim<'_>) {
         for due in [Duration::MAX; 2] {
             // Two passes: an upgrade in the first pass schedules a start, which the second runs.
@@ -456,6 +469,5 @@ impl Faults {
         }
         self.repairs.clear();
         self.forgets = None;
-        self.start_all(sim);
     }
 }

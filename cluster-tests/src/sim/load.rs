@@ -54,6 +54,27 @@ const TABLES: &str = "
     INSERT OR IGNORE INTO registers VALUES(0, 0), (1, 0), (2, 0);
     INSERT OR IGNORE INTO accounts VALUES(0, 100), (1, 100), (2, 100), (3, 100);";
 
+/// The clients of a run.
+#[derive(Clone, Copy)]
+pub struct Mix {
+    /// The kind of each worker, as [`Worker::run`] numbers them.
+    pub workers: &'static [u64],
+    pub neighbours: &'static [(&'static str, Duration)],
+    /// True if half of the registers' reads rely on the lease.
+    pub lease_reads: bool,
+}
+
+impl Mix {
+    pub const FULL: Mix = Mix {
+        workers: &[0, 0, 0, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 6, 6],
+        neighbours: &NEIGHBOURS,
+        lease_reads: true,
+    };
+    /// Lone statements, which show a stale read, and a lost or repeated write.
+    pub const LIGHT: Mix = Mix { workers: &[0, 0, 4, 6], ..Mix::NONE };
+    pub const NONE: Mix = Mix { workers: &[], neighbours: &[], lease_reads: false };
+}
+
 /// Observations of all clients.
 #[derive(Default)]
 pub struct Histories {
@@ -128,6 +149,7 @@ pub struct Shared {
 struct Load {
     seed: u64,
     nodes: NodeId,
+    lease_reads: bool,
     begun: Instant,
     shared: Rc<Shared>,
     trace: Rc<Trace>,
@@ -150,12 +172,14 @@ struct Worker {
 pub async fn clients(
     seed: u64,
     nodes: NodeId,
+    mix: Mix,
     shared: Rc<Shared>,
     trace: Rc<Trace>,
 ) -> turmoil::Result {
     let load = Rc::new(Load {
         seed,
         nodes,
+        lease_reads: mix.lease_reads,
         begun: Instant::now(),
         shared: shared.clone(),
         trace,
@@ -171,18 +195,22 @@ pub async fn clients(
     let operator = load.worker(100, false)?;
     let operating = tokio::task::spawn_local(async move { operator.operate().await });
     let mut neighbours = Vec::new();
-    for (number, (name, pause)) in (101..).zip(NEIGHBOURS) {
+    for (number, &(name, pause)) in (101..).zip(mix.neighbours) {
         let worker = load.worker(number, false)?;
         neighbours.push(tokio::task::spawn_local(worker.write_neighbour(name, pause)));
     }
     let mut tasks = Vec::new();
-    for (number, kind) in [0, 0, 0, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 6, 6].into_iter().enumerate() {
+    for (number, &kind) in mix.workers.iter().enumerate() {
         let worker = load.worker(number as u64 + 1, kind == 4)?;
         tasks.push(tokio::task::spawn_local(worker.run(kind)));
     }
     shared.workers.set(tasks.len());
     for task in tasks {
         task.await?;
+    }
+    // A run may have no workers.
+    while !shared.stop.get() {
+        sleep(Duration::from_millis(REST_MS)).await;
     }
     operating.abort();
     neighbours.iter().for_each(|task| task.abort());
@@ -349,7 +377,8 @@ impl Worker {
         let sql = "SELECT value FROM registers WHERE key = ?";
         // A lease is safe if the clocks of all nodes run equally fast, as simulated clocks do. So a
         // lease read is checked as a linearizable read.
-        let level = if self.below(2) == 0 { ReadLevel::Lease } else { ReadLevel::Linearizable };
+        let by_lease = self.load.lease_reads && self.below(2) == 0;
+        let level = if by_lease { ReadLevel::Lease } else { ReadLevel::Linearizable };
         let read =
             self.shop.clone().read_level(level).query_as::<(i64,)>(sql, params![key as i64]).await;
         let Some(value) = read.ok().and_then(|rows| rows.first().map(|(value,)| *value)) else {

@@ -23,9 +23,12 @@
 #[cfg(not(tokio_unstable))]
 compile_error!("the simulation needs `--cfg tokio_unstable`, which .cargo/config.toml gives");
 
+mod delays;
 pub mod deployments;
+pub mod failover;
 mod faults;
 pub mod invariants;
+mod links;
 mod load;
 pub mod many;
 mod place;
@@ -47,9 +50,17 @@ use crate::check::Violation;
 use faults::{Faults, LATENCY};
 use invariants::{Invariant, Look};
 pub use load::Histories;
-use load::{Ask, MIGRATION_SILENCE_MAX, Shared};
+use load::{Ask, MIGRATION_SILENCE_MAX, Mix, Shared};
 use place::{Place, Program, Simulated, host};
 use trace::Trace;
+
+/// The host of all clients.
+const CLIENTS: &str = "clients";
+
+/// Simulated time of one step.
+const TICK: Duration = Duration::from_millis(1);
+
+const LATENCY_MIN: Duration = Duration::from_micros(200);
 
 /// Time limit for forming the cluster.
 const TOGETHER_MAX: Duration = Duration::from_secs(60);
@@ -90,8 +101,8 @@ pub struct Report {
 pub fn run(options: &Options) -> Result<Report, String> {
     let dir = tempfile::tempdir().map_err(|error| format!("a directory: {error}"))?;
     let programs = programs(dir.path()).map_err(|error| format!("the programs: {error}"))?;
-    let mut run = Run::new(options, &programs);
-    let done = run.whole(options);
+    let (mut run, faults) = Run::new(options, &programs);
+    let done = run.whole(options, faults);
     let now = run.trace.now();
     done.map_err(|what| format!("seed {} at {:.3} s: {what}", options.seed, now.as_secs_f64()))
 }
@@ -118,8 +129,8 @@ fn simulation(seed: u64, network_seed: u64) -> Sim<'static> {
         .rng_seed(network_seed)
         .epoch(std::time::UNIX_EPOCH)
         .simulation_duration(Duration::MAX)
-        .tick_duration(Duration::from_millis(1))
-        .min_message_latency(Duration::from_micros(200))
+        .tick_duration(TICK)
+        .min_message_latency(LATENCY_MIN)
         .max_message_latency(LATENCY)
         .tcp_capacity(1 << 16)
         .enable_random_order()
@@ -132,11 +143,10 @@ struct Run {
     shared: Rc<Shared>,
     trace: Rc<Trace>,
     invariants: Vec<Box<dyn Invariant>>,
-    faults: Faults,
 }
 
 impl Run {
-    fn new(options: &Options, programs: &Program) -> Run {
+    fn new(options: &Options, programs: &Program) -> (Run, Faults) {
         let seed = options.seed;
         let dice = SplitMix::new(seed);
         let nodes = [3, 3, 3, 5, 5, 7][(dice.next_u64() % 6) as usize];
@@ -150,25 +160,31 @@ impl Run {
             sim.host(host(place.number), move || place.clone().software());
         }
         let shared = Rc::new(Shared::default());
-        let clients = load::clients(dice.next_u64(), nodes, shared.clone(), trace.clone());
-        sim.client("clients", clients);
-        let faults = Faults::new(dice.next_u64(), &places, &shared, &trace);
-        Run { sim, places, shared, trace, invariants: invariants::all(), faults }
+        let clients =
+            load::clients(dice.next_u64(), nodes, Mix::FULL, shared.clone(), trace.clone());
+        sim.client(CLIENTS, clients);
+        let mut faults = Faults::new(dice.next_u64(), &places, &shared, &trace);
+        // Little is written in slow surroundings, so most seeds do without them.
+        if matches!(seed % 5, 0 | 4) {
+            faults.add_slow_kinds();
+        }
+        (Run { sim, places, shared, trace, invariants: invariants::all() }, faults)
     }
 
-    fn whole(&mut self, options: &Options) -> Result<Report, String> {
+    fn whole(&mut self, options: &Options, mut faults: Faults) -> Result<Report, String> {
         self.until(TOGETHER_MAX, "the cluster to come together", Run::is_together)?;
         let end = self.trace.now() + Duration::from_secs(options.seconds);
         while self.trace.now() < end {
-            self.faults.step(&mut self.sim);
+            faults.step(&mut self.sim);
             self.step()?;
         }
         self.trace.note(|| "all is healed".to_owned());
-        self.faults.heal(&mut self.sim);
+        faults.heal(&mut self.sim);
+        self.start_all();
         let healed = self.trace.now();
         self.shared.healed.set(true);
         self.until(RECOVERY_MAX, "every client to have an answer", |run| {
-            run.faults.start_all(&mut run.sim);
+            run.start_all();
             if run.trace.now() == healed + MIGRATION_SILENCE_MAX {
                 run.end_migrations();
             }
@@ -182,6 +198,19 @@ impl Run {
             let mut running = run.places.iter().filter_map(|place| place.member());
             running.all(|member| member.core().applied_index().is_some())
         })?;
+        self.finish()?;
+        Ok(Report {
+            nodes: self.places.len() as NodeId,
+            operations: self.shared.histories.borrow().counts(),
+            faults: faults.counts().iter().map(|(k, n)| ((*k).to_owned(), *n)).collect(),
+            recovery,
+            simulated: self.trace.now(),
+            trace: self.trace.digest(),
+        })
+    }
+
+    /// Stops the clients, waits until the replicas agree, and checks the histories.
+    fn finish(&mut self) -> Result<(), String> {
         self.shared.stop.set(true);
         let mut ended = false;
         let deadline = self.trace.now() + LAST_MAX;
@@ -190,21 +219,24 @@ impl Run {
                 return Err(format!("the clients have ended: {ended}; {}", self.versions()));
             }
             ended |= self.step()?;
-            self.faults.start_all(&mut self.sim);
+            self.start_all();
         }
         let histories = self.shared.histories.borrow();
         for invariant in &mut self.invariants {
             let held = invariant.end(&self.places, &histories);
             held.map_err(|Violation(what)| format!("{}: {what}", invariant.name()))?;
         }
-        Ok(Report {
-            nodes: self.places.len() as NodeId,
-            operations: histories.counts(),
-            faults: self.faults.counts().iter().map(|(k, n)| ((*k).to_owned(), *n)).collect(),
-            recovery,
-            simulated: self.trace.now(),
-            trace: self.trace.digest(),
-        })
+        Ok(())
+    }
+
+    /// Starts all stopped nodes. The simulation keeps calling this after the faults are healed,
+    /// because a graceful stop that began earlier may finish only then.
+    fn start_all(&mut self) {
+        for place in &self.places {
+            if !self.sim.is_host_running(host(place.number)) {
+                self.sim.bounce(host(place.number));
+            }
+        }
     }
 
     /// Ends stuck schema migrations, as an operator would: ends their sessions and stops the
@@ -218,8 +250,18 @@ impl Run {
 
     /// Runs one step and checks the invariants. Returns true when the clients have ended.
     fn step(&mut self) -> Result<bool, String> {
+        let ended = self.tick()?;
+        self.look()?;
+        Ok(ended)
+    }
+
+    fn tick(&mut self) -> Result<bool, String> {
         let ended = self.sim.step().map_err(|error| format!("a host failed: {error}"))?;
         self.trace.set_now(self.sim.elapsed());
+        Ok(ended)
+    }
+
+    fn look(&mut self) -> Result<(), String> {
         let look = Look {
             now: self.trace.now(),
             places: &self.places,
@@ -229,7 +271,7 @@ impl Run {
             let held = invariant.look(&look);
             held.map_err(|Violation(what)| format!("{}: {what}", invariant.name()))?;
         }
-        Ok(ended)
+        Ok(())
     }
 
     fn until(

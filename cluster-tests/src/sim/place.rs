@@ -16,7 +16,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quire::member::Member;
-use quire::node::config::WhenBehind;
+use quire::node::config::{Timeouts, WhenBehind};
 use quire::node::{Config, Node, Surroundings};
 use quire::server::Listener;
 use quire_base::{Clock, Env, Executor, NodeId, SplitMix};
@@ -29,6 +29,8 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 use turmoil::net::{TcpListener, TcpStream};
 
+use super::TICK;
+use super::delays::{Delayed, Delays};
 use super::trace::Trace;
 
 const PORT: u16 = 9000;
@@ -95,6 +97,10 @@ pub struct Place {
     ended: RefCell<Option<String>>,
     /// Seconds by which a fault has shifted the node's wall clock.
     off: Arc<AtomicI64>,
+    delays: watch::Sender<Delays>,
+    has_name_server: Cell<bool>,
+    timeouts: RefCell<Option<Timeouts>>,
+    is_vacant: Cell<bool>,
     trace: Rc<Trace>,
 }
 
@@ -130,6 +136,10 @@ impl Place {
             repaired: Cell::new(false),
             ended: RefCell::default(),
             off: Arc::default(),
+            delays: watch::Sender::new(Delays::default()),
+            has_name_server: Cell::new(false),
+            timeouts: RefCell::default(),
+            is_vacant: Cell::new(false),
             trace: trace.clone(),
         })
     }
@@ -272,6 +282,30 @@ impl Place {
         self.repaired.set(true);
     }
 
+    pub fn delays(&self) -> Delays {
+        *self.delays.borrow()
+    }
+
+    /// Changes the delays. A new distance also needs [`super::links::apply_distances`].
+    pub fn delay(&self, change: impl FnOnce(&mut Delays)) {
+        self.delays.send_modify(change);
+    }
+
+    /// From its next start, the node looks up the names of its peers.
+    pub fn use_name_server(&self) {
+        self.has_name_server.set(true);
+    }
+
+    /// From its next start, the node has these timeouts, and the default of each other limit.
+    pub fn use_defaults_with(&self, timeouts: Timeouts) {
+        self.timeouts.replace(Some(timeouts));
+    }
+
+    /// A vacant machine starts no node. It refuses connections, whereas a crashed one is silent.
+    pub fn set_vacant(&self, is_vacant: bool) {
+        self.is_vacant.set(is_vacant);
+    }
+
     pub fn set_clock_off(&self, seconds: i64) {
         self.off.store(seconds, Ordering::Relaxed);
     }
@@ -307,6 +341,10 @@ impl Place {
             ..Config::default()
         };
         config.roles.voters = u32::try_from(self.places).unwrap_or(3);
+        if let Some(timeouts) = &*self.timeouts.borrow() {
+            config.timeouts.clone_from(timeouts);
+            return config;
+        }
         config.roles.offline_after = OFFLINE_AFTER;
         if let Some(program) = &self.program {
             config.schema.dir = Some(program.0[self.schema.get()].clone());
@@ -325,6 +363,9 @@ impl Place {
 
     /// Runs one node on the host, until the node stops or fails.
     pub async fn software(self: Rc<Place>) -> turmoil::Result {
+        while self.is_vacant.get() {
+            tokio::time::sleep(TICK).await;
+        }
         self.starts.set(self.starts.get() + 1);
         self.runs.set(self.schema.get());
         self.ended.take();
@@ -334,9 +375,10 @@ impl Place {
         let stop = Arc::new(Notify::new());
         self.stop.replace(stop.clone());
         self.stopping.set(false);
+        let delayed = Delayed(self.delays.subscribe());
         let on = Surroundings {
             listener: listen().await?,
-            dialer: Arc::new(Outside),
+            dialer: Arc::new(delayed.clone()),
             disk: Arc::new(self.disk()),
             env: Env {
                 clock: Arc::new(Wall { begun: Instant::now(), off: self.off.clone() }),
@@ -344,7 +386,11 @@ impl Place {
                 executor: Executor::Inline,
             },
         };
-        let node = match Node::start_on(self.config(), on).await {
+        let started = match self.has_name_server.get() {
+            true => Node::start_with_lookup(self.config(), on, Arc::new(delayed.clone())).await,
+            false => Node::start_on(self.config(), on).await,
+        };
+        let node = match started {
             Ok(node) => node,
             Err(error) => {
                 self.end(&format!("did not start: {error}"));
@@ -352,6 +398,7 @@ impl Place {
             }
         };
         self.trace.note(|| format!("node {} runs", self.node.get()));
+        tokio::task::spawn_local(delayed.pace(node.member().log().clone()));
         self.gate.replace(node.gate());
         self.set_member(Some(node.member().clone()));
         let is_deployed = self.deployed.borrow().is_some();

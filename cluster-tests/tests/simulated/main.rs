@@ -3,6 +3,7 @@
 
 mod check;
 mod deployments;
+mod failover;
 mod invariants;
 mod planted;
 mod sim;
