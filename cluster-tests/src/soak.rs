@@ -21,7 +21,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-use crate::chaos::{Nemesis, Plan, Work, files, hostile, run};
+use crate::chaos::{Chance, Nemesis, Plan, Work, files, hostile, run};
 use crate::drills;
 use crate::sim::many::Many;
 use crate::storage::{cuts, damage, fails};
@@ -190,6 +190,7 @@ fn nemesis(seed: u64, seconds: u64) -> Result<BTreeMap<&'static str, u64>> {
         nodes: if pick(2, kinds * Work::ALL.len() as u64) == 0 { 3 } else { 5 },
         lasting: Duration::from_secs(seconds),
         fault: (Duration::from_secs(1), Duration::from_secs(8)),
+        lease_reads: Chance::new(seed).one_in(3),
         ..Plan::short(work, nemesis, seed)
     };
     let report = tokio::runtime::Runtime::new()?.block_on(run(&plan))?;

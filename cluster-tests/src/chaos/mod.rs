@@ -5,6 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`relay`] | the network between nodes, and its faults |
+//! | [`machines`] | slow disks and slow name servers |
 //! | [`nemesis`] | the kinds of faults |
 //! | [`workload`] | the operations of clients |
 //! | [`clients`] | clients in Go and Python |
@@ -22,6 +23,7 @@ pub mod failover;
 pub mod files;
 pub mod hostile;
 pub mod ledger;
+pub mod machines;
 pub mod nemesis;
 pub mod relay;
 pub mod run;

@@ -8,7 +8,9 @@
 //! same. Clocks that jump are tested in the simulation.
 //!
 //! *Invariant*: after [`World::heal`] of each fault, no link is cut or slow, all members run, and
-//! no disk is full.
+//! no disk is full or slow.
+
+mod leaders;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,8 +21,9 @@ use anyhow::{Context, Result, ensure};
 use quire_client::{Client, Options as ClientOptions};
 use tokio::task::block_in_place;
 
-use super::Chance;
+use super::machines::Machines;
 use super::relay::{CLIENTS, Link, Relay};
+use super::{Chance, Plan};
 use crate::{Cluster, Options, leader_known_to, wait_for};
 
 /// One strike in this many targets the leader. The other strikes hit a random member.
@@ -56,13 +59,23 @@ pub enum Nemesis {
     KillInPartition,
     /// Pauses a node while the disk of another is full.
     PauseInFull,
+    /// Cuts the leader off from its followers, in one direction or both, but not from its clients.
+    Leader,
+    /// Puts a round trip of 300 ms between the members. Then kills, pauses or cuts off the leader.
+    Distance,
+    /// The same with syncs of 500 ms.
+    SlowSyncs,
+    /// The same with lookups of 5 s.
+    SlowNames,
+    /// Lets no write to the leader's disk end.
+    StalledDisk,
     /// Stops and starts all nodes, one after the other.
     Upgrade,
 }
 
 impl Nemesis {
     /// The nemeses that the long runs of `crate::soak` choose from: all except `Upgrade`.
-    pub const ALL: [Nemesis; 13] = [
+    pub const ALL: [Nemesis; 18] = [
         Nemesis::None,
         Nemesis::Kill,
         Nemesis::Stop,
@@ -76,6 +89,11 @@ impl Nemesis {
         Nemesis::Members,
         Nemesis::KillInPartition,
         Nemesis::PauseInFull,
+        Nemesis::Leader,
+        Nemesis::Distance,
+        Nemesis::SlowSyncs,
+        Nemesis::SlowNames,
+        Nemesis::StalledDisk,
     ];
 
     pub fn name(self) -> &'static str {
@@ -93,6 +111,11 @@ impl Nemesis {
             Nemesis::Members => "members",
             Nemesis::KillInPartition => "kill-in-partition",
             Nemesis::PauseInFull => "pause-in-full",
+            Nemesis::Leader => "leader",
+            Nemesis::Distance => "distance",
+            Nemesis::SlowSyncs => "slow-syncs",
+            Nemesis::SlowNames => "slow-names",
+            Nemesis::StalledDisk => "stalled-disk",
             Nemesis::Upgrade => "upgrade",
         }
     }
@@ -112,10 +135,14 @@ enum Undo {
     Room(Vec<usize>),
     /// Removes an old member. The number is the id of the node that has just joined.
     Shrink(usize),
+    /// Removes these files of [`Machines::delay`].
+    Delays(Vec<PathBuf>),
 }
 
 pub struct Fault {
     pub label: String,
+    /// A leader that the others must replace while the fault lasts.
+    pub lost_leader: Option<usize>,
     undo: Vec<Undo>,
 }
 
@@ -127,30 +154,74 @@ pub struct World {
     pub members: BTreeSet<usize>,
     pub operator: Client,
     chance: Chance,
+    machines: Option<Machines>,
+    /// Selects how the next leader is lost.
+    turn: usize,
+    /// See [`Plan::beside`].
+    beside: Option<PathBuf>,
     /// Configuration file that all nodes share. Only `limits.disk_budget` in it changes.
     config: PathBuf,
     _dir: tempfile::TempDir,
 }
 
 impl World {
-    pub async fn start(nodes: usize, seed: u64) -> Result<World> {
+    pub async fn start(plan: &Plan) -> Result<World> {
+        let Plan { nodes, seed, nemesis, .. } = *plan;
         let dir = tempfile::tempdir()?;
         let config = dir.path().join("quire.toml");
         write_budget(&config, None)?;
-        let relay = Arc::new(Relay::new(seed));
+        let mut relay = Relay::new(seed);
+        if nemesis == Nemesis::SlowNames {
+            relay.use_names();
+        }
+        let relay = Arc::new(relay);
         // Nodes keep only a short log, so a node that was down sometimes needs a snapshot.
-        let options = Options::new(nodes)
+        let mut options = Options::new(nodes)
             .relay(&relay)
             .config(&config)
             .set("limits.log_keep_bytes", "8 MiB")
             .set("limits.overlay_bytes", "8 MiB");
+        let machines = match nemesis {
+            Nemesis::SlowSyncs | Nemesis::SlowNames | Nemesis::StalledDisk => {
+                Some(Machines::install(&mut options)?)
+            }
+            _ => None,
+        };
+        options.program.clone_from(&plan.beside);
         let cluster = Cluster::start_with(options).await?;
+
         let options =
             ClientOptions { call_timeout: Duration::from_secs(5), ..ClientOptions::default() };
         let operator = Client::new(cluster.addresses(), options)?;
         let members = (1..=nodes).collect();
         let chance = Chance::new(seed ^ 0x6e65_6d65);
-        Ok(World { cluster, relay, members, operator, chance, config, _dir: dir })
+        let mut world = World {
+            cluster,
+            relay,
+            members,
+            operator,
+            chance,
+            machines,
+            turn: usize::from(seed as u8),
+            beside: plan.beside.clone(),
+            config,
+            _dir: dir,
+        };
+        if world.beside.is_some() {
+            world.restart_one_by_one().await?;
+            // The first fault hits a leader of that release.
+            world.cluster.transfer(Some(2)).await?;
+        }
+        Ok(world)
+    }
+
+    /// Starts a member with its own program, unless it runs.
+    fn restart(&mut self, id: usize) -> Result<()> {
+        match &self.beside {
+            Some(program) if id.is_multiple_of(2) => self.cluster.run_program(program.clone()),
+            _ => self.cluster.upgrade(),
+        }
+        self.cluster.restart(id)
     }
 
     /// Asks each running node for the leader, and returns the most frequent answer.
@@ -186,7 +257,7 @@ impl World {
 
     /// Causes a fault of this kind.
     pub async fn strike(&mut self, nemesis: Nemesis) -> Result<Fault> {
-        let fault = |label: String, undo: Vec<Undo>| Fault { label, undo };
+        let fault = |label: String, undo: Vec<Undo>| Fault { label, lost_leader: None, undo };
         Ok(match nemesis {
             Nemesis::None => fault("no fault".to_owned(), Vec::new()),
             Nemesis::Kill => self.kill().await?,
@@ -244,6 +315,10 @@ impl World {
                 let undo = self.either_first(Undo::Room(vec![full]), Undo::Resume(paused));
                 fault(format!("{label}, pause {paused}"), undo)
             }
+            Nemesis::Leader => self.cut_leader().await?,
+            Nemesis::Distance => self.lose_distant_leader().await?,
+            Nemesis::SlowSyncs | Nemesis::SlowNames => self.lose_slow_leader(nemesis).await?,
+            Nemesis::StalledDisk => self.stall_leader().await?,
             Nemesis::Upgrade => {
                 self.restart_one_by_one().await?;
                 fault("rolling upgrade".to_owned(), Vec::new())
@@ -260,9 +335,10 @@ impl World {
                     }
                     self.relay.heal();
                 }
-                Undo::Restart(id) => self.cluster.restart(id)?,
+                Undo::Restart(id) => self.restart(id)?,
                 Undo::Resume(id) => self.cluster.resume(id)?,
                 Undo::Room(ids) => self.set_budgets(&ids, None).await?,
+                Undo::Delays(files) => files.iter().try_for_each(std::fs::remove_file)?,
                 Undo::Shrink(new) => self.shrink(new).await?,
             }
         }
@@ -275,7 +351,7 @@ impl World {
         self.relay.heal();
         for id in self.members.clone() {
             self.cluster.resume(id)?;
-            self.cluster.restart(id)?;
+            self.restart(id)?;
         }
         self.cluster.wait_for_leader().await.map(drop)
     }
@@ -297,7 +373,7 @@ impl World {
             [] => label,
             others => format!("{label}, {}", list(others)),
         };
-        Ok(Fault { label, undo: ids.into_iter().map(Undo::Restart).collect() })
+        Ok(Fault { label, lost_leader: None, undo: ids.into_iter().map(Undo::Restart).collect() })
     }
 
     /// Returns `count` random members, beginning with `first`.
@@ -339,7 +415,7 @@ impl World {
             self.relay.set(from, to, Link::CUT);
         }
         let label = if says { "cut all links from" } else { "cut all links to" };
-        Ok(Fault { label: format!("{label} {named}"), undo: vec![Undo::Links] })
+        Ok(Fault { label: format!("{label} {named}"), lost_leader: None, undo: vec![Undo::Links] })
     }
 
     fn make_ring(&self) -> String {
@@ -425,7 +501,7 @@ impl World {
             // the error is ignored.
             let _ = self.operator.transfer(None).await;
         }
-        Ok(Fault { label: format!("join {new}"), undo: vec![Undo::Shrink(new)] })
+        Ok(Fault { label: format!("join {new}"), lost_leader: None, undo: vec![Undo::Shrink(new)] })
     }
 
     /// Removes a member other than `new` and node 1. Clients know only the addresses of the initial
@@ -459,7 +535,7 @@ impl World {
         for id in self.members.clone() {
             let code = block_in_place(|| self.cluster.stop(id))?;
             ensure!(code == Some(0), "node {id} stopped with exit code {code:?}");
-            self.cluster.restart(id)?;
+            self.restart(id)?;
             self.cluster.wait_for_leader().await?;
         }
         Ok(())

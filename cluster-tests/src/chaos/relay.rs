@@ -77,6 +77,8 @@ impl Link {
 /// The relay, with a listener for each node. Dropping the relay ends the listeners.
 pub struct Relay {
     shared: Arc<Shared>,
+    /// The host in the addresses that nodes announce.
+    host: &'static str,
     listeners: Mutex<BTreeMap<usize, (String, AbortHandle)>>,
 }
 
@@ -98,7 +100,12 @@ impl Relay {
             stalls: AtomicU64::new(0),
             resets: AtomicU64::new(0),
         };
-        Relay { shared: Arc::new(shared), listeners: Mutex::default() }
+        Relay { shared: Arc::new(shared), host: "127.0.0.1", listeners: Mutex::default() }
+    }
+
+    /// Makes the nodes announce a name, which their peers must look up.
+    pub fn use_names(&mut self) {
+        self.host = "localhost";
     }
 
     /// Starts a listener that forwards connections to node `to` at the address `target`. Returns
@@ -107,7 +114,7 @@ impl Relay {
     pub fn add(&self, to: usize, target: &str) -> io::Result<String> {
         let listener = StdListener::bind("127.0.0.1:0")?;
         listener.set_nonblocking(true)?;
-        let address = listener.local_addr()?.to_string();
+        let address = format!("{}:{}", self.host, listener.local_addr()?.port());
         let listener = TcpListener::from_std(listener)?;
         let accepting = accept(listener, to, target.to_owned(), self.shared.clone());
         let task = tokio::spawn(accepting).abort_handle();

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use quire_client::{Begin, Client, Database, Options as ClientOptions, ReadFrom, ReadLevel};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, block_in_place};
 
 use super::Chance;
 use super::clients::{Job, Language};
@@ -88,6 +88,11 @@ pub struct Plan {
     /// True when the Rust clients read from any member at the read level `Local`. This tests that
     /// the checkers notice stale reads.
     pub stale: bool,
+    /// True when the workload's database reads by lease.
+    pub lease_reads: bool,
+    /// An earlier release, which the members with an even id run. Then the cluster has to recover
+    /// only after a fault, not during it.
+    pub beside: Option<PathBuf>,
     pub seed: u64,
     /// Directory for the timeline picture, and for the evidence of a violation.
     pub out: PathBuf,
@@ -105,6 +110,8 @@ impl Plan {
             clients: None,
             others: 2,
             stale: false,
+            lease_reads: false,
+            beside: None,
             seed,
             out: Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/chaos"),
         }
@@ -113,7 +120,9 @@ impl Plan {
     /// Returns the name of the run's files.
     pub fn name(&self) -> String {
         let Plan { nodes, work, nemesis, seed, .. } = self;
-        format!("{}-{}-{nodes}-{seed}", work.name(), nemesis.name())
+        let lease = if self.lease_reads { "-lease" } else { "" };
+        let mixed = if self.beside.is_some() { "-mixed" } else { "" };
+        format!("{}-{}-{nodes}-{seed}{lease}{mixed}", work.name(), nemesis.name())
     }
 }
 
@@ -181,7 +190,7 @@ struct Run<'a, W: Workload> {
 
 impl<'a, W: Workload> Run<'a, W> {
     async fn start(plan: &'a Plan) -> Result<Run<'a, W>> {
-        let world = World::start(plan.nodes, plan.seed).await?;
+        let world = World::start(plan).await?;
         let options = ClientOptions {
             connections_max: 128,
             call_timeout: CALL_MAX,
@@ -190,6 +199,10 @@ impl<'a, W: Workload> Run<'a, W> {
         let client = Client::new(world.cluster.addresses(), options)?;
         for sql in W::SCHEMA {
             client.database(W::NAME).execute(sql, vec![]).await?;
+        }
+        if plan.lease_reads {
+            let set = block_in_place(|| world.cluster.quire(&["reads", "lease", W::NAME]))?;
+            ensure!(set.status.success(), "{set:?}");
         }
         let ledger = Arc::new(Ledger::new());
         let watch = Arc::new(Watch::default());
@@ -317,6 +330,12 @@ impl<'a, W: Workload> Run<'a, W> {
             }
             let fault = self.world.strike(self.plan.nemesis).await?;
             self.watch.follow(&self.world);
+            if let Some(old) = fault.lost_leader
+                && self.plan.beside.is_none()
+                && let Err(error) = self.fails_over(old).await
+            {
+                self.violation(format!("during {}: {error:#}", fault.label));
+            }
             let (shortest, longest) = self.plan.fault;
             let more = chance.below(nanos(longest.saturating_sub(shortest)));
             tokio::time::sleep(shortest + Duration::from_nanos(more)).await;
@@ -331,6 +350,12 @@ impl<'a, W: Workload> Run<'a, W> {
             let again = self.ledger.acknowledged_since(healed, RECOVERY_MAX).await;
             self.report.recoveries.push(again.with_context(|| format!("after: {label}"))?);
         }
+    }
+
+    /// Waits until another member leads, and then until a new write is acknowledged.
+    async fn fails_over(&mut self, old: usize) -> Result<()> {
+        self.world.wait_for_leader_other_than(Some(old)).await?;
+        self.ledger.acknowledged_since(self.ledger.now(), RECOVERY_MAX).await.map(drop)
     }
 
     /// Returns an error if a node ended by itself.

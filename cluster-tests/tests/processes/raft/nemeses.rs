@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use cluster_tests::chaos::{Nemesis, Plan, Work, run};
+use cluster_tests::tools::last_release;
 
 async fn passes(plan: Plan) -> Result<()> {
     let report = run(&plan).await?;
@@ -50,6 +51,55 @@ runs! {
     members_join_and_leave: Set, Members, 3;
     a_node_is_paused_while_a_disk_is_full: Lists, PauseInFull, 3;
     all_are_restarted_one_by_one: Register, Upgrade, 3;
+}
+
+/// A plan that is long enough for several failovers. It has few clients, because a slow cluster
+/// commits few transactions.
+fn slow_plan(work: Work, nemesis: Nemesis, seed: u64) -> Plan {
+    Plan { lasting: Duration::from_secs(15), clients: Some(8), ..Plan::short(work, nemesis, seed) }
+}
+
+/// The leader is lost. The others must replace it and take writes while the fault lasts. Beside
+/// members of the last release, only the history and the recovery are checked.
+macro_rules! failovers {
+    ($($name:ident: $work:ident, $nemesis:ident;)*) => {$(
+        mod $name {
+            use super::*;
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "long"]
+            async fn by_default() -> Result<()> {
+                passes(slow_plan(Work::$work, Nemesis::$nemesis, 4)).await
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "long"]
+            async fn with_lease_reads() -> Result<()> {
+                let plan = slow_plan(Work::Register, Nemesis::$nemesis, 1);
+                passes(Plan { lease_reads: true, ..plan }).await
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "long"]
+            async fn beside_the_last_release() -> Result<()> {
+                passes(Plan {
+                    lease_reads: true,
+                    beside: Some(last_release()?),
+                    fault: (Duration::from_secs(5), Duration::from_secs(10)),
+                    ..slow_plan(Work::Register, Nemesis::$nemesis, 1)
+                })
+                .await
+            }
+        }
+    )*};
+}
+
+failovers! {
+    the_leader_reaches_only_clients: Lists, Leader;
+    members_are_distant: Set, Distance;
+    syncs_are_slow: Set, SlowSyncs;
+    names_are_slow: Bank, SlowNames;
+    a_disk_stalls: Lists, StalledDisk;
 }
 
 /// Tests the check of the recorded history. Clients read from a member that is cut off from the
