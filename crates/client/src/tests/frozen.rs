@@ -118,6 +118,19 @@ async fn a_search_does_not_wait_for_a_frozen_member() {
     }
 }
 
+/// The client was given three addresses, and read the members before two of them had joined.
+#[tokio::test(start_paused = true)]
+async fn a_given_address_may_replace_the_only_known_member() {
+    let fakes = trio();
+    fakes[0].list(&[(&fakes[0].address, Role::Voter)]);
+    let client = Client::new(fakes.iter().map(|fake| fake.address.clone()), defaults()).unwrap();
+    let db = client.database("db");
+    db.query("SELECT 1", ()).await.unwrap();
+    until("the members are known", || client.metrics().refreshes == 1).await;
+
+    while_replaced(&fakes, db.query("SELECT n", ())).await.unwrap();
+}
+
 /// Takes as long as the handshakes of a distant client.
 struct DistantDial;
 

@@ -101,7 +101,8 @@ impl Leaders {
                     heard = at;
                     continue;
                 }
-                let [known, _] = state.members.candidates();
+                // The list of members may be older than the joining of a given address.
+                let known = state.members.candidates().concat();
                 if known.iter().all(|it| **it == **silent) || self.closed.load(Ordering::Acquire) {
                     heard = Instant::now();
                     continue;
