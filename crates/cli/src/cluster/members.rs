@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand, ValueEnum};
+use futures::future::{FusedFuture as _, FutureExt as _};
 use hyper::Method;
 use serde::{Deserialize as _, Serialize};
 
@@ -23,9 +24,12 @@ use quire_client::{self, Client, DriverError, Options, Role};
 use crate::api::Api;
 use crate::api::answers::{ClearedLoss, ClusterName, ClusterState, Invitation};
 use crate::args::{ServerArgs, parse_wait};
-use crate::ask::{ANSWER_MAX, check_answers, learn_name};
+use crate::ask::{self, ANSWER_MAX, check_answers, learn_name};
 use crate::data::schema;
 use crate::process::{note, say, say_json};
+
+/// Time after which `list` checks whether a leader can be elected at all.
+const LEADER_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Pause between two attempts of a membership change, or two polls of the member list.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -386,19 +390,47 @@ impl RequestArgs {
     /// member answers within `ANSWER_MAX`.
     async fn list(&self) -> Result<Vec<MemberLine>> {
         let client = self.client()?;
-        let leader = client.leader().await?.id;
-        let members = client.cluster().await?;
-        let one = async |member: &quire_client::NodeInfo| {
-            let mut line = MemberLine::new(member);
-            line.leader = member.id == leader;
-            learn_name(&line.address).await;
-            // An error is ignored. `table` shows "does not answer" for such a member.
-            let _ = tokio::time::timeout(ANSWER_MAX, line.ask_member(&client)).await;
-            line
+        let without_quorum = async {
+            tokio::time::sleep(LEADER_PATIENCE.min(self.timeout / 2)).await;
+            self.list_without_quorum(&client).await
         };
+        let mut without_quorum = Box::pin(without_quorum.fuse());
+        let leader = tokio::select! {
+            leader = client.leader() => leader,
+            Some(lines) = &mut without_quorum => return Ok(lines),
+        };
+        match leader {
+            Ok(leader) => Self::list_at_leader(&client, leader.id).await,
+            Err(error) if without_quorum.is_terminated() => Err(error.into()),
+            Err(error) => without_quorum.await.ok_or_else(|| error.into()),
+        }
+    }
+
+    /// Returns the list of any server, if too few of its voters answer to elect a leader.
+    async fn list_without_quorum(&self, client: &Client) -> Option<Vec<MemberLine>> {
+        let addresses = self.server.addresses();
+        let servers: Vec<&str> = addresses.iter().map(String::as_str).collect();
+        let question = |server| async move {
+            learn_name(server).await;
+            ask::client(server, ANSWER_MAX, ANSWER_MAX)?.cluster().await
+        };
+        let (_, members) = ask::race(&servers, question).await.winner?;
+        let asked = members.iter().map(|member| MemberLine::ask(client, member, false));
+        let lines = futures::future::join_all(asked).await;
+
+        let voters = lines.iter().filter(|line| line.role == Role::Voter.to_string());
+        let answering = voters.clone().filter(|line| line.answers).count();
+        let lacks_quorum = answering < quire_base::quorum::votes_needed(voters.count());
+        (lacks_quorum && !lines.is_empty()).then_some(lines)
+    }
+
+    async fn list_at_leader(client: &Client, leader: u64) -> Result<Vec<MemberLine>> {
+        let members = client.cluster().await?;
+        let asked =
+            members.iter().map(|member| MemberLine::ask(client, member, member.id == leader));
         let (mut lines, gate, status) = futures::future::join3(
-            futures::future::join_all(members.iter().map(one)),
-            schema::ask(&client),
+            futures::future::join_all(asked),
+            schema::ask(client),
             client.status(),
         )
         .await;
@@ -486,6 +518,14 @@ impl MemberLine {
             role: role.map_or_else(|| "unknown".to_owned(), |role| role.to_string()),
             ..MemberLine::default()
         }
+    }
+
+    async fn ask(client: &Client, member: &quire_client::NodeInfo, leader: bool) -> MemberLine {
+        let mut line = MemberLine { leader, ..MemberLine::new(member) };
+        learn_name(&line.address).await;
+        // An error is ignored. `table` shows "does not answer" for such a member.
+        let _ = tokio::time::timeout(ANSWER_MAX, line.ask_member(client)).await;
+        line
     }
 
     async fn ask_member(&mut self, client: &Client) -> Result<(), DriverError> {
