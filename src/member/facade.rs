@@ -405,6 +405,12 @@ impl Member {
         self.diagnosis.why_not_rolled_out(&self.reads).await
     }
 
+    /// Returns the fault of another member for which a rollout must wait.
+    #[doc(hidden)]
+    pub fn why_no_restarts(&self) -> Option<String> {
+        self.diagnosis.why_no_restarts()
+    }
+
     delegate! { diagnosis:
         /// Notes that this node accepted an append from `leader`.
         pub fn heard_leader(&self, leader: NodeId);

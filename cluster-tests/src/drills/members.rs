@@ -82,6 +82,8 @@ pub async fn quorum_lost() -> Result<()> {
     let lost: Vec<usize> = drill.cluster.all().filter(|id| *id != left).collect();
     lost.iter().try_for_each(|id| drill.cluster.kill(*id))?;
     drill.prints(left, "health", 1, "2 votes are needed, 1 more is missing").await?;
+    let errors = String::from_utf8(drill.cluster.quire(&["health"])?.stderr)?;
+    ensure!(errors.lines().count() == 3, "each node needs one line: {errors}");
     drill.cluster.kill(left)?;
     let mut recover = Command::new(program()?);
     let done =

@@ -18,7 +18,7 @@ const STALLED: &str = "its disk is stalled";
 /// Returns how many of the two probes of load balancers node `id` passes.
 async fn passed_probes(drill: &Drill, id: usize) -> Result<usize> {
     let mut passed = 0;
-    for path in ["/readyz", "/readyz?rollout"] {
+    for path in ["/readyz", "/readyz?rollout&own"] {
         let mut stream = TcpStream::connect(drill.cluster.direct(id)).await?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
         stream.write_all(request.as_bytes()).await?;
@@ -78,6 +78,10 @@ pub async fn follower_stalled() -> Result<()> {
     let warning = format!("the disk of member {follower} is stalled");
     drill.prints(leader, "health --strict", 1, &warning).await?;
     drill.prints(leader, "health", 0, "ok").await?;
+    for id in drill.cluster.all().filter(|id| *id != follower) {
+        drill.prints(id, "health --rollout", 1, "before you stop another voter").await?;
+        ensure!(passed_probes(&drill, id).await? == 2, "node {id} is out of service");
+    }
 
     fs::remove_file(stall)?;
     drill.prints(leader, "health --strict", 0, "ok").await?;
@@ -144,6 +148,7 @@ async fn hand_over_and_stop(mut drill: Drill) -> Result<()> {
     ensure!(drill.cluster.stop(leader)? == Some(0), "the stop has failed");
     drill.never_logged("without a handover")?;
     drill.never_logged(STALLED)?;
+    drill.never_logged("check the network")?;
     drill.cluster.restart(leader)?;
     drill.finish().await
 }

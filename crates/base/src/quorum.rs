@@ -3,6 +3,18 @@
 //!
 //! *Invariant*: the sentence contains no timestamp, so the same situation gives the same sentence.
 
+use std::time::Duration;
+
+/// While a majority answers, this time without a leader needs no warning. An election between
+/// distant members or on slow disks takes several seconds.
+#[doc(hidden)]
+pub const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
+
+/// End of the sentence if a majority answers.
+#[doc(hidden)]
+pub const MAJORITY_ADVICE: &str =
+    "; if this lasts, check the network between the members, and their disks";
+
 /// Result of the last contact with a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reachability {
@@ -53,10 +65,7 @@ pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
         let votes = plural(needed, "vote is", "votes are");
         match needed.saturating_sub(count) {
             // Members that answer the caller may still be cut off from each other.
-            0 => text.push_str(&format!(
-                "; {needed} {votes} needed; if this lasts, check the network between the members, \
-                 and their disks"
-            )),
+            0 => text.push_str(&format!("; {needed} {votes} needed{MAJORITY_ADVICE}")),
             missing => text.push_str(&format!(
                 "; {needed} {votes} needed, {missing} more {} missing",
                 plural(missing, "is", "are")

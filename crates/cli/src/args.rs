@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use toml::Value;
 
+use quire_base::quorum::{ELECTION_PATIENCE, MAJORITY_ADVICE};
 use quire_client::{Client, DriverError, Options};
 use quire_config::{Config, duration, local, split_addresses};
 use quire_config::{LogFormat, Override};
@@ -259,7 +260,12 @@ impl ServerArgs {
         let explain = async move {
             tokio::time::sleep(SILENCE_MAX / 2).await;
             crate::ask::learn_any_name(&addresses).await;
-            if let Err(error @ DriverError::NoLeader { .. }) = probe.ping().await {
+            let mut answer = probe.ping().await;
+            if answer.as_ref().is_err_and(|error| error.to_string().contains(MAJORITY_ADVICE)) {
+                tokio::time::sleep(ELECTION_PATIENCE).await;
+                answer = probe.ping().await;
+            }
+            if let Err(error @ DriverError::NoLeader { .. }) = answer {
                 note(format_args!(
                     "waiting for up to {}: {error}",
                     humantime::format_duration(limit)

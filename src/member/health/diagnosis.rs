@@ -170,6 +170,7 @@ impl Diagnosis {
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let node = self.shared.id;
         let mut logged: Option<String> = None;
+        let mut last_led = Instant::now();
         // A founder listens for an existing cluster before it elects itself. That is no fault.
         let is_new = self.shared.network.identity().cluster() == 0;
         let mut is_founding = is_new && self.shared.config.bootstrap;
@@ -191,12 +192,16 @@ impl Diagnosis {
                     tracing::info!(node, term = view.term, leader, "there is a leader");
                 }
                 self.check_majority(&view).await;
+                last_led = Instant::now();
                 continue;
             }
             self.ask_around(&view).await;
             let why = self.why(&view);
+            let may_be_election =
+                last_led.elapsed() < quorum::ELECTION_PATIENCE && self.reaches_majority(&view);
+            let is_news = !may_be_election && logged.as_ref() != Some(&why);
             // Checks again, because a leader may have been elected during the pings.
-            if self.is_leaderless(&self.shared.core.view()) && logged.as_ref() != Some(&why) {
+            if is_news && self.is_leaderless(&self.shared.core.view()) {
                 tracing::warn!(node, term = view.term, "{why}");
                 logged = Some(why);
             }
@@ -211,11 +216,15 @@ impl Diagnosis {
         let mut is_in_minority = false;
         if has_doubt && !view.leads {
             self.ask_around(view).await;
-            let voters = self.voices(view);
-            let answering = voters.iter().filter(|(_, voice)| *voice == Reachability::Answers);
-            is_in_minority = answering.count() < quorum::votes_needed(voters.len());
+            is_in_minority = !self.reaches_majority(view);
         }
         self.is_in_minority.store(is_in_minority, Ordering::Relaxed);
+    }
+
+    fn reaches_majority(&self, view: &CoreView) -> bool {
+        let voters = self.voices(view);
+        let answering = voters.iter().filter(|(_, voice)| *voice == Reachability::Answers);
+        answering.count() >= quorum::votes_needed(voters.len())
     }
 
     /// True if this node knows that the cluster's writes fail or hang, although it may have a
@@ -355,6 +364,10 @@ impl Diagnosis {
             Ok(Ok(())) => None,
             _ => Some("no leader has confirmed that it has caught up".to_owned()),
         }
+    }
+
+    pub(crate) fn why_no_restarts(&self) -> Option<String> {
+        self.stalls.why_no_restarts()
     }
 
     fn why_no_vote(&self) -> Option<String> {

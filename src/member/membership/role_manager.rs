@@ -80,6 +80,8 @@ struct RoleManager {
     stalled: BTreeMap<NodeId, Duration>,
     /// Members that were logged as not answering.
     away: BTreeSet<NodeId>,
+    /// Time at which this leader first saw each member in the list.
+    listed_at: BTreeMap<NodeId, Duration>,
 }
 
 impl RoleManager {
@@ -95,8 +97,7 @@ impl RoleManager {
         if self.leads.is_none_or(|(of, _)| of != term) {
             *self = RoleManager { leads: Some((term, now)), ..RoleManager::default() };
         }
-        let concern =
-            self.note_away(&shared.core.view().members, &shared.core.silences(), self.led_for(now));
+        let concern = self.note_away(&shared.core.view().members, &shared.core.silences(), now);
         shared.concerns.report(Concern::Members, concern);
         if let Err(failure) = shared.core.finish_change().await {
             return self.log_failure(&failure);
@@ -151,10 +152,12 @@ impl RoleManager {
         &mut self,
         members: &[MemberInfo],
         silences: &BTreeMap<NodeId, Option<Duration>>,
-        led_for: Duration,
+        now: Duration,
     ) -> Option<String> {
+        self.listed_at.retain(|id, _| members.iter().any(|member| member.id == *id));
         let is_away = |of: &&MemberInfo| {
-            silences.get(&of.id).is_some_and(|silence| silence.unwrap_or(led_for) > AWAY_AFTER)
+            let listed_for = now.saturating_sub(*self.listed_at.entry(of.id).or_insert(now));
+            silences.get(&of.id).is_some_and(|silence| silence.unwrap_or(listed_for) > AWAY_AFTER)
         };
         let away: Vec<&MemberInfo> = members.iter().filter(is_away).collect();
         let voters = members.iter().filter(|member| member.votes()).count();
@@ -380,6 +383,16 @@ mod tests {
             let said = describe_write_safety(voters, answering);
             assert!(said.contains(expected), "{voters} {answering}: {said}");
         }
+    }
+
+    #[test]
+    fn a_new_member_has_time_for_its_first_answer() {
+        let members = [MemberInfo { id: 2, address: "a:2".to_owned(), role: Role::Spare }];
+        let silences = BTreeMap::from([(2, None)]);
+        let mut manager = RoleManager::default();
+        let joined = Duration::from_secs(60);
+        assert_eq!(manager.note_away(&members, &silences, joined), None);
+        assert!(manager.note_away(&members, &silences, joined + AWAY_AFTER * 2).is_some());
     }
 
     /// Past bug: the only voter in failure domain 2 once did not send its description. The role

@@ -88,8 +88,9 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           # Plain /readyz fails until all pods have the new build, so the rollout would never end.
+          # Without `own`, one stalled disk would take all pods out of the Service.
           readinessProbe:
-            httpGet: {path: "/readyz?rollout", port: quire}
+            httpGet: {path: "/readyz?rollout&own", port: quire}
             periodSeconds: 2
             timeoutSeconds: 5
           # The Service sends new clients to a pod for a moment after its deletion.

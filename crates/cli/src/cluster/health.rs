@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use futures::future::{join, join_all};
 
@@ -21,7 +21,7 @@ use crate::api::answers::ClusterState;
 use crate::api::{self, Api};
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask;
-use crate::process::say;
+use crate::process::{note, say};
 
 #[derive(Clone, Debug, Args)]
 pub struct HealthArgs {
@@ -69,7 +69,13 @@ pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
             say(format_args!("{address}: warning: {warning}"));
         }
     }
-    ensure!(troubles.is_empty(), "{}", troubles.join("\n"));
+    // An error is printed as one line, and each node needs its own.
+    if let Some(last) = troubles.pop() {
+        for trouble in troubles {
+            note(format_args!("quire: {trouble}"));
+        }
+        bail!(last);
+    }
     ensure!(
         findings.len() <= 1,
         "these nodes name different leaders: if that lasts, they belong to different clusters"
@@ -108,7 +114,8 @@ async fn warnings(address: &str, args: &HealthArgs) -> anyhow::Result<Vec<String
     // Only the leader knows who does not answer. A probe must not depend on a second node.
     let follows = cluster.leader.is_some() && !cluster.is_from_leader();
     if args.strict && follows {
-        let of_leader: ClusterState = api.get_as("/cluster?leader").await?;
+        let of_leader: ClusterState =
+            api.get_as("/cluster?leader").await.context("it got no answer from the leader")?;
         warnings.extend(of_leader.unreachable.as_deref().map(one_line));
     }
     Ok(warnings)

@@ -210,7 +210,7 @@ async fn the_error_counts_votes_and_passes_on_what_members_say() {
     other.follow("");
     members.truncate(1);
     members.push(member(2, &other.address, Role::Voter));
-    one.tell(status(members));
+    one.tell(status(members.clone()));
     let client = Client::new([one.address.clone()], short).unwrap();
     let text = client.ping().await.unwrap_err().to_string();
     let says = format!("; {} says: no leader: no member answers it", one.address);
@@ -218,6 +218,13 @@ async fn the_error_counts_votes_and_passes_on_what_members_say() {
         text.starts_with("no leader: 2 of 2 members answer (") && text.ends_with(&says),
         "{text}"
     );
+
+    // A member that only agrees with the client is not quoted.
+    let own = text.trim_end_matches(says.as_str());
+    one.tell(Status { why: own.into(), ..status(members) });
+    let short = Options { call_timeout: Duration::from_secs(1), ..in_memory() };
+    let client = Client::new([one.address.clone()], short).unwrap();
+    assert_eq!(client.ping().await.unwrap_err().to_string(), own);
 }
 
 /// A leader without a quorum says that it leads, but refuses every request.

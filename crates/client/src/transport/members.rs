@@ -179,7 +179,11 @@ impl Members {
         // voters are unknown, the client cannot tell the cause. Then add the nodes' own reasons.
         let enough = !known || answering >= quorum::votes_needed(asked.len());
         for (address, status) in self.status_reports.iter().filter(|_| enough) {
-            if let Some(said) = status.why.as_str().filter(|said| !said.is_empty()) {
+            let mut said = status.why.as_str().unwrap_or_default();
+            if why.contains(quorum::MAJORITY_ADVICE) {
+                said = said.trim_end_matches(quorum::MAJORITY_ADVICE);
+            }
+            if !why.contains(said) {
                 why.push_str(&format!("; {address} says: {said}"));
             }
         }

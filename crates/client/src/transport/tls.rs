@@ -3,12 +3,15 @@
 //! *Invariant*: a server must show a certificate for the host of the address that was dialled.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsConnector;
 
 use super::address::{Dial, PlainDial, Stream};
@@ -81,11 +84,73 @@ impl Dial for TlsDial {
             let name = ServerName::try_from(address::host(address).to_owned());
             let (name, plain) = (name.map_err(io::Error::other)?, PlainDial.dial(address).await?);
             let stream = TlsConnector::from(self.0.clone()).connect(name, plain).await?;
-            Ok(Box::new(stream) as Box<dyn Stream>)
+            Ok(Box::new(PlainEnd(stream)) as Box<dyn Stream>)
         })
     }
 
     fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
         PlainDial.learn_name(address)
+    }
+}
+
+/// Ends like a plain stream if the server dies without closing TLS. Each answer carries its
+/// length, so its reader still notices if it is cut short.
+struct PlainEnd<S>(S);
+
+impl<S: AsyncRead + Unpin> AsyncRead for PlainEnd<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match ready!(Pin::new(&mut self.0).poll_read(context, buffer)) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
+            read => Poll::Ready(read),
+        }
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for PlainEnd<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+
+    use super::*;
+
+    struct Failing(io::ErrorKind);
+
+    impl AsyncRead for Failing {
+        fn poll_read(
+            self: Pin<&mut Self>,
+            _: &mut Context<'_>,
+            _: &mut ReadBuf<'_>,
+        ) -> Poll<io::Result<()>> {
+            Poll::Ready(Err(self.0.into()))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_killed_server_ends_the_stream_as_without_tls() {
+        let mut killed = PlainEnd(Failing(io::ErrorKind::UnexpectedEof));
+        assert_eq!(killed.read(&mut [0; 1]).await.unwrap(), 0);
+        let mut garbled = PlainEnd(Failing(io::ErrorKind::InvalidData));
+        assert!(garbled.read(&mut [0; 1]).await.is_err());
     }
 }
