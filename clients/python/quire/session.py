@@ -56,10 +56,7 @@ class Session:
         self._database = database
         self._link: Link | None = None
         self._transaction: Transaction | None = None
-        self._settings = {
-            sql.parse(text).name: wire.encode_statement(text, [], has_rows=True)
-            for text in settings
-        }
+        self._settings = {sql.parse(text).name: text for text in settings}
         self._has_temporary = False
         # A `PRAGMA auto_vacuum` that waits for its VACUUM, and the link that has got it.
         self._auto_vacuum: tuple[bytes, Link] | None = None
@@ -271,11 +268,23 @@ class Session:
         with contextlib.ExitStack() as cleanup:
             cleanup.callback(link.close)
             link.open(self._cluster, self._database)
-            for request in self._settings.values():
-                link.call(request)
+            self._send_settings(link)
             cleanup.pop_all()
         self._link = link
         return link
+
+    def _send_settings(self, link: Link) -> None:
+        """Sends the settings together, because each request waits for a quorum."""
+        script = []
+        for text in self._settings.values():
+            if "explain" in text.lower():
+                # The node refuses the rows of EXPLAIN in a script.
+                link.call(wire.encode_statement(text, [], has_rows=True))
+            else:
+                script.append(text)
+        if script:
+            # The separator also ends an open comment.
+            link.call(wire.encode_statement("\n/**/;".join(script), [], has_rows=False))
 
     def _repeat(self, attempt: Callable):
         """Repeats an attempt. Raises `NoLeader` at `failover_timeout` after the first failure."""
@@ -334,7 +343,7 @@ class Session:
             return self._vacuum(link, request)
         answer = self._call(link, statement, request)
         if statement.kind is Kind.SETTING:
-            self._settings[statement.name] = request
+            self._settings[statement.name] = statement.text
         elif statement.name == "auto_vacuum":
             self._auto_vacuum = request, link
         return answer
@@ -452,7 +461,7 @@ class Session:
             self._commit_error = None
         # SQLite ignores `PRAGMA foreign_keys` in a transaction.
         if statement.kind is Kind.SETTING and statement.name != "foreign_keys":
-            transaction.settings[statement.name] = request
+            transaction.settings[statement.name] = statement.text
         return answer, last_rowid
 
     def _commit_once(self, transaction: Transaction) -> None:

@@ -94,7 +94,7 @@ class Transaction:
     failure: str | None = None
     savepoints: list[str] = field(default_factory=list)
     # Settings that the transaction changed. A replay starts with the earlier settings.
-    settings: dict[str, bytes] = field(default_factory=dict)
+    settings: dict[str, str] = field(default_factory=dict)
     # `None` if the transaction is too large for a replay.
     steps: list[Step] | None = field(default_factory=list)
     record_bytes: int = 0

@@ -230,6 +230,17 @@ class LostMessages(NodeTest):
             self.shop.execute("INSERT INTO t VALUES (last_insert_rowid())")
         self.assert_numbers(1)
 
+    def test_settings_of_any_form_share_a_request(self):
+        self.shop.execute("PRAGMA busy_timeout = 123 -- open")
+        self.shop.execute("PRAGMA cache_size = 77 /* open")
+        self.shop.execute("EXPLAIN PRAGMA recursive_triggers = 1;")
+        self.shop.execute("PRAGMA query_only = 1")
+        self.proxy.lose_request(b"SELECT 5")
+        self.shop.execute("SELECT 5")
+        wanted = {"busy_timeout": 123, "cache_size": 77, "recursive_triggers": 1, "query_only": 1}
+        for name, value in wanted.items():
+            self.assertEqual(self.shop.execute(f"PRAGMA {name}").fetchall(), [(value,)])
+
     def test_settings_are_sent_again(self):
         self.shop.execute("PRAGMA foreign_keys = ON")
         with self.shop:
