@@ -47,6 +47,8 @@ struct Door {
     handed: Mutex<Vec<u64>>,
     /// Number of appends with the first entries of a log.
     firsts: AtomicU64,
+    /// Index of the last entry, if the log is behind. The next append that fits ends that.
+    log_end: Mutex<Option<u64>>,
     held: Mutex<Option<Vec<oneshot::Sender<AppendAnswer>>>>,
     installed: Mutex<Option<Vec<u8>>>,
 }
@@ -57,6 +59,11 @@ impl PeerRaft for Door {
         self.handed.lock().push(index);
         let is_first = request.prev_log_id.is_none() && !request.entries.is_empty();
         self.firsts.fetch_add(is_first.into(), Ordering::SeqCst);
+        let mut log_end = self.log_end.lock();
+        if log_end.is_some_and(|last| index > last + 1) {
+            return Box::pin(async { Ok(AppendAnswer::Conflict) });
+        }
+        log_end.take_if(|_| index > 0);
         match &mut *self.held.lock() {
             None => Box::pin(async { Ok(AppendAnswer::Success) }),
             Some(held) => {
@@ -68,7 +75,9 @@ impl PeerRaft for Door {
     }
 
     fn vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
-        Box::pin(async move { Ok(VoteAnswer::new(request.vote, request.last_log_id, true)) })
+        let behind = self.log_end.lock().map(|index| raft_log_id(LogId { term: 1, index }));
+        let last = behind.or(request.last_log_id);
+        Box::pin(async move { Ok(VoteAnswer::new(request.vote, last, true)) })
     }
 
     fn pre_vote(&self, request: VoteRequest) -> BoxFuture<'static, Result<VoteAnswer, Stopped>> {
@@ -392,6 +401,20 @@ async fn a_session_ends_when_its_entries_are_purged() {
     assert_eq!(tokio::time::timeout(Duration::from_secs(60), answers.count()).await, Ok(1));
 }
 
+/// A large append to a distant peer takes seconds. A new connection would only start it again.
+#[tokio::test(start_paused = true)]
+async fn a_large_append_gets_more_time() {
+    for (bytes, seconds) in [(10, 3), (1 << 20, 19)] {
+        let (handler, door, _) = handler(2, CLUSTER, true);
+        *door.held.lock() = Some(Vec::new());
+        let (mut client, _) = client(&Pipes::to(&handler));
+        let begun = tokio::time::Instant::now();
+        let answers = client.session(stream::iter([append_of(5, bytes)])).await.unwrap();
+        assert!(matches!(answers.collect::<Vec<_>>().await[..], [Err(_)]));
+        assert_eq!(begun.elapsed().as_secs(), seconds);
+    }
+}
+
 #[tokio::test]
 async fn a_conflict_ends_the_session() {
     let (handler, door, _) = handler(2, CLUSTER, true);
@@ -494,7 +517,10 @@ async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
 }
 
 fn calls(pipes: &Arc<Pipes>) -> CallClient {
-    CallClient::new(pipes.clone(), Identity::new(1, CLUSTER), 2, "pipe".to_owned())
+    let identity = Identity::new(1, CLUSTER);
+    // No call gets less time than a lease.
+    identity.set_lease(Duration::from_millis(1));
+    CallClient::new(pipes.clone(), identity, 2, "pipe".to_owned())
 }
 
 #[tokio::test(start_paused = true)]

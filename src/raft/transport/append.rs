@@ -54,6 +54,10 @@ const LEFTOVER_BYTES_MAX: usize = 256 << 10;
 /// reads. A smaller queue may fit into the socket's buffer even if the peer does not read.
 const PROGRESS_BYTES_MIN: usize = 64 << 10;
 
+/// A large request gets a second more for each of these many bytes. They may wait unseen in the
+/// socket's buffer, and on a new connection TCP needs many round trips to reach its speed.
+const BYTES_PER_SECOND_MIN: usize = 64 << 10;
+
 /// Time that a request without entries waits for a request with entries.
 const LINGER: Duration = Duration::from_millis(5);
 
@@ -134,7 +138,8 @@ impl AppendLink {
     /// `None` if no request waits for an answer.
     fn deadline(&self) -> Option<Instant> {
         let oldest = self.waiting.front()?;
-        Some(oldest.sent.max(self.heard) + limits::PEER_SILENCE_MAX)
+        let sending = Duration::from_secs((oldest.bytes / BYTES_PER_SECOND_MIN) as u64);
+        Some(oldest.sent.max(self.heard) + sending + limits::PEER_SILENCE_MAX)
     }
 
     /// Prepares the connection for a new session, so that answers to earlier requests are skipped.
@@ -291,7 +296,11 @@ impl AppendLink {
                     Some(deadline) if deadline <= Instant::now() => {
                         return Err(io::ErrorKind::TimedOut.into());
                     }
-                    Some(deadline) => self.alarm.as_mut().reset(deadline),
+                    // A later, smaller request may have an earlier deadline.
+                    Some(deadline) => {
+                        let next_look = Instant::now() + limits::PEER_SILENCE_MAX;
+                        self.alarm.as_mut().reset(deadline.min(next_look));
+                    }
                     None => {}
                 },
             }

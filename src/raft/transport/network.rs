@@ -24,7 +24,7 @@ use futures::{Stream, StreamExt, TryStreamExt};
 use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, v2::RaftNetworkV2};
-use openraft::raft::SnapshotResponse;
+use openraft::raft::{AppendError as Refused, ConflictHint, SnapshotResponse};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -41,8 +41,8 @@ use crate::raft::lease::LeaseGuard;
 use crate::raft::promises::Promises;
 use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
-    AppendRequest, AppendResult, Peer, RaftVote, Snapshot, TransferAnswer, TransferRequest,
-    TypeConfig, VoteAnswer, VoteRequest, log_vote,
+    AppendRequest, AppendResult, Peer, RaftLogId, RaftVote, Snapshot, TransferAnswer,
+    TransferRequest, TypeConfig, VoteAnswer, VoteRequest, log_vote,
 };
 use quire_base::{Executor, MemberInfo, NodeId, limits};
 use quire_client::Dial;
@@ -84,6 +84,31 @@ struct PeerState {
     address: PeerAddress,
     calls: CallClient,
     room_bytes: Arc<AtomicU64>,
+    log_end: Arc<LogEnd>,
+}
+
+/// The last entry that a peer has named with its vote, until the peer stores or refuses an entry.
+///
+/// If the peer lacks an entry, a new leader continues there. Otherwise openraft would bisect the
+/// whole log, with a round trip and up to a megabyte for each step. It checks the hint.
+#[derive(Default)]
+struct LogEnd(Mutex<Option<RaftLogId>>);
+
+impl LogEnd {
+    fn set(&self, last: Option<RaftLogId>) {
+        *self.0.lock() = last;
+    }
+
+    fn add_hint(&self, mut answer: AppendResult) -> AppendResult {
+        match &mut answer {
+            Err(Refused::Conflict { hint, .. }) => {
+                *hint = self.0.lock().take().map(|last| ConflictHint::new(vec![last]));
+            }
+            Ok(Some(_)) => self.set(None),
+            _ => {}
+        }
+        answer
+    }
 }
 
 impl Network {
@@ -288,6 +313,7 @@ impl Shared {
                 calls: self.new_calls(target, address.clone()),
                 address,
                 room_bytes: Arc::new(AtomicU64::new(u64::MAX)),
+                log_end: Arc::default(),
             }
         });
         if known.listed != listed {
@@ -414,7 +440,8 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             let shared = self.shared.clone();
             let input = input.inspect(move |request| shared.note_sending(request));
             let answers = self.append.session(input).await.map_err(append_error)?;
-            Ok(answers.map_err(append_error).boxed())
+            let log_end = &self.known.log_end;
+            Ok(answers.map_ok(|answer| log_end.add_hint(answer)).map_err(append_error).boxed())
         })
     }
 
@@ -426,9 +453,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let campaigns = &self.shared.campaigns;
         let term = log_vote(&request.vote).term;
         campaigns.note_asking(term);
+        self.known.log_end.set(None);
         let answer = self.ask_for_vote(PeerRequest::Vote(request), campaigns.longest_wait()).await;
         campaigns.note_answer(term, answer.as_ref().is_ok_and(|answer| !answer.vote_granted));
-        answer
+        answer.inspect(|answer| self.known.log_end.set(answer.last_log_id))
     }
 
     async fn pre_vote(

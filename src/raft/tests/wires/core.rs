@@ -82,6 +82,26 @@ async fn answers_from_before_a_reversion_do_not_count() {
     raft.shutdown().await.unwrap();
 }
 
+/// A voter lacks the last entry of a long log. The new leader must continue there, without a search.
+#[tokio::test]
+async fn a_new_leader_continues_at_the_end_of_its_voters_log() {
+    let (raft, door) = start(1, &FakeDisk::unrecorded()).await;
+    let members = BTreeMap::from([1, 2].map(|id| (id, Peer::spare("pipe"))));
+    let mut log = first_append();
+    log.vote = raft_vote(Vote { term: 1, node: 2, committed: true });
+    log.entries[0].payload = openraft::EntryPayload::Membership(members.into());
+    log.entries.extend((1..=1000).flat_map(|index| append_of(index, 10).entries));
+    PeerRaft::append(&raft, log).await.unwrap();
+
+    *door.log_end.lock() = Some(999);
+    raft.trigger().elect(false).await.unwrap();
+    until(|| raft.metrics().borrow_watched().cluster_committed.is_some()).await;
+    let mut first_entries = door.handed.lock().clone();
+    first_entries.retain(|index| *index > 0);
+    assert_eq!(first_entries, [1001, 1000]);
+    raft.shutdown().await.unwrap();
+}
+
 /// The answer to a snapshot acknowledges its entries, also if the log already had them.
 #[tokio::test]
 async fn a_snapshot_is_acknowledged_only_by_a_durable_log() {
