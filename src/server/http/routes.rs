@@ -20,7 +20,6 @@ mod lists;
 mod members;
 mod naming;
 mod query;
-mod readiness;
 mod replicas;
 mod sessions;
 mod state;
@@ -65,7 +64,7 @@ fn of_node() -> Rows {
             ],
         ),
         ("/livez", vec![get(state::live)]),
-        ("/readyz", vec![get(readiness::ready)]),
+        ("/readyz", vec![get(state::ready)]),
         ("/openapi.json", vec![get(state::openapi)]),
         ("/version", vec![get(state::version)]),
         ("/metrics", vec![get(state::metrics)]),

@@ -46,16 +46,22 @@ pub(super) async fn live(Extension(arrival): Extension<Arrival>) -> Answer {
 /// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
 pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Uri) -> Answer {
     let must_lead = options::flag(&uri, "leader")?;
-    let follows = || {
-        (must_lead && context.member.leading_term().is_err())
-            .then(|| "this node does not lead".into())
+    // Some proxies cannot take a request back from a frozen leader, but a follower can.
+    let must_follow = options::flag(&uri, "follower")?;
+    let wrong_role = || match context.member.leading_term() {
+        Ok(_) => must_follow.then(|| "this node leads".into()),
+        Err(_) => must_lead.then(|| "this node does not lead".into()),
     };
     let why = if options::flag(&uri, "rollout")? {
-        context.member.why_not_rolled_out().await.or_else(|| why_no_rules(&context))
+        // A probe that also routes clients must not fail on all nodes for the disk of one.
+        let is_own = options::flag(&uri, "own")?;
+        let of_others = || context.member.why_no_restarts().filter(|_| !is_own);
+        let why = context.member.why_not_rolled_out().await;
+        why.or_else(|| why_no_rules(&context)).or_else(of_others)
     } else {
         why_not_ready(&context)
     };
-    let Some(why) = why.or_else(follows) else { return ok().await };
+    let Some(why) = why.or_else(wrong_role) else { return ok().await };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
     Ok(response)
