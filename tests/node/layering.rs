@@ -80,7 +80,10 @@ fn some_code_has_one_place() {
                 wrong.push(format!("{path}: {code}"));
             }
         };
-        only("unsafe {", place == "sqlite" || place == "dqlite" || place == "static_nss");
+        only(
+            "unsafe {",
+            place == "sqlite" || place == "dqlite" || path.ends_with("/static_nss.rs"),
+        );
         only("openraft::", place == "raft");
         let is_test = path.ends_with("tests.rs") || path.contains("/tests/");
         only("Instant::now()", place != "store" && place != "sqlite" || is_test);

@@ -14,5 +14,6 @@ mod tests {
     #[test]
     fn the_program_is_that_of_quire_db() {
         assert_eq!(include_str!("main.rs"), include_str!("../../../src/main.rs"));
+        assert_eq!(include_str!("static_nss.rs"), include_str!("../../../src/static_nss.rs"));
     }
 }

@@ -1,5 +1,8 @@
 //! The `quire` program: calls [`quire::cli`].
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod static_nss;
+
 use std::process::ExitCode;
 
 use tikv_jemallocator::Jemalloc;
@@ -16,5 +19,7 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 static ALLOCATOR_OPTIONS: &[u8; 24] = b"slab_sizes:4096-5120:40\0";
 
 fn main() -> ExitCode {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    static_nss::use_built_in_sources();
     quire::cli::main()
 }
