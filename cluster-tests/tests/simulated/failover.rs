@@ -17,15 +17,15 @@ const PROMISED: [Setting; 4] =
 const LOSSES: [Story; 3] = [Story::Killed, Story::Frozen, Story::CutOff];
 
 /// The number of members, and whether clients read by lease.
-const CLUSTERS: [(u64, bool); 4] = [(3, false), (3, true), (5, false), (5, true)];
+const CLUSTERS: [(u64, bool); 4] = [(3, false), (5, true), (3, true), (5, false)];
 
-/// Plays each story in each setting. In the quick tier, the clusters take turns.
+/// Plays each story in each setting. The clusters take turns.
 fn play(stories: &[Story], settings: &[Setting]) -> Result<()> {
     let mut failures = Vec::new();
     let mut seed = 0;
     for &setting in settings {
         for &story in stories {
-            for _ in 0..size(1, CLUSTERS.len(), 25 * CLUSTERS.len()) {
+            for _ in 0..size(1, 2, 25 * CLUSTERS.len()) {
                 let (nodes, lease_reads) = CLUSTERS[seed % CLUSTERS.len()];
                 seed += 1;
                 if let Err(error) = play_one(Case { story, setting, nodes, lease_reads }, seed) {

@@ -60,7 +60,7 @@ pub enum Setting {
     SlowNames,
     /// A round trip of 400 ms, just below the default lease.
     Farther,
-    /// A round trip of 1 s, once the cluster has formed, with election timeouts of 1 s and 2.5 s.
+    /// A round trip of 1 s, with election timeouts of 1 s and 2.5 s.
     VeryFar,
     /// Syncs of 2 s, once the cluster has formed.
     VerySlowSyncs,

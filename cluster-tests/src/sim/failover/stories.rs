@@ -138,7 +138,7 @@ impl Stage {
 
     fn form(&mut self) -> Result<Leader, String> {
         let setting = self.case.setting;
-        if !matches!(setting, Setting::VeryFar | Setting::VerySlowSyncs) {
+        if setting != Setting::VerySlowSyncs {
             self.set_delays(setting.delays());
         }
         self.until("the cluster to form", |stage| match stage.case.story {
