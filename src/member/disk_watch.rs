@@ -15,6 +15,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use crate::raft::machine::log_written;
 use quire_base::Executor;
 use quire_disk::{Disk, DiskFile, SqliteLock};
 use quire_store::log::Log;
@@ -153,10 +154,7 @@ impl DiskWatch {
             return;
         }
         let _running = Running::begin(&self.calls);
-        let (tell, written) = tokio::sync::oneshot::channel();
-        log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
-        // A log that fails does not hang.
-        let _ = written.await;
+        log_written(log).await;
     }
 
     /// Waits until the disk has finished a probe, and all calls that are running now.

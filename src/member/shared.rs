@@ -9,6 +9,7 @@ use super::description::{Description, decode_description, is_before_0_16};
 use super::{Archiving, Concerns, DiskWatch, Failure, MemberOptions};
 use crate::metrics::Metrics;
 use crate::raft::Core;
+use crate::raft::machine::{block_on_log, log_written};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::raft::trust::Progress;
@@ -106,9 +107,7 @@ impl Shared {
     /// the checkpoint includes.
     pub(crate) async fn checkpoint(&self) -> Result<Option<u64>, Failure> {
         // Takes no thread while the log is stalled. `wait_durable` reports an error of the log.
-        let (tell, written) = tokio::sync::oneshot::channel();
-        self.log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
-        let _ = written.await;
+        log_written(&self.log).await;
 
         let (catalog, log) = (self.catalog.clone(), self.log.clone());
         let checkpoint = move || catalog.checkpoint_after_log_sync(&|| wait_durable(&log));
@@ -127,5 +126,5 @@ impl Shared {
 /// Waits until everything appended so far is durable. The log finishes appends in order, so it is
 /// enough to wait for an empty append.
 pub(crate) fn wait_durable(log: &Log) -> std::io::Result<()> {
-    crate::raft::machine::block_on_log(log, |done| log.append(Vec::new(), done))
+    block_on_log(log, |done| log.append(Vec::new(), done))
 }

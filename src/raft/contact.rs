@@ -40,7 +40,7 @@ pub(super) fn silence_max(config: &openraft::Config) -> Duration {
 }
 
 impl Core {
-    fn lease(&self) -> Duration {
+    pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.raft.config().election_timeout_max)
     }
 

@@ -420,6 +420,13 @@ pub(crate) fn block_on_log(log: &Log, call: impl FnOnce(quire_store::log::Done))
     receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the log has stopped")))
 }
 
+/// Waits until the log has finished all earlier calls, or has failed. Blocks no thread.
+pub(crate) async fn log_written(log: &Log) {
+    let (tell, written) = tokio::sync::oneshot::channel();
+    log.append(Vec::new(), Box::new(move |result| drop(tell.send(result))));
+    let _ = written.await;
+}
+
 pub(super) fn io_error(error: PagesError) -> io::Error {
     match error {
         PagesError::Io(error) => error,

@@ -314,7 +314,7 @@ pub const PEER_QUEUE_BYTES_MAX: usize = 1 << 20;
 /// Requests that a connection sends ahead of their answers on the request channel.
 pub const PEER_REQUESTS_IN_FLIGHT_MAX: usize = 1024;
 
-/// Timeout for connecting to a peer, including the handshake.
+/// Time limit of a call that only tells a peer of its cluster.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A connection is closed when the peer leaves an append unanswered for this long. Longer than an

@@ -58,7 +58,7 @@ impl CommitWatch {
             return Some(format!(
                 "writes fail, because a round trip to most voters takes over {} ms: on all \
                  members, raise timeouts.election_max above twice the round trip",
-                self.lease().as_millis()
+                self.shared.core.lease().as_millis()
             ));
         }
 
@@ -75,10 +75,6 @@ impl CommitWatch {
              check their disks and the network",
             limit.as_secs()
         ))
-    }
-
-    fn lease(&self) -> Duration {
-        Duration::from_millis(self.shared.core.raft().config().election_timeout_max)
     }
 
     fn first_uncommitted(&self) -> u64 {
@@ -99,7 +95,8 @@ impl CommitWatch {
 
     /// Returns for how long no check has found a lease.
     fn note_lapse(&self, term: u64) -> Duration {
-        let has_lapsed = self.shared.core.quorum_age(term).is_some_and(|age| age >= self.lease());
+        let has_lapsed =
+            self.shared.core.quorum_age(term).is_some_and(|age| age >= self.shared.core.lease());
         let mut findings = self.findings.lock();
         if has_lapsed {
             return findings.lapsed_since.get_or_insert_with(Instant::now).elapsed();
@@ -122,7 +119,7 @@ impl CommitWatch {
         if *id == self.shared.id {
             return true;
         }
-        let lease = self.lease();
+        let lease = self.shared.core.lease();
         for _ in 0..PINGS {
             let began = Instant::now();
             let ping = self.shared.network.call(*id, address, Question::Ping, Bytes::new(), lease);
