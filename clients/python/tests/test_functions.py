@@ -22,10 +22,6 @@ class Functions(NodeTest):
         answer = shop.execute("SELECT 'tea' REGEXP 'e', percentile(value, 25) FROM generate_series(1, 4)")
         self.assertEqual(answer.fetchall(), [(1, 1.75)])
 
-    def test_the_node_has_peewees_functions_for_dates(self):
-        calls = "date_part('minute', '05:06'), date_trunc('month', '2020-03-04 05:06:07+02:00')"
-        self.assertEqual(self.query(f"SELECT {calls}"), [(6, "2020-03-01 00:00:00")])
-
     def test_a_missing_function_fails_only_its_statement(self):
         shop = self.connect()
         shop.create_function("shout", 1, str.upper)
@@ -45,3 +41,9 @@ class Functions(NodeTest):
             (shop.create_collation, ("nocase", print), "cannot call Python"),
         ]:
             self.assertRaisesRegex(quire.NotSupportedError, reason, register, *arguments)
+
+
+class Dates(NodeTest):
+    def test_the_node_has_peewees_functions_for_dates(self):
+        calls = "date_part('minute', '05:06'), date_trunc('month', '2020-03-04 05:06:07+02:00')"
+        self.assertEqual(self.query(f"SELECT {calls}"), [(6, "2020-03-01 00:00:00")])

@@ -59,7 +59,8 @@ fn the_python_client() -> Result<()> {
 #[test]
 #[ignore = "long, needs python and the last release"]
 fn pythons_batches_on_the_last_release() -> Result<()> {
-    let arguments = ["-B", "-m", "unittest", "tests.test_batches", "tests.test_functions"];
+    let arguments =
+        ["-B", "-m", "unittest", "tests.test_batches", "tests.test_functions.Functions"];
     run_against(&last_release()?, Command::new(python()?).args(arguments), "python")
 }
 
