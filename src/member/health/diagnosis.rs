@@ -197,9 +197,11 @@ impl Diagnosis {
             }
             self.ask_around(&view).await;
             let why = self.why(&view);
-            let may_be_election =
-                last_led.elapsed() < quorum::ELECTION_PATIENCE && self.reaches_majority(&view);
-            let is_news = !may_be_election && logged.as_ref() != Some(&why);
+            // An election or a join between distant members takes seconds.
+            let may_succeed =
+                self.reaches_majority(&view) || !view.members.iter().any(|it| it.id == node);
+            let is_early = may_succeed && last_led.elapsed() < quorum::ELECTION_PATIENCE;
+            let is_news = !is_early && logged.as_ref() != Some(&why);
             // Checks again, because a leader may have been elected during the pings.
             if is_news && self.is_leaderless(&self.shared.core.view()) {
                 tracing::warn!(node, term = view.term, "{why}");
