@@ -113,9 +113,15 @@ impl KeysOff<'_> {
         self.write(statements).await
     }
 
-    /// Stores an OFF that a write has used, in place of the row of `session`.
-    pub(crate) async fn add_used(&self, session: Option<i64>) -> Result<(), Failure> {
-        let mut statements = self.removal_of(session);
+    /// Stores an OFF that a write has used, in place of the row of `session`. With `created`, the
+    /// tables of that session still count as new.
+    pub(crate) async fn add_used(
+        &self,
+        session: Option<i64>,
+        created: Option<&[NameHash]>,
+    ) -> Result<(), Failure> {
+        let mut statements = created.map(|it| self.keeping_of(it, session)).unwrap_or_default();
+        statements.extend(self.removal_of(session));
         if !self.has(Doubt::Drops, DOUBT_MAX.saturating_sub(RENEW_AFTER)).await? {
             statements.push(self.statement(ADD_USED, &[self.time_in(DOUBT_MAX)]));
         }
@@ -127,6 +133,7 @@ impl KeysOff<'_> {
         let mut statements = self.removal_of(session);
         if self.has(Doubt::Drops, Duration::ZERO).await? {
             statements.push(self.statement(REMOVE_ALL, &[Doubt::Drops.code()]));
+            statements.push(self.statement(new_tables::REMOVE_OWN, &[new_tables::OF_USED_OFF]));
         }
         self.write(statements).await
     }

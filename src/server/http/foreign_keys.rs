@@ -47,6 +47,8 @@ pub(super) struct ClientKeys {
     row: Option<i64>,
     /// The tables that were created since the session's own OFF, until that is stored or used.
     created: Vec<NameHash>,
+    /// True if a transaction has used that OFF. A rebuild would have ended within it.
+    is_used_by_transaction: bool,
     /// Set once the open transaction has created a table under a lone OFF. No other session sees
     /// that table, so a lone ON may end the stored OFF.
     is_rebuilding: bool,
@@ -106,6 +108,7 @@ impl ClientKeys {
                     && sql::control(sql) == Some(Control::Commit)
             };
             if self.said != Said::Nothing && (concerned_by(sql).is_some() || ends_script()) {
+                self.is_used_by_transaction |= in_transaction;
                 self.note_use();
             }
             return;
@@ -119,6 +122,7 @@ impl ClientKeys {
             (false, _) => Said::UnusedOff,
         };
         // In SQLite, the PRAGMA would not hold after the transaction either.
+        self.is_used_by_transaction = in_transaction;
         if in_transaction {
             self.note_use();
         }
@@ -252,7 +256,9 @@ impl ClientKeys {
                 let row = *self.row.get_or_insert_with(random);
                 return stored.add_unused(row, &self.created).await;
             }
-            Said::UsedOff => stored.add_used(self.row).await?,
+            Said::UsedOff if self.is_used_by_transaction => stored.add_used(self.row, None).await?,
+            // The write may have filled the copy of a table, whose DROP gets another session.
+            Said::UsedOff => stored.add_used(self.row, Some(&self.created)).await?,
             // The unused OFF of another session stays: its program may still rely on it.
             Said::ClosingOn => stored.end_used(self.row).await?,
             Said::UnusedOn => stored.end_unused(self.row).await?,

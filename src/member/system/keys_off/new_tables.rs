@@ -15,6 +15,9 @@ use crate::sqlite::{BatchStatement, Value};
 /// A rebuild's copy is among the newest tables, so the older ones are forgotten.
 pub(crate) const NEW_TABLES_MAX: usize = 1024;
 
+/// Stands for the session in the rows of an OFF that a write has used. Those of sessions are odd.
+pub(super) const OF_USED_OFF: i64 = 2;
+
 pub(super) const CREATE: &str = "CREATE TABLE IF NOT EXISTS foreign_keys_new_tables(\
     database INTEGER, user TEXT, name INTEGER, session INTEGER, expires INTEGER, \
     PRIMARY KEY(database, user, name))";
@@ -25,6 +28,8 @@ pub(super) const REMOVE_OWN: &str =
     "DELETE FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND session = ?3";
 const REMOVE: &str =
     "DELETE FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND name = ?3";
+const KEEP: &str = "UPDATE foreign_keys_new_tables SET session = ?4 \
+    WHERE database = ?1 AND user = ?2 AND session = ?3";
 const ADD: &str = "REPLACE INTO foreign_keys_new_tables \
     SELECT ?1, ?2, value, ?3, ?4 FROM json_each(?5)";
 const TRIM: &str = "DELETE FROM foreign_keys_new_tables WHERE rowid IN (\
@@ -87,6 +92,20 @@ impl KeysOff<'_> {
 
     pub(crate) async fn remove_name(&self, name: NameHash) -> Result<(), Failure> {
         self.write(vec![self.statement(REMOVE, &[name.0])]).await
+    }
+
+    /// Returns the statements that let `names`, and the stored ones of `session`, outlast its row.
+    pub(super) fn keeping_of(
+        &self,
+        names: &[NameHash],
+        session: Option<i64>,
+    ) -> Vec<BatchStatement> {
+        let mut statements =
+            Vec::from_iter(session.map(|it| self.statement(KEEP, &[it, OF_USED_OFF])));
+        if !names.is_empty() {
+            statements.extend(self.addition_of(names, OF_USED_OFF));
+        }
+        statements
     }
 
     pub(super) fn addition_of(&self, names: &[NameHash], session: i64) -> Vec<BatchStatement> {

@@ -30,11 +30,13 @@ async fn a_lone_on_ends_the_off_unless_a_new_table_has_its_first_name() -> Resul
     let (_cluster, mut http) = database("first-names", FAMILY).await?;
     let own_on = format!("{ON}; {DROP}");
     let own_off = format!("{OFF}; {CREATE}");
+    let used_off = format!("{OFF}; {CREATE}; {COPY}");
     let closed_off = format!("{OFF}; {CREATE}; {COPY}; {ON}");
     let cases: &[(&[&str], i64)] = &[
         (&[OFF, DROP], 2),
         (&[OFF, CREATE, ON, ON, DROP], 2),
         (&[&own_off, ON, DROP], 2),
+        (&[&used_off, DROP], 2),
         (&[OFF, CREATE, COPY, ON, DROP, RENAME, CREATE, COPY, DROP], 2),
         (&[OFF, CREATE, ON, "DELETE FROM parent WHERE id = 1", DROP], 1),
         (&[OFF, ON, DROP], 0),
