@@ -216,7 +216,12 @@ async fn run_on_one(
 
 fn warn_of_folder(folder: &Folder) {
     warn(&folder.warnings);
-    let mut not_run = folder.skipped.clone();
+    const NAMED_MAX: usize = 4;
+    let (named, others) = folder.skipped.split_at(folder.skipped.len().min(NAMED_MAX));
+    let mut not_run = named.to_vec();
+    if !others.is_empty() {
+        not_run.push(format!("{} more", others.len()));
+    }
     match folder.down_files.as_slice() {
         [] => {}
         [only] => not_run.push(only.clone()),
