@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
 """Measures a continuous archive in a directory: what it costs writers, its lag, its calls while idle, the
-leader's memory, and a restore of 1 GB after a million commits. Needs strace, and the packages of peers.py."""
+leader's memory, and a restore of 1 GB after a million commits. Needs strace, and the packages of peers.py.
+
+With --minio, it measures the archives of many small tenants in a bucket instead: their requests and lag, and the
+time that their check and their restore take."""
 
 import argparse
 import json
+import os
 import statistics
 import subprocess
 import time
@@ -11,6 +15,7 @@ import urllib.request
 from pathlib import Path
 
 import stores
+from bucket import Bucket
 
 MIB = 2**20
 
@@ -127,14 +132,98 @@ def compare_with_earlier(load: str, args: argparse.Namespace) -> None:
     print(f"| rate of a restore, against the earlier program | {statistics.median(ratios):.2f}x |")
 
 
+def post(cluster: stores.Quire, path: str, body: str) -> None:
+    urllib.request.urlopen(f"http://{cluster.addresses[0]}{path}", body.encode(), timeout=60).close()
+
+
+def worst_lag(cluster: stores.Quire) -> float:
+    with urllib.request.urlopen(f"http://{cluster.addresses[0]}/archives", timeout=60) as answer:
+        return float(max(it["lag_seconds"] for it in json.load(answer)["archives"]))
+
+
+def write_quietly(cluster: stores.Quire, tenants: int, rounds: int) -> list[float]:
+    """Writes to each tenant every 30 s. Returns the worst lag of each second."""
+    began, lags = time.monotonic(), list[float]()
+    for number in range(rounds * tenants):
+        time.sleep(max(0, began + 30 * number / tenants - time.monotonic()))
+        post(cluster, f"/db/t_{number % tenants}/query", "INSERT INTO t VALUES(randomblob(100))")
+        if time.monotonic() - began > len(lags):
+            lags.append(worst_lag(cluster))
+    return lags
+
+
+def run_measured(cluster: stores.Quire, bucket: Bucket, name: str, *words: object) -> dict[str, float]:
+    bucket.take_counts()
+    began = time.monotonic()
+    command = [str(word) for word in (*cluster.command, *words, "--server", cluster.members, "--timeout=10m")]
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    _, status, usage = os.wait4(process.pid, 0)
+    if status != 0:
+        raise SystemExit(f"{' '.join(command)} has failed")
+    return {
+        f"{name}, seconds": time.monotonic() - began,
+        f"{name}, requests": bucket.take_counts().total(),
+        f"{name}, MiB of memory": usage.ru_maxrss / 1024,
+    }
+
+
+def measure_tenants(program: Path, tenants: int, args: argparse.Namespace, rounds: int) -> dict[str, float]:
+    """`rounds` is the number of writes to each tenant whose cost is counted."""
+    place, results = "s3://b/quire", dict[str, float]()
+    with stores.scratch(args.disk) as where:
+        bucket = Bucket(*where, args.minio.resolve())
+        with stores.scratch(args.disk) as first:
+            cluster = stores.Quire(*first, program.resolve())
+            timed(cluster, "sql", "--create", "template", "CREATE TABLE t(n)")
+            for number in range(tenants):
+                timed(cluster, "database", "copy", "template", f"t_{number}")
+            timed(cluster, "archive", "on", "--all", place)
+            write_quietly(cluster, tenants, 1)
+
+            if rounds:
+                bucket.take_counts()
+                lags = write_quietly(cluster, tenants, rounds)
+                counts = bucket.take_counts()
+                results["quiet tenants, requests"] = counts.total()
+                results["quiet tenants, listings"] = counts["LIST"]
+                results["quiet tenants, writes"] = counts["PUT"] + counts["POST"]
+                results["quiet tenants, median of the worst lag in ms"] = 1000 * statistics.median(lags)
+            timed(cluster, "archive", "on", "--all", place)
+
+        with stores.scratch(args.disk) as second:
+            cluster = stores.Quire(*second, program.resolve())
+            results |= run_measured(cluster, bucket, "verify", "archive", "verify", "--all", place)
+            results |= run_measured(cluster, bucket, "restore", "restore", "--all", place, "--as-of", "latest")
+    return results
+
+
+def compare_tenants(args: argparse.Namespace) -> None:
+    if args.earlier:
+        label = "the earlier program"
+        own = measure_tenants(args.quire, args.tenants, args, rounds=4)
+        other = measure_tenants(args.earlier, args.tenants, args, rounds=4)
+    else:
+        label = "a tenth of the tenants"
+        own = measure_tenants(args.quire, args.tenants, args, rounds=0)
+        other = measure_tenants(args.quire, args.tenants // 10, args, rounds=0)
+    for what, value in own.items():
+        ratio = value / other[what] if other[what] else float("nan")
+        print(f"| {what} | {value:.1f}, {ratio:.3f}x of {other[what]:.1f} for {label} |")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("quire", type=Path, help="the program to measure")
     parser.add_argument("--earlier", type=Path, help="compare with this release instead")
     parser.add_argument("--rounds", type=int, default=15)
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
+    parser.add_argument("--minio", type=Path, help="MinIO's program: measure many tenants in a bucket")
+    parser.add_argument("--tenants", type=int, default=200)
     args = parser.parse_args()
     print("| What | Result |\n|---|---:|")
+    if args.minio:
+        compare_tenants(args)
+        return
     with stores.load_program() as load:
         if args.earlier:
             compare_with_earlier(load, args)

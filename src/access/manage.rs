@@ -19,7 +19,7 @@ use quire_disk::Disk;
 use super::Access;
 use super::caller::{self, Caller, INVITATION, TOKEN, id_and_hash};
 use super::rules::{ALL, Rules};
-use super::tables;
+use super::{dropped, tables};
 
 /// The user that a new cluster gets, and the file in the data directory with its token.
 const FIRST_ADMIN: &str = "admin";
@@ -280,7 +280,8 @@ impl Access {
             let rows = ["users WHERE name", "grants WHERE user", "tokens WHERE user"];
             let removals =
                 rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), [name.into()]));
-            Ok(removals.into_iter().chain([note_revocation()]).collect())
+            let forgotten = dropped::forget_user(name);
+            Ok(removals.into_iter().chain(forgotten).chain([note_revocation()]).collect())
         })
         .await
     }
@@ -314,18 +315,15 @@ impl Access {
         .await
     }
 
-    /// Moves the roles and tokens of a database to its new name, or removes them. So a later
-    /// database with the old name belongs to no user.
-    pub(crate) async fn move_grants(&self, from: &str, to: Option<&str>) -> Result<(), Failure> {
+    /// Moves the roles and tokens of a database to its new name. So a later database with the old
+    /// name belongs to no user.
+    pub(crate) async fn move_grants(&self, from: &str, to: &str) -> Result<(), Failure> {
         if self.rules().tables().users.is_empty() {
             return Ok(());
         }
-        let change = |table| match to {
-            None => statement(&format!("DELETE FROM {table} WHERE database = ?"), [from.into()]),
-            Some(to) => {
-                let sql = format!("UPDATE OR REPLACE {table} SET database = ? WHERE database = ?");
-                statement(&sql, [to.into(), from.into()])
-            }
+        let change = |table| {
+            let sql = format!("UPDATE OR REPLACE {table} SET database = ? WHERE database = ?");
+            statement(&sql, [to.into(), from.into()])
         };
         self.change(|_| Ok(["grants", "tokens"].map(change).into())).await
     }

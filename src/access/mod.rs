@@ -19,6 +19,7 @@
 
 mod accounts;
 mod caller;
+mod dropped;
 mod manage;
 mod passwords;
 mod rules;

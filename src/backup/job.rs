@@ -13,8 +13,8 @@ use bytes::Bytes;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use serde::{Deserialize, Serialize};
 
-use super::history::facts::is_imported;
-use crate::member::{Member, archives};
+use super::history::origin::Provenance;
+use crate::member::{Failure, Member, archives, naming};
 use crate::raft::messages::PeerRefusal;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet, Freshness, limits};
 use quire_store::pages::Snapshot;
@@ -252,8 +252,7 @@ impl Run {
             let newest = earlier.remove(earlier.len() - 1);
             return Ok(Some((newest.header?, earlier)));
         }
-        header.is_imported = is_imported(member, snapshot.store().id()).await;
-        header.cluster_name = crate::member::naming::name(member).await?;
+        add_origin(member, snapshot.store().id(), &mut header).await?;
         let (file, bytes) = listing::add_after(
             &self.destination,
             &earlier,
@@ -316,6 +315,20 @@ fn now(member: &Member) -> SystemTime {
 /// Returns the cluster's public encryption keys. Without any, files are not encrypted.
 pub(super) async fn recipients(member: &Member) -> Result<Recipients> {
     Recipients::parse(&archives::recipients(member).await?)
+}
+
+/// Adds what tells a restore whose backup this is, and what the database `id` continues.
+pub(crate) async fn add_origin(
+    member: &Member,
+    id: DatabaseId,
+    header: &mut Header,
+) -> Result<(), Failure> {
+    let provenance = Provenance::of(member, id).await?;
+    header.is_imported = provenance.is_imported();
+    header.lineage = provenance.lineage;
+    header.cluster_name = naming::name(member).await?;
+    header.restored_from = naming::predecessors(member).await?;
+    Ok(())
 }
 
 /// Returns the header for a backup of `snapshot`.

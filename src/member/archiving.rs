@@ -24,6 +24,8 @@ pub(crate) struct Archiving {
     needs: AtomicU64,
     /// On the leader: the state of each archive.
     pub states: Mutex<BTreeMap<ArchiveKey, Arc<watch::Sender<ArchiveState>>>>,
+    /// On the leader: says so if a copy of the cluster writes to the same archives.
+    pub fork: Mutex<Option<String>>,
     /// On the leader: held while the rows of the archives are changed.
     pub settings: tokio::sync::Mutex<()>,
     /// On the leader: held while an archive is replayed for `quire history`.
@@ -84,6 +86,8 @@ pub(crate) struct ArchiveState {
     /// The set whose rule covers the database's name at this destination.
     pub set: Option<String>,
     pub keep: Duration,
+    /// The shortest time between two segments with commits.
+    pub every: Duration,
     pub since: u64,
     /// First index of the log that this archive may lack.
     pub needs: u64,
@@ -91,7 +95,7 @@ pub(crate) struct ArchiveState {
     pub version: Option<u64>,
     /// Time on the monotonic clock up to which the archive has all commits.
     pub complete_at: Duration,
-    /// Time on that clock at which a tenant's last wait for its turn ends, or has ended.
+    /// Time on that clock at which the last wait for an interval or a turn ends, or has ended.
     pub turn_at: Duration,
     /// Changed pages since the last backup.
     pub replay: u64,
@@ -101,6 +105,8 @@ pub(crate) struct ArchiveState {
     pub is_dropped: bool,
     /// Times at which the archive began again after a gap, in milliseconds since 1970.
     pub gaps: BTreeSet<u64>,
+    /// At the last look: the last time that two sides of a fork have, or 0.
+    pub forked_until_ms: u64,
     /// Fingerprints of the keys that open the newest version, if known, and of the cluster's keys.
     pub keys: Option<String>,
     pub wanted_keys: String,

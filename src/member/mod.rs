@@ -58,6 +58,7 @@ pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
-    archives, builds, copies, events, keys_off, lease_reads, losses, naming, replicas,
+    archives, builds, database_settings, events, keys_off, lease_reads, losses, naming, origins,
+    read as read_system, replicas,
 };
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

@@ -55,10 +55,18 @@ pub struct Header {
     /// Id of the database in that cluster. A database that replaces another has a higher one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_id: Option<u64>,
-    /// True when an import or a restore is known to have made the database.
+    /// True when an import, a copy or a restore is known to have made the database.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_imported: bool,
+    /// For a restored database: the first one that it continues, as `CLUSTER-ID`.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<String>,
+    /// The clusters that this one was restored from.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored_from: Vec<crate::history::Predecessor>,
     /// Name of the schedule that made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
@@ -110,6 +118,8 @@ impl Header {
             cluster_name: None,
             database_id: None,
             is_imported: false,
+            lineage: None,
+            restored_from: Vec::new(),
             schedule: None,
             foreign_until: None,
         }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `format` | the bytes of a backup file |
 //! | `place` | a file or directory on this machine, or in an S3 bucket |
+//! | `bucket` | the shared clients of buckets, and the count of their requests |
 //! | `encryption` | public and private keys, and files in the format of `age` |
 //! | `file` | writes a backup file, and reads it with all checks |
 //! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
@@ -20,6 +21,8 @@
 //! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
 //! after a new one of its cluster was read back and matched its digest.
 
+#[doc(hidden)]
+pub mod bucket;
 pub mod destination;
 pub mod encryption;
 mod file;

@@ -1,5 +1,4 @@
-//! A file or directory on this machine, or in an S3-compatible bucket. The address and the
-//! credentials of a bucket come from this process's environment (`AWS_*`).
+//! A file or directory on this machine, or in an S3-compatible bucket.
 //!
 //! *Invariant*: a new file appears whole and durable, or not at all. Every call has a time limit.
 
@@ -15,16 +14,15 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::client::HttpError;
 use object_store::path::Path as Key;
-use object_store::{
-    BackoffConfig, ClientConfigKey, ObjectStore, ObjectStoreExt as _, RetryConfig, WriteMultipart,
-};
+use object_store::{ObjectStore, ObjectStoreExt as _, WriteMultipart};
 use tempfile::NamedTempFile;
 
 use quire_base::{Executor, limits};
 use quire_disk::directory_of;
+
+use crate::bucket::{Clients, explain};
 
 /// Size of the parts of an upload. S3 takes 10,000 parts, so a backup may have 80 GiB.
 const UPLOAD_PART_BYTES: usize = 8 << 20;
@@ -37,13 +35,6 @@ const PARTIAL: (&str, &str) = (".quire-", ".partial");
 
 /// An unfinished file that has not changed for this long belongs to a process that was killed.
 const PARTIAL_AGE_MAX: Duration = Duration::from_secs(3600);
-
-/// Time for which a request is repeated while a store is busy or away, and the longest pause.
-const RETRY_FOR: Duration = Duration::from_secs(90);
-const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
-
-/// Repetitions of the first request to a store.
-const FIRST_RETRIES: usize = 5;
 
 /// Failure of a disk or a store. It says nothing about the content of a file.
 #[derive(Debug, thiserror::Error)]
@@ -106,7 +97,7 @@ pub async fn blocking<T: Send + 'static>(
 }
 
 impl Place {
-    /// Reads a path, or `s3://bucket/key`.
+    /// Reads a path, or `s3://bucket/key`. For a bucket this makes a request, so keep the result.
     pub fn parse(text: &str) -> BoxFuture<'_, Result<Place>> {
         Box::pin(async move {
             let Some((scheme, rest)) = text.split_once("://") else {
@@ -122,16 +113,14 @@ impl Place {
                 bail!("{text}: write the path of a directory, or s3://bucket/prefix");
             }
             let key = Key::parse(key).map_err(|error| anyhow!("{text}: {error}"))?;
-            let name = bucket.to_owned();
-            // Connecting reads the machine's certificates.
-            let stores = blocking(move || Ok(connect(&name))).await?;
-            let (hasty, patient) = stores.map_err(|error| anyhow!("{text}: {error}"))?;
+            let clients = Clients::of(bucket).await.map_err(|error| anyhow!("{text}: {error}"))?;
+            let Clients { hasty, patient } = clients;
             let inside = key.clone().join(".quire-probe");
-            let place = Place::Bucket { store: Arc::new(patient), bucket: bucket.to_owned(), key };
+            let place = Place::Bucket { store: patient, bucket: bucket.to_owned(), key };
             // A wrong address or missing credentials must show at once. Any answer will do.
             let contact = async {
-                match hasty.head(&inside).await.map_err(anyhow::Error::from) {
-                    Err(error) if error.chain().any(|cause| cause.is::<HttpError>()) => Err(error),
+                match hasty.head(&inside).await {
+                    Err(error) if is_unanswered(&error) => Err(error),
                     _ => Ok(()),
                 }
             };
@@ -189,15 +178,17 @@ impl Place {
             }
             Place::Bucket { key, .. } if key.as_ref().is_empty() => Ok(None),
             Place::Bucket { store, key, .. } => {
+                let list = || async {
+                    let listed = store.list_with_delimiter(key.parent().as_ref()).await?;
+                    let mut files = listed.objects.into_iter();
+                    Ok(files.find(|it| it.location == *key).map(|it| it.size))
+                };
                 let size = async {
                     match store.head(key).await {
                         Err(object_store::Error::NotFound { .. }) => Ok(None),
-                        // S3 says the same about a missing file, if a key may list only a prefix.
-                        Err(denied @ object_store::Error::PermissionDenied { .. }) => {
-                            let listed = store.list_with_delimiter(key.parent().as_ref()).await;
-                            let mut files = listed.map_err(|_| denied)?.objects.into_iter();
-                            Ok(files.find(|it| it.location == *key).map(|it| it.size))
-                        }
+                        // The answer to a HEAD has no body, so only a listing tells the cause.
+                        // S3 also denies a missing file, if a key may list only a prefix.
+                        Err(error) if !is_unanswered(&error) => list().await,
                         found => found.map(|found| Some(found.size)),
                     }
                 };
@@ -351,58 +342,9 @@ fn give_name(mut file: NamedTempFile, path: &Path, may_replace: bool) -> io::Res
     Ok(file.persist(path).map(drop)?)
 }
 
-/// Returns two clients of a bucket. The first gives up soon, and the second is patient.
-fn connect(bucket: &str) -> Result<(AmazonS3, AmazonS3)> {
-    // rustls prefers aws-lc for its post-quantum key exchange: see docs/decisions/0034.
-    #[allow(deprecated)]
-    let provider = rustls::crypto::ring::default_provider();
-    // An error means that this process has a provider of cryptography already.
-    let _ = provider.install_default();
-    // Some stores lack the request that deletes many files.
-    let mut builder =
-        AmazonS3Builder::from_env().with_bucket_name(bucket).with_disable_bulk_delete(true);
-    let endpoints = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint];
-    let endpoint = endpoints.iter().find_map(|key| Some((key, builder.get_config_value(key)?)));
-    // The library panics if it cannot build a request from its settings.
-    if let Some((key, endpoint)) = endpoint {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:/[]".contains(&byte);
-        let is_http = ["http://", "https://"].iter().any(|start| endpoint.starts_with(start));
-        if !is_http || !endpoint.bytes().all(is_plain) || reqwest::Url::parse(&endpoint).is_err() {
-            bail!("{} is {endpoint:?}: write it as https://host:port", key.as_ref().to_uppercase());
-        }
-        if endpoint.starts_with("http://") {
-            builder = builder.with_allow_http(true);
-        }
-    }
-    for key in [AmazonS3ConfigKey::AccessKeyId, AmazonS3ConfigKey::Token, AmazonS3ConfigKey::Region]
-    {
-        let value = builder.get_config_value(&key).unwrap_or_default();
-        if !value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-./=@_".contains(&byte)) {
-            bail!("{} has a quote, a space or a line end: remove it", key.as_ref().to_uppercase());
-        }
-    }
-    if std::env::var_os("AWS_TIMEOUT").is_none() {
-        // The library's default of 30 s is too short for a part on a slow link.
-        builder = builder.with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m");
-    }
-    let hasty = RetryConfig { max_retries: FIRST_RETRIES, ..RetryConfig::default() };
-    let backoff = BackoffConfig { max_backoff: RETRY_PAUSE_MAX, ..BackoffConfig::default() };
-    let patient = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR };
-    Ok((builder.clone().with_retry(hasty).build()?, builder.with_retry(patient).build()?))
-}
-
-/// Shortens an error to its cause. The errors of a bucket have a whole request and XML in them.
-fn explain(error: &anyhow::Error) -> String {
-    let all = error.to_string();
-    let cause = error.root_cause().to_string();
-    let tag = |name| Some(all.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    match (tag("Code"), tag("Message")) {
-        (Some(code), Some(message)) => format!("{code}: {message}"),
-        _ if all.contains("/latest/api/token") => {
-            "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned()
-        }
-        _ => cause,
-    }
+/// True when a request has not reached the store, or its answer was lost.
+fn is_unanswered(error: &object_store::Error) -> bool {
+    anyhow::Chain::new(error).any(|cause| cause.is::<HttpError>())
 }
 
 fn sync_directory(directory: &Path) -> io::Result<()> {

@@ -74,23 +74,25 @@ enum Miss {
 }
 
 /// The error of a request that no member has answered, as during an election. It has changed nothing.
-#[derive(Debug)]
-struct Unanswered(String);
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Unanswered(String);
 
-impl std::fmt::Display for Unanswered {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
+/// The error of a request that a member has answered with one.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Refused {
+    pub status: StatusCode,
+    message: String,
 }
 
-impl std::error::Error for Unanswered {}
-
-/// Returns `None` for a request that the cluster has refused, as an earlier version does. The lack
-/// of an answer stays an error: a check must not pass because an election was under way.
+/// Returns `None` for a request that the cluster has refused, as an earlier version does. Any other
+/// error stays one: a check must not pass because an election was under way, or a member has failed.
 pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
+    let is_refusal = |refused: &Refused| refused.status.is_client_error();
     match answer {
-        Err(error) if error.is::<Unanswered>() => Err(error),
-        answer => Ok(answer.ok()),
+        Err(error) if error.downcast_ref().is_some_and(is_refusal) => Ok(None),
+        answer => answer.map(Some),
     }
 }
 
@@ -292,11 +294,11 @@ impl Answer {
         if self.status.is_success() {
             return Ok(self.body);
         }
-        let message = self.message();
+        let mut message = self.message();
         if self.status == StatusCode::UNAUTHORIZED {
-            bail!("{message}: use --token-file, or --control on a member's machine");
+            message += ": use --token-file, or --control on a member's machine";
         }
-        bail!("{message}")
+        Err(Refused { status: self.status, message }.into())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::sync::OnceLock;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -85,6 +85,11 @@ fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
         .map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
 }
 
+/// The error of a step that Ctrl-C or SIGTERM has ended, with the word for that signal.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct Interrupted(&'static str);
+
 /// Ends at the first Ctrl-C or SIGTERM, with the word for it.
 type Interruption = Shared<BoxFuture<'static, &'static str>>;
 
@@ -117,7 +122,7 @@ pub async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Res
     let interruption = REMEMBERED.get().cloned().map_or_else(next_interruption, Ok)?;
     tokio::select! {
         biased;
-        why = interruption => bail!(why),
+        word = interruption => Err(Interrupted(word).into()),
         done = work => done,
     }
 }

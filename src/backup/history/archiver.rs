@@ -19,15 +19,13 @@ use tokio::time::Instant;
 use super::cursor::{Cursor, LargeDelta, Pause, Rename, Scan, name_before_next_change, read_part};
 use super::upkeep::Upkeep;
 use crate::backup::job::recipients;
-use crate::member::{ArchiveState, Failure, Parked, archives};
+use crate::member::archives::{self, EVERY_MIN};
+use crate::member::{ArchiveState, Failure, Parked};
 use quire_backup::Place;
 use quire_backup::history::{Batch, Condition, Directory, End, Link, PageUse, Position, Run};
 use quire_backup::history::{Time, Writer};
 use quire_base::DatabaseName;
 use quire_store::pages::{Point, Snapshot};
-
-/// Time between two segments, and the pause after an error.
-const EVERY: Duration = Duration::from_secs(1);
 
 /// While an archive fails: time between two attempts to remove expired files, and their limit.
 const EXPIRY_EVERY: Duration = Duration::from_secs(10);
@@ -89,7 +87,7 @@ fn is_at(position: &Position, point: Point) -> bool {
 impl Archiver {
     /// Writes the archive until its database is dropped and its files have expired.
     pub(super) async fn run(self) {
-        let Upkeep { archive, state, .. } = &self.upkeep;
+        let Upkeep { archive, state, storage, .. } = &self.upkeep;
         let mut expired_at: Option<Instant> = None;
         while let Err(error) = self.write_runs().boxed().await {
             // Log each error once, and fail the requests that waited for this attempt. A change of
@@ -111,12 +109,12 @@ impl Archiver {
 
             // Try again after a pause, or at once for a new request.
             let pause = async {
+                storage.wait_to_retry().await;
                 // If the destination is full, only this makes room. Its error would be the same.
                 if expired_at.is_none_or(|at| at.elapsed() >= EXPIRY_EVERY) {
                     let _ = tokio::time::timeout(EXPIRY_EVERY, self.upkeep.expire()).await;
                     expired_at = Some(Instant::now());
                 }
-                tokio::time::sleep(EVERY).await;
             };
             let new_request = self.upkeep.wait_until(|state| state.asked > state.failed);
             tokio::select! {
@@ -298,10 +296,12 @@ impl Archiver {
     async fn copy_commits(&self, run: &Run, mut open: OpenRun) -> Result<Ending> {
         let Upkeep { member, state, storage, .. } = &self.upkeep;
         let mut changes = state.subscribe();
+        // The start of the last round that has written commits.
+        let mut written_at = None;
         loop {
             let room = storage.wait_for_room_for_round().await?;
             let began = member.env().clock.monotonic();
-            let next_round = Instant::now() + EVERY;
+            let next_round = Instant::now() + EVERY_MIN;
             let version_before = open.position.version;
 
             // This round answers only the requests so far. A later one may want a later commit.
@@ -319,6 +319,10 @@ impl Archiver {
                 return Ok(Ending::Gap);
             }
 
+            if state.borrow().error.is_some() {
+                storage.note_recovery();
+            }
+
             // The archive has every commit that the cursor has passed. Release that part of the
             // log, and answer the requests.
             state.send_modify(|state| {
@@ -333,34 +337,57 @@ impl Archiver {
             let new_request = changes.wait_for(ArchiveState::has_requests).map(drop);
             let is_asked = tokio::time::timeout_at(next_round, new_request).await.is_ok();
             let was_idle = open.position.version == version_before;
-            if was_idle && !is_asked {
+            if !was_idle {
+                written_at = Some(began);
+            } else if !is_asked {
                 self.park(&mut open).await;
             }
-            self.wait_for_turn(&open).await;
+            self.wait_for_turn(&open, written_at).await;
         }
     }
 
-    /// If the database is a tenant with new commits, waits for its turn in the set. A request or
-    /// a rename ends the wait, and so does `watch` if the log grows fast.
-    async fn wait_for_turn(&self, open: &OpenRun) {
+    /// If the database has new commits, waits for the end of its interval, and then for its turn
+    /// among the tenants of its set.
+    async fn wait_for_turn(&self, open: &OpenRun, written_at: Option<Duration>) {
         let Upkeep { member, archive, state, storage, .. } = &self.upkeep;
-        let is_urgent =
-            |state: &ArchiveState| state.has_requests() || state.database != open.writer.database();
         let store = member.catalog().by_id(archive.id);
-        let has_commits = store.is_some_and(|it| it.applied().version != open.position.version);
-        let Some(set) = state.borrow().set.clone() else { return };
-        if !has_commits || is_urgent(&state.borrow()) {
+        if store.is_none_or(|it| it.applied().version == open.position.version) {
             return;
         }
 
-        let now = member.env().clock.monotonic();
-        let turn = storage.pace.take_turn(&set, now);
-        if turn > now {
-            state.send_modify(|state| state.turn_at = turn);
-            let is_over = |state: &ArchiveState| is_urgent(state) || state.turn_at != turn;
-            let _ = tokio::time::timeout(turn - now, self.upkeep.wait_until(is_over)).await;
-            state.send_modify(|state| state.turn_at = member.env().clock.monotonic());
+        let every = state.borrow().every;
+        let interval_end = written_at.filter(|_| every > EVERY_MIN).map(|at| at + every);
+        if !self.wait_until(open, interval_end.unwrap_or_default()).await {
+            return;
         }
+        let set = state.borrow().set.clone();
+        if let Some(set) = set {
+            let turn = storage.pace.take_turn(&set, member.env().clock.monotonic());
+            self.wait_until(open, turn).await;
+        }
+    }
+
+    /// Waits for a time on the monotonic clock. Returns false if the commits cannot wait that long:
+    /// after a request, a rename or a new interval, or if `watch` has ended the wait.
+    async fn wait_until(&self, open: &OpenRun, turn: Duration) -> bool {
+        let Upkeep { member, state, .. } = &self.upkeep;
+        let every = state.borrow().every;
+        let is_urgent = |state: &ArchiveState| {
+            state.has_requests() || state.database != open.writer.database() || state.every != every
+        };
+        let now = member.env().clock.monotonic();
+        if is_urgent(&state.borrow()) {
+            return false;
+        }
+        if turn <= now {
+            return true;
+        }
+
+        state.send_modify(|state| state.turn_at = turn);
+        let is_over = |state: &ArchiveState| is_urgent(state) || state.turn_at != turn;
+        let ended = tokio::time::timeout(turn - now, self.upkeep.wait_until(is_over)).await;
+        state.send_modify(|state| state.turn_at = member.env().clock.monotonic());
+        ended.is_err()
     }
 
     /// Lists the files, and returns true if a restore would miss some. No merge can change them
@@ -656,7 +683,13 @@ impl Archiver {
     /// Checks that the last file that we wrote still exists. Without it, a restore cannot reach the
     /// next segment.
     async fn check_last_file(&self, open: &OpenRun) -> Result<()> {
-        let Some(file) = open.writer.missing_file().await? else { return Ok(()) };
+        let storage = &self.upkeep.storage;
+        if storage.is_vouched_for() {
+            return Ok(());
+        }
+        let missing = open.writer.missing_file().await?;
+        storage.note_last_file(missing.is_none());
+        let Some(file) = missing else { return Ok(()) };
 
         // If the storage is not mounted, this fails, and the commits stay in the log.
         self.upkeep.checked_directory().await?;

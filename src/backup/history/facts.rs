@@ -15,26 +15,26 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::forks::{FORK, ForkWatch};
+use super::origin::Provenance;
+use super::storage::Storage;
 use super::tenure::{Tenure, read_entry};
-use crate::member::archives::{self, Archive};
-use crate::member::{ArchiveState, Failure, Member, copies, naming};
-use crate::raft::command::{Decoded, decode};
+use crate::member::archives::{self, Archive, EVERY_MIN};
+use crate::member::{ArchiveState, Failure, Member, naming, origins};
 use quire_backup::Place;
-use quire_backup::history::{Ancestor, Facts, Origin, check_mark};
+use quire_backup::history::{Ancestor, Facts, Predecessor, check_mark};
 use quire_backup::owner::{UNNAMED, cluster_name};
 use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::LogId;
-use quire_store::pages::Change;
 
 /// Pause after an error, and the same for a place that the cluster has left.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_LEAVING: Duration = Duration::from_secs(10);
 
-/// Shortest time between two files that differ only in the versions of the users' databases. It
-/// grows with the file.
+/// Shortest time between two files that differ only in the versions of the users' databases. Each
+/// database makes the file larger, and so adds to the pause, up to a limit.
 const VERSIONS_EVERY: Duration = Duration::from_secs(5);
-const PAUSE_PER_DATABASE: Duration = Duration::from_millis(2);
+const PAUSE_PER_DATABASE: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// An archive with this lag counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
@@ -53,6 +53,10 @@ struct Wanted {
     since: u64,
     /// Time of the last gap. A place that has lost other files may have lost the newest facts too.
     gap_ms: Option<u64>,
+    /// True while an archive there is stuck. A restore must learn soon what that one lacks.
+    has_stuck: bool,
+    /// The shortest interval of the users' databases there.
+    every: Option<Duration>,
 }
 
 /// What the last write of a place has found.
@@ -79,11 +83,8 @@ struct Term {
     /// The state of the catalog and of the node's own database that `facts` has.
     catalog: Option<(Option<LogId>, usize)>,
     system_version: Option<u64>,
-    /// The imports that were running at the last look.
-    imports: Vec<DatabaseId>,
     /// By destination. That of a place that was left stays, until it has written that.
     publishers: BTreeMap<String, Publisher>,
-    forks: ForkWatch,
 }
 
 #[derive(Default)]
@@ -115,13 +116,11 @@ impl Keeper {
             facts: Facts::new(&cluster),
             catalog: None,
             system_version: None,
-            imports: Vec::new(),
             publishers: BTreeMap::new(),
-            forks: ForkWatch::start(member.clone(), cluster.clone()),
         });
-        term.look_at_catalog(member).await;
         // After an error, as at the end of the term, the next call tries again.
-        if term.look_at_settings(member).await.is_ok() {
+        if term.look_at_catalog(member).await.is_ok() && term.look_at_settings(member).await.is_ok()
+        {
             term.publish(member, all).await;
         }
     }
@@ -131,64 +130,66 @@ impl Keeper {
         self.0.as_ref().map(|it| it.tenure)
     }
 
-    /// Returns `other`, which is the concern of the archivers, with that of a fork or of the facts.
-    pub(super) fn concern(&self, other: Option<String>) -> Option<String> {
-        let Some(term) = &self.0 else { return other };
-        let mut is_failing = false;
-        let mut has_rival = false;
-        for publisher in term.publishers.values() {
-            let Some(keep_ms) = publisher.wanted.borrow().keep_ms else { continue };
-            let outcome = publisher.outcome.lock();
-            is_failing |= outcome.error.is_some();
-            has_rival |= outcome.rival_ms > term.facts.written_ms.saturating_sub(keep_ms);
-        }
+    /// True when another copy of the cluster has written its facts to a place within the kept time.
+    pub(super) fn has_rival(&self) -> bool {
+        let Some(term) = &self.0 else { return false };
+        term.publishers.values().any(|publisher| {
+            let Some(keep_ms) = publisher.wanted.borrow().keep_ms else { return false };
+            publisher.outcome.lock().rival_ms > term.facts.written_ms.saturating_sub(keep_ms)
+        })
+    }
 
-        let rival = format!(
-            "the archive of this cluster {FORK}, because two copies of it have written to one \
-             place: see `quire archive verify --all`, and turn off the archives of a copy that runs"
-        );
-        let fork = term.forks.concern().or(has_rival.then_some(rival));
-        let failure = "the list of databases cannot be archived: see the leader's log";
-        let other = other.or_else(|| is_failing.then(|| failure.to_owned()));
-        match (fork, other) {
-            (Some(fork), Some(other)) => Some(format!("{fork}; {other}")),
-            (fork, other) => fork.or(other),
-        }
+    /// True when the facts cannot be written to a place that is in use.
+    pub(super) fn is_failing(&self) -> bool {
+        let mut publishers = self.0.iter().flat_map(|term| term.publishers.values());
+        publishers
+            .any(|it| it.wanted.borrow().keep_ms.is_some() && it.outcome.lock().error.is_some())
     }
 }
 
 impl Term {
-    async fn look_at_catalog(&mut self, member: &Member) {
+    async fn look_at_catalog(&mut self, member: &Member) -> Result<(), Failure> {
         let now_ms = millis(member.env().clock.unix());
         let catalog = Some((member.catalog().last_change(), member.catalog().count()));
-        if self.catalog == catalog {
-            self.facts.written_ms = now_ms;
-            return;
+        if self.catalog != catalog {
+            self.list_databases(member, now_ms).await?;
+            self.catalog = catalog;
         }
-        self.catalog = catalog;
+        self.facts.written_ms = now_ms;
 
+        for known in self.facts.databases.iter_mut().filter(|it| it.is_empty) {
+            if let Some(store) = member.catalog().by_id(known.id) {
+                known.is_empty = store.applied().version == 0;
+            }
+        }
+        Ok(())
+    }
+
+    async fn list_databases(&mut self, member: &Member, now_ms: u64) -> Result<(), Failure> {
         let mut present = BTreeMap::new();
-        let mut imports = Vec::new();
         for store in member.catalog().all() {
             let name = store.name();
-            if name.is_hidden() && name != DatabaseName::system() {
-                imports.push(store.id());
-            } else {
+            // An import has a hidden name until it is complete.
+            if !name.is_hidden() || name == DatabaseName::system() {
                 present.insert(store.id(), name.to_string());
             }
         }
+        let first_new = present.keys().find(|id| self.facts.database(**id).is_none());
+        let mut imports = match first_new {
+            Some(id) => origins::from_id(member, *id).await?,
+            None => BTreeMap::new(),
+        };
 
         let new = self.facts.observe(present, now_ms);
         for known in self.facts.databases.iter_mut().filter(|it| new.binary_search(&it.id).is_ok())
         {
-            // A long import may outlast the log's entry that began it.
-            known.origin = if self.imports.contains(&known.id) {
-                copies::origin_of_import(member, known.id).await
-            } else {
-                origin_in_log(member, known.id).await
-            };
+            let id = known.id;
+            let provenance = Provenance::from_record(member, id, imports.remove(&id)).await;
+            known.origin = provenance.origin;
+            known.lineage = provenance.lineage;
+            known.is_empty = member.catalog().by_id(id).is_some_and(|it| it.applied().version == 0);
         }
-        self.imports = imports;
+        Ok(())
     }
 
     async fn look_at_settings(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
@@ -210,6 +211,7 @@ impl Term {
             earlier.take_while(|it| it.cluster != self.facts.cluster).collect();
         self.facts.leaders = self.tenure.note(member, &self.facts.cluster).await?;
         self.facts.name = naming::name(member).await?;
+        self.facts.restored_from = naming::predecessors(member).await?;
         self.system_version = version;
         Ok(())
     }
@@ -229,14 +231,13 @@ impl Term {
         }
 
         let mut places: BTreeMap<String, Wanted> = BTreeMap::new();
-        let left = || Wanted { facts: self.facts.clone(), keep_ms: None, since: 0, gap_ms: None };
+        let left = || Wanted::without_archives(self.facts.clone());
         for archive in all {
             let wanted = places.entry(archive.destination.clone()).or_insert_with(left);
-            let state = states.get(&(archive.id, archive.destination.clone()));
-            let version = state.and_then(|it| noted_version(member, archive.id, &it.borrow()));
-            wanted.add(archive, version.unwrap_or(0));
-            let gap_ms = state.and_then(|it| it.borrow().gaps.last().copied());
-            wanted.gap_ms = wanted.gap_ms.max(gap_ms);
+            wanted.add(archive);
+            if let Some(state) = states.get(&(archive.id, archive.destination.clone())) {
+                wanted.add_state(member, archive, &state.borrow());
+            }
         }
         // A place that was left gets one last file, which says so.
         for (destination, publisher) in &self.publishers {
@@ -258,45 +259,49 @@ impl Term {
     }
 }
 
-/// Returns the version that a restore must find in an archive. A sound archive lacks the last second,
-/// or a tenant's last minute, which must not stop a restore. But one that is stuck must not pass for
-/// current.
-fn noted_version(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<u64> {
-    if state.error.is_some() || state.overdue(member.env().clock.monotonic()) > STUCK_AFTER {
-        let applied = member.catalog().by_id(id).map(|store| store.applied().version);
-        return applied.or(state.version);
-    }
-    state.version
-}
-
 impl Wanted {
-    /// Adds an archive that has reached `version`.
-    fn add(&mut self, archive: &Archive, version: u64) {
+    fn without_archives(facts: Facts) -> Wanted {
+        Wanted { facts, keep_ms: None, since: 0, gap_ms: None, has_stuck: false, every: None }
+    }
+
+    fn add(&mut self, archive: &Archive) {
         self.keep_ms = Some(archive.keep_ms.min(self.keep_ms.unwrap_or(u64::MAX)));
         self.since = self.since.max(archive.since);
-        self.facts.archived.insert(archive.id, version);
+        self.facts.archived.insert(archive.id, 0);
 
         let databases = &mut self.facts.databases;
         if let Ok(at) = databases.binary_search_by_key(&archive.id, |it| it.id) {
             databases[at].keep_ms = Some(archive.keep_ms);
+            // Its own files tell that, so its first commit need not cause a write here.
+            databases[at].is_empty = false;
         }
     }
-}
 
-/// True if the log says that an import or a restore has made the database.
-pub(crate) async fn is_imported(member: &Member, id: DatabaseId) -> bool {
-    origin_in_log(member, id).await == Some(Origin::Imported)
-}
-
-/// A database's id is the index of the entry that made it.
-async fn origin_in_log(member: &Member, id: DatabaseId) -> Option<Origin> {
-    let entry = read_entry(member, id).await?;
-    match decode(&entry.payload).ok()? {
-        Decoded::Change(Change::Create { name: None, .. }) => {
-            copies::origin_of_import(member, id).await
+    /// Notes the version that a restore must find in an archive. A sound archive lacks its last
+    /// interval, which must not stop a restore. But one that is stuck must not pass for current.
+    fn add_state(&mut self, member: &Member, archive: &Archive, state: &ArchiveState) {
+        let mut version = state.version;
+        if state.error.is_some() || state.overdue(member.env().clock.monotonic()) > STUCK_AFTER {
+            let applied = member.catalog().by_id(archive.id).map(|store| store.applied().version);
+            version = applied.or(version);
+            self.has_stuck |= applied.is_some();
         }
-        Decoded::Change(Change::Create { .. }) | Decoded::Create { .. } => Some(Origin::Created),
-        _ => None,
+        self.facts.archived.insert(archive.id, version.unwrap_or(0));
+
+        self.gap_ms = self.gap_ms.max(state.gaps.last().copied());
+        if !archive.is_system() {
+            self.every = Some(state.every.min(self.every.unwrap_or(Duration::MAX)));
+        }
+    }
+
+    /// Returns the shortest time between two files that differ only in versions.
+    fn pause(&self) -> Duration {
+        if self.has_stuck {
+            return VERSIONS_EVERY;
+        }
+        let count = u32::try_from(self.facts.databases.len()).unwrap_or(u32::MAX);
+        let for_size = PAUSE_PER_DATABASE.saturating_mul(count).clamp(VERSIONS_EVERY, PAUSE_MAX);
+        for_size.max(self.every.unwrap_or(EVERY_MIN))
     }
 }
 
@@ -316,11 +321,9 @@ impl Publisher {
         let versions = &new.facts.archived;
         let has_new_settings =
             system.is_some_and(|id| versions.get(&id) != self.sent_versions.get(&id));
-        let count = u32::try_from(new.facts.databases.len()).unwrap_or(u32::MAX);
-        let pause = VERSIONS_EVERY + PAUSE_PER_DATABASE * count;
         let is_due = has_new_settings
             || !versions.keys().eq(self.sent_versions.keys())
-            || (*versions != self.sent_versions && self.sent_at.elapsed() >= pause);
+            || (*versions != self.sent_versions && self.sent_at.elapsed() >= new.pause());
 
         let is_sent = self.wanted.send_if_modified(|old| {
             // These change all the time, and are no reason to write.
@@ -345,9 +348,10 @@ async fn keep_written(
     mut changes: watch::Receiver<Wanted>,
     outcome: Arc<Mutex<Outcome>>,
 ) {
+    let storage = Storage::new(destination);
     loop {
         let Wanted { facts, keep_ms, .. } = changes.borrow_and_update().clone();
-        let written = write(&destination, facts).await;
+        let written = write(&storage, facts).await;
         let error = written.as_ref().err().map(|error| format!("{error:#}"));
         if error.is_some() && outcome.lock().error != error {
             tracing::warn!(error, "cannot archive the list of databases");
@@ -370,11 +374,11 @@ async fn keep_written(
 }
 
 /// Returns the facts of the other copies of the cluster.
-async fn write(destination: &str, facts: Facts) -> Result<Vec<Facts>> {
-    let place = Place::parse(destination).await?;
+async fn write(storage: &Storage, facts: Facts) -> Result<Vec<Facts>> {
+    let place = storage.place().await?;
     // Nothing may go into a mount point without its storage.
-    check_mark(&place).await?;
-    facts.publish(&place).await
+    check_mark(place).await?;
+    facts.publish(place).await
 }
 
 /// Waits briefly until this leader's facts in each place of `archives` satisfy `is_done`, which
@@ -409,8 +413,7 @@ pub(super) async fn wait_until_written(
 /// On the leader: names the cluster. It waits briefly until the places of the archives know that.
 pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Failure> {
     // `--from-cluster` takes a name or an id, so they must not look alike.
-    let is_like_id = name.len() == 16 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if DatabaseName::new(name).is_err() || is_like_id || name == UNNAMED {
+    if DatabaseName::new(name).is_err() || is_like_id(name) || name == UNNAMED {
         return Err(Failure::Refused(format!(
             "a cluster's name has letters, digits, '_', '.' and '-', at most 128. It is neither \
              `{UNNAMED}` nor 16 hexadecimal digits"
@@ -422,4 +425,25 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
     let all = archives::list(member).await?;
     wait_until_written(member, &all, |_, facts| facts.name.as_deref() == Some(name)).await;
     Ok(())
+}
+
+/// On the leader: notes the clusters that this one was restored from.
+pub(crate) async fn note_predecessors(
+    member: &Arc<Member>,
+    all: &[Predecessor],
+) -> Result<(), Failure> {
+    if all.len() > naming::PREDECESSORS_MAX || !all.iter().all(|it| is_like_id(&it.cluster)) {
+        return Err(Failure::Refused(format!(
+            "name at most {} clusters, each by its 16 hexadecimal digits",
+            naming::PREDECESSORS_MAX
+        )));
+    }
+    for Predecessor { cluster, next_index, .. } in all {
+        naming::note_predecessor(member, cluster, *next_index).await?;
+    }
+    Ok(())
+}
+
+fn is_like_id(text: &str) -> bool {
+    text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

@@ -11,7 +11,8 @@
 //! 1. **Log.** A commit is a delta in the Raft log, and its client has its answer already.
 //!    `watch.rs` has started an archiver for the database, and wakes it if it was idle.
 //! 2. **Round.** Once a second, `catch_up` in `archiver.rs` brings the archive up to the database.
-//!    Many busy tenants of a set wait longer, because `pace.rs` makes them take turns.
+//!    It waits longer for an interval that the operator has chosen, or if `pace.rs` makes many
+//!    busy tenants of a set take turns.
 //! 3. **Cursor.** `cursor.rs` finds the database's deltas in the log, and gives each its time.
 //!    `mentions.rs` tells it in which entries to look, and `entries.rs` reads them.
 //! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.
@@ -21,7 +22,7 @@
 //!    purges the log up to there (`purge` in `src/node/checkpoints.rs`). If an archive falls too
 //!    far behind, the log is purged anyway. Then the archive has a *gap*, and begins a new line.
 //! 7. **Merge.** `history/writer.rs` replaces 16 small segments by one.
-//! 8. **Restore.** The command begins at `restore_one` in the crate `quire-cli`.
+//! 8. **Restore.** The command begins in `backup/restore.rs` of the crate `quire-cli`.
 //!    `history/directory.rs` joins the names of the files to lines, and
 //!    `history/choice.rs` finds the version that an operator means. `history/rebuild.rs` applies
 //!    the segments to a backup, and checks the digest. The result is imported like any SQLite file.
@@ -35,8 +36,8 @@
 //! | `storage` | what the archives at one destination share |
 //! | `facts` | writes the cluster's name and its list of databases to each destination |
 //! | `tenure` | the token that tells this leader's files from those of a copy of the cluster |
-//! | `forks` | notices a copy of the cluster that writes to the same archives |
-//! | `status` | lag, gaps and errors, for operators |
+//! | `origin` | finds out whether a client, an import, a copy or a restore has made a database |
+//! | `status` | lag, gaps, forks and errors, for operators |
 //! | `waiting` | how a request waits for an archiver |
 //! | `finish` | writes the last commits when the leader stops |
 //! | `settings` | turns archives and encryption on and off |
@@ -51,8 +52,8 @@ mod cursor;
 mod entries;
 pub(crate) mod facts;
 pub(crate) mod finish;
-mod forks;
 mod mentions;
+pub(crate) mod origin;
 mod pace;
 pub(crate) mod requests;
 mod rows;

@@ -5,20 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use serde::Serialize;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
-use super::forks::FORK;
 use super::status::{self, Status};
 use super::waiting::{LOOK, flush_all, listed, named, refuse, state_of, while_leading};
 use crate::backup::job::recipients;
-use crate::member::archives::{self, Archive};
-use crate::member::{ArchiveState, Concern, Failure, Member};
+use crate::member::archives::{self, Archive, Intervals};
+use crate::member::{ArchiveState, Failure, Member};
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{Directory, Facts, Line, REPLAYED_BYTES_MAX, Report};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
-use quire_base::{DatabaseName, DatabaseSet};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 /// Longest time for which a drop waits for a look at the archive's files.
 const CHECK_MAX: Duration = Duration::from_secs(2);
@@ -26,33 +26,39 @@ const CHECK_MAX: Duration = Duration::from_secs(2);
 /// Longest time for which the leader replays an archive for one request.
 pub(super) const REPLAY_MAX: Duration = Duration::from_secs(10);
 
-fn destinations(all: Vec<Archive>) -> Vec<String> {
-    let mut destinations: Vec<String> = all.into_iter().map(|it| it.destination).collect();
-    destinations.dedup();
-    destinations
+/// The archives that a request has brought up to date.
+#[derive(Serialize)]
+pub(crate) struct Flushed {
+    /// The newest last.
+    destinations: Vec<String>,
+    cluster: Option<String>,
+    /// The ids of their databases.
+    databases: Vec<DatabaseId>,
+}
+
+impl Flushed {
+    fn of(member: &Member, all: Vec<Archive>) -> Flushed {
+        let databases = all.iter().map(|it| it.id).collect();
+        let mut destinations: Vec<String> = all.into_iter().map(|it| it.destination).collect();
+        destinations.dedup();
+        Flushed { destinations, cluster: cluster_name(member.network().cluster()), databases }
+    }
 }
 
 /// Waits until the archive has all acknowledged commits, and knows that there are no others.
-/// Returns its destinations, the newest last.
-pub(crate) async fn flush(
-    member: &Arc<Member>,
-    name: &DatabaseName,
-) -> Result<Vec<String>, Failure> {
+pub(crate) async fn flush(member: &Arc<Member>, name: &DatabaseName) -> Result<Flushed, Failure> {
     let all = named(member, name).await?;
     flush_all(member, &all).await?;
-    Ok(destinations(all))
+    Ok(Flushed::of(member, all))
 }
 
 /// Like [`flush`], for the archives of a set, and those of the users and settings.
-pub(crate) async fn flush_set(
-    member: &Arc<Member>,
-    set: &DatabaseSet,
-) -> Result<Vec<String>, Failure> {
+pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result<Flushed, Failure> {
     let mut all = listed(member).await?;
     all.retain(|it| it.is_system() || set.contains(&it.database));
     flush_all(member, &all).await?;
     all.retain(Archive::is_system);
-    Ok(destinations(all))
+    Ok(Flushed::of(member, all))
 }
 
 /// Before a drop or a replacement: waits until the database's archive has a backup. Without one,
@@ -111,17 +117,19 @@ pub(crate) async fn statuses(
     };
     while_leading(member, started).await?;
 
-    // The archivers may not have seen the newest keys yet.
+    // The archivers may not have seen the newest keys and intervals yet.
     let keys = recipients(member).await.or_else(|error| refuse(format!("{error:#}")))?;
+    let intervals = Intervals::read(member).await?;
     let rows: BTreeSet<_> = all.iter().map(|it| (it.id, &it.destination)).collect();
     let mut found = status::all(member);
     found.retain(|it| rows.contains(&(it.id, &it.destination)));
     // A fork is of the whole cluster, so the archive of its users and settings shows it.
-    let fork = member.concerns().text(Concern::Archive).filter(|text| text.contains(FORK));
+    let fork = member.archiving().fork.lock().clone();
     for status in &mut found {
         if fork.is_some() && status.database.starts_with('_') {
             status.concern.clone_from(&fork);
         }
+        status.every_seconds = intervals.of(&status.database).as_secs();
         status.has_current_keys = status.keys.as_deref() == Some(keys.fingerprint());
     }
     Ok(found)

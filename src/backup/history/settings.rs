@@ -28,13 +28,25 @@ use quire_base::{DatabaseId, DatabaseName, NodeId, limits, millis};
 const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
 const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
 
+/// The time between two segments, in seconds. The log must hold the commits meanwhile.
+const EVERY: std::ops::RangeInclusive<u64> = 1..=3600;
+
 /// What an operator asks for.
 pub(crate) struct Wish {
     pub destination: String,
     /// Without it, an archive that is on keeps its time.
     pub keep_seconds: Option<u64>,
+    /// Without it, the interval stays as it is.
+    pub every_seconds: Option<u64>,
     /// If history would be removed, nothing is changed.
     pub keeps_history: bool,
+}
+
+impl Wish {
+    /// Returns the edit that gives the interval to a name or a set.
+    fn interval_for(&self, pattern: String) -> Option<Edit> {
+        Some(Edit::PutInterval { pattern, every_ms: self.every_seconds? * 1000 })
+    }
 }
 
 #[derive(Default, Serialize)]
@@ -64,6 +76,9 @@ impl Setting {
         check_destination(to)?;
         if keep_seconds.is_some_and(|seconds| !KEEP.contains(&seconds)) {
             return refuse("an archive keeps from one second to 100 years");
+        }
+        if wish.every_seconds.is_some_and(|seconds| !EVERY.contains(&seconds)) {
+            return refuse("an archive's interval is from one second to one hour");
         }
         let known: BTreeSet<&String> = all.iter().map(|it| &it.destination).collect();
         let texts = known.iter().map(|it| it.to_string()).collect();
@@ -282,6 +297,7 @@ pub(crate) async fn turn_on(
         edits.push(Edit::RemoveRule { pattern: name.to_string() });
     }
     edits.extend(setting.change_times(settings.archives.iter().filter(has_name)));
+    edits.extend(wish.interval_for(name.to_string()));
     settings.edit(edits).await?;
     drop(settings);
     Ok(Outcome { warning: warn_of_members(member).await, ..Outcome::default() })

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::facts::Keeper;
+use crate::member::archives::EVERY_MIN;
 use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;
 use quire_base::{DatabaseId, millis};
 
-/// Lag at which an archive is a concern. The time in which a tenant waits for its turn is extra.
+/// Lag at which an archive is a concern. The wait for its interval or its turn is extra.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// Time for which a gap is a concern.
@@ -21,6 +23,7 @@ pub(crate) struct Status {
     pub database: String,
     pub destination: String,
     pub keep_seconds: u64,
+    pub every_seconds: u64,
     /// The last version in the archive. `None` until the archive is known to follow the database.
     pub version: Option<u64>,
     /// All commits that are older than this are in the archive.
@@ -92,6 +95,7 @@ fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) 
         database: state.database.clone(),
         destination,
         keep_seconds: state.keep.as_secs(),
+        every_seconds: state.every.as_secs(),
         version: state.version,
         lag_seconds: lag(member, id, state).as_secs_f64(),
         is_dropped: state.is_dropped,
@@ -109,8 +113,49 @@ pub(crate) fn all(member: &Member) -> Vec<Status> {
     states.into_iter().map(|(key, state)| status(member, key, &state.borrow())).collect()
 }
 
+impl Status {
+    /// Returns the lag beyond an interval that the operator has chosen, for alerts.
+    pub(crate) fn unexpected_lag_seconds(&self) -> f64 {
+        let chosen = Duration::from_secs(self.every_seconds).saturating_sub(EVERY_MIN);
+        (self.lag_seconds - chosen.as_secs_f64()).max(0.0)
+    }
+}
+
+/// Says so if two copies of the cluster have written to an archive within the kept time. The facts
+/// show that at their next write, and the files of a database at its next look.
+pub(super) fn fork(member: &Member, facts: &Keeper) -> Option<String> {
+    let now = member.env().clock.unix();
+    let mut names = Vec::new();
+    for state in member.archiving().states.lock().values() {
+        let state = state.borrow();
+        if state.forked_until_ms > millis(now.saturating_sub(state.keep)) {
+            names.push(state.database.clone());
+        }
+    }
+
+    // An operator knows the other databases better than `_quire`.
+    let (of, command) = match names.into_iter().min_by_key(|name| name.starts_with('_')) {
+        Some(name) => (name.clone(), format!("history {name}")),
+        None if facts.has_rival() => ("this cluster".to_owned(), "archive verify --all".to_owned()),
+        None => return None,
+    };
+    Some(format!(
+        "the archive of {of} has a fork, because two copies of the cluster have written to it: see \
+         `quire {command}`, and turn off the archives of a copy that runs"
+    ))
+}
+
 /// Any user may read a concern, so it has neither the destination nor the error.
-pub(super) fn concern(member: &Member) -> Option<String> {
+pub(super) fn concern(member: &Member, facts: &Keeper) -> Option<String> {
+    let failure = "the list of databases cannot be archived: see the leader's log";
+    let trouble = worst_trouble(member).or_else(|| facts.is_failing().then(|| failure.to_owned()));
+    match (member.archiving().fork.lock().clone(), trouble) {
+        (Some(fork), Some(trouble)) => Some(format!("{fork}; {trouble}")),
+        (fork, trouble) => fork.or(trouble),
+    }
+}
+
+fn worst_trouble(member: &Member) -> Option<String> {
     let states = member.archiving().states.lock();
     let troubles = states.iter().filter_map(|((id, _), state)| {
         let state = state.borrow();

@@ -1,8 +1,12 @@
-//! What the archives at one destination share, so that a thousand of them need one client of a
-//! bucket, and do not all begin at once.
+//! What the archives at one destination share, so that a thousand of them do not all begin at
+//! once, and do not all ask a destination that fails.
+
+use std::time::Duration;
 
 use anyhow::Result;
-use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, OnceCell, Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 
 use quire_backup::Place;
 use quire_backup::history::Directory;
@@ -14,12 +18,23 @@ const LISTINGS_MAX: usize = 16;
 const ROUNDS_MAX: usize = 16;
 const BACKUPS_MAX: usize = 4;
 
+/// Time between two attempts of the archives that fail, whatever their number.
+const RETRY_EVERY: Duration = Duration::from_secs(1);
+
+/// Time for which a file that was found in a bucket vouches for the last files of all its archives.
+const VOUCHED_FOR: Duration = Duration::from_secs(2);
+
 pub(super) struct Storage {
     destination: String,
     place: OnceCell<Place>,
     listings: Semaphore,
     rounds: Semaphore,
     backups: Semaphore,
+    /// Held during the pause before an attempt.
+    retries: tokio::sync::Mutex<()>,
+    recovered: Notify,
+    /// When an archiver last found its last file, unless another one has missed its own since.
+    found_at: Mutex<Option<Instant>>,
     pub pace: Pace,
 }
 
@@ -31,6 +46,9 @@ impl Storage {
             listings: Semaphore::new(LISTINGS_MAX),
             rounds: Semaphore::new(ROUNDS_MAX),
             backups: Semaphore::new(BACKUPS_MAX),
+            retries: tokio::sync::Mutex::default(),
+            recovered: Notify::new(),
+            found_at: Mutex::default(),
             pace: Pace::default(),
         }
     }
@@ -42,6 +60,35 @@ impl Storage {
     pub(super) async fn list(&self, directory: &Place) -> Result<Directory> {
         let _permit = self.listings.acquire().await?;
         Directory::list(directory.clone()).await
+    }
+
+    /// After an error: waits for this archive's turn to try again, or until another one succeeds.
+    pub(super) async fn wait_to_retry(&self) {
+        let turn = async {
+            let _turn = self.retries.lock().await;
+            tokio::time::sleep(RETRY_EVERY).await;
+        };
+        tokio::select! {
+            biased;
+            () = self.recovered.notified() => {}
+            () = turn => {}
+        }
+    }
+
+    /// An archive that had failed works again, so the others probably will.
+    pub(super) fn note_recovery(&self) {
+        self.recovered.notify_waiters();
+    }
+
+    /// True if an archiver need not look for its last file before it adds the next. In a bucket that
+    /// costs a request, and no mount can fail. The upkeep finds a single lost file later.
+    pub(super) fn is_vouched_for(&self) -> bool {
+        let is_bucket = matches!(self.place.get(), Some(Place::Bucket { .. }));
+        is_bucket && self.found_at.lock().is_some_and(|at| at.elapsed() < VOUCHED_FOR)
+    }
+
+    pub(super) fn note_last_file(&self, is_found: bool) {
+        *self.found_at.lock() = is_found.then(Instant::now);
     }
 
     /// A round needs memory for a batch, and an open file.

@@ -180,6 +180,10 @@ impl Upkeep {
         // The version is read first, so the listing must have all commits up to it.
         let version = self.state.borrow().version.unwrap_or(0);
         let listed = self.storage.list(&run.directory).await?;
+        // A fork shows here at the latest, and so before any file is removed.
+        let forked_until_ms = listed.forked_until_ms();
+        self.state.send_modify(|state| state.forked_until_ms = forked_until_ms);
+
         let mut condition = Condition::of(run, &listed);
         if condition.has_lost_history(version, self.start_ms()) {
             // A merge during the listing looks the same, so the task that merges must decide. If

@@ -20,7 +20,7 @@ use super::upkeep::Upkeep;
 use super::waiting::State;
 use super::{facts, status};
 use crate::backup::job::recipients;
-use crate::member::archives::{self, Archive, Rules};
+use crate::member::archives::{self, Archive, Intervals, Rules};
 use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
@@ -30,7 +30,7 @@ use quire_base::{DatabaseId, DatabaseName, millis};
 const LOOK: Duration = Duration::from_millis(250);
 const LOOK_PER_ARCHIVE: Duration = Duration::from_micros(50);
 
-/// Tenants stop waiting for their turns when they hold this much log, or `limits.log_keep_bytes`.
+/// Archivers stop waiting for their intervals and turns when they hold this much log, or `limits.log_keep_bytes`.
 const WAITING_BYTES_MAX: u64 = 64 << 20;
 
 /// Databases that are looked at while the state machine waits.
@@ -65,11 +65,28 @@ impl Running {
     }
 }
 
+/// What holds for each archive, beyond its own row.
+#[derive(Default)]
+struct Common {
+    rules: Rules,
+    intervals: Intervals,
+    key_fingerprint: String,
+}
+
+impl Common {
+    async fn read(member: &Member) -> anyhow::Result<Common> {
+        Ok(Common {
+            rules: archives::rules(member).await?,
+            intervals: Intervals::read(member).await?,
+            key_fingerprint: recipients(member).await?.fingerprint().to_owned(),
+        })
+    }
+}
+
 /// Follows the settings of the archives and the leadership, until the node stops.
 pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
-    let mut rules = Rules::default();
-    let mut key_fingerprint = String::new();
+    let mut common = Common::default();
     let mut running = BTreeMap::new();
     let mut facts = facts::Keeper::default();
     // What the settings were last read for. While this differs, each round reads them again.
@@ -92,12 +109,8 @@ pub(crate) async fn keep(member: Arc<Member>) {
                     seen = current;
                 }
             }
-            match archives::rules(&member).await {
-                Ok(read) => rules = read,
-                Err(_) => seen = None,
-            }
-            match recipients(&member).await {
-                Ok(keys) => key_fingerprint = keys.fingerprint().to_owned(),
+            match Common::read(&member).await {
+                Ok(read) => common = read,
                 Err(_) => seen = None,
             }
         }
@@ -105,7 +118,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
         // A drop waits for its archiver, so the facts miss no archived database.
         facts.follow(&member, &all, term).await;
         if has_changed {
-            run_archivers(&member, &mut running, &all, &rules, &key_fingerprint, facts.tenure());
+            run_archivers(&member, &mut running, &all, &common, facts.tenure());
         }
 
         // Find out how much of the log the archives need, and whether one of them fails.
@@ -115,7 +128,9 @@ pub(crate) async fn keep(member: Arc<Member>) {
             // This waits for the lock of the state machine, so it needs a thread that may block.
             let leader = member.clone();
             member.env().executor.blocking(move || release_log(&leader)).await;
-            member.concerns().report(Concern::Archive, facts.concern(status::concern(&member)));
+            let fork = status::fork(&member, &facts);
+            *member.archiving().fork.lock() = fork;
+            member.concerns().report(Concern::Archive, status::concern(&member, &facts));
         } else {
             ask_leader(&member).await;
         }
@@ -130,10 +145,10 @@ fn run_archivers(
     member: &Arc<Member>,
     running: &mut BTreeMap<ArchiveKey, Running>,
     all: &[Archive],
-    rules: &Rules,
-    key_fingerprint: &str,
+    common: &Common,
     tenure: Option<Tenure>,
 ) {
+    let Common { rules, intervals, key_fingerprint } = common;
     let wanted: BTreeMap<ArchiveKey, &Archive> =
         all.iter().map(|archive| ((archive.id, archive.destination.clone()), archive)).collect();
 
@@ -156,10 +171,13 @@ fn run_archivers(
         let state = states
             .entry(key.clone())
             .or_insert_with(|| Arc::new(watch::Sender::new(first_state(member, archive))));
-        // Only a new name and new encryption keys need to wake the archiver and the upkeep.
+        // Only a new name, interval or encryption key needs to wake the archiver and the upkeep.
+        let every = intervals.of(&archive.database);
         state.send_if_modified(|state| {
-            let has_news =
-                state.database != archive.database || state.wanted_keys != key_fingerprint;
+            let has_news = state.database != archive.database
+                || state.every != every
+                || state.wanted_keys != *key_fingerprint;
+            state.every = every;
             state.database.clone_from(&archive.database);
             state.set = rules.set_of(archive).map(str::to_owned);
             key_fingerprint.clone_into(&mut state.wanted_keys);
@@ -208,23 +226,25 @@ fn release_log(member: &Member) {
         watch_idle_databases(member, some);
     }
 
-    hurry_tenants(member, &all);
+    end_waits(member, &all);
 
     // If no archiver has started yet, the whole log is needed.
     let needs = all.iter().map(|(_, state)| state.borrow().needs).min();
     member.archiving().set_needs(needs.unwrap_or(0));
 }
 
-/// Ends the tenants' waits for their turns, before a purge could remove their commits from the log.
-fn hurry_tenants(member: &Member, archives: &[(DatabaseId, State)]) {
+/// Ends the archivers' waits for their intervals and turns: that of a dropped database, and all
+/// before a purge could remove their commits from the log.
+fn end_waits(member: &Member, archives: &[(DatabaseId, State)]) {
     let now = member.env().clock.monotonic();
-    let states = archives.iter().map(|(_, state)| state);
-    let waiting: Vec<&State> = states.filter(|state| state.borrow().turn_at > now).collect();
-    let Some(needs) = waiting.iter().map(|state| state.borrow().needs).min() else { return };
+    let waiting: Vec<_> = archives.iter().filter(|(_, it)| it.borrow().turn_at > now).collect();
+    let Some(needs) = waiting.iter().map(|(_, state)| state.borrow().needs).min() else { return };
 
     let bytes_max = WAITING_BYTES_MAX.min(member.config().limits.log_keep_bytes);
-    if member.log().bytes_since(needs) > bytes_max || member.catalog().room().is_short() {
-        for state in waiting {
+    let is_urgent =
+        member.log().bytes_since(needs) > bytes_max || member.catalog().room().is_short();
+    for (id, state) in waiting {
+        if is_urgent || member.catalog().by_id(*id).is_none() {
             state.send_modify(|state| state.turn_at = now);
         }
     }

@@ -4,6 +4,7 @@
 //! next database with its name inherits the setting. Each database that a rule covers gets a row of
 //! its own, which is all that a leader of 0.15 knows.
 
+mod intervals;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::{read, write};
+pub(crate) use intervals::{EVERY_MIN, Intervals};
 pub(crate) use rules::{Rules, Target};
 
 const ARCHIVES: &str = "CREATE TABLE IF NOT EXISTS archives(id INTEGER, destination TEXT, \
@@ -94,6 +96,10 @@ pub(crate) enum Edit {
     RemoveRule {
         pattern: String,
     },
+    PutInterval {
+        pattern: String,
+        every_ms: u64,
+    },
     /// Each archive at the destination begins with a new backup.
     BeginAgain {
         destination: String,
@@ -153,7 +159,10 @@ impl Edit {
             }
             Edit::Rename { id, database } => {
                 let rename = "UPDATE archives SET database = ? WHERE id = ?";
-                vec![statement(rename, vec![database.into(), integer(id)])]
+                vec![
+                    intervals::rename(id, &database),
+                    statement(rename, vec![database.into(), integer(id)]),
+                ]
             }
             Edit::PutRule { pattern, target } => {
                 let row = match target {
@@ -165,6 +174,7 @@ impl Edit {
             Edit::RemoveRule { pattern } => {
                 vec![statement("DELETE FROM archive_rules WHERE pattern = ?", vec![pattern.into()])]
             }
+            Edit::PutInterval { pattern, every_ms } => intervals::put(&pattern, every_ms),
             Edit::BeginAgain { destination } => {
                 let values = vec![integer(since), destination.into()];
                 vec![
@@ -276,7 +286,8 @@ impl<'a> Settings<'a> {
             let system = member.existing(&DatabaseName::system()).await?.id();
             let since = member.core().applied_index().unwrap_or(0) + 1;
 
-            let tables = [ARCHIVES, RULES, STARTS].map(|create| statement(create, Vec::new()));
+            let tables = [ARCHIVES, RULES, STARTS, intervals::CREATE]
+                .map(|create| statement(create, Vec::new()));
             let changes =
                 edits.by_ref().take(EDITS_MAX).flat_map(|it| it.statements(system, since));
             let statements = tables.into_iter().chain(changes).collect();
@@ -420,38 +431,26 @@ pub(crate) async fn set_recipients(member: &Arc<Member>, keys: &[String]) -> Res
 
 #[cfg(test)]
 mod tests {
-    use rusqlite::types::ValueRef;
-
+    use super::super::tests::{open_sample, rows};
     use super::*;
-
-    fn rows(connection: &rusqlite::Connection, table: &str) -> Vec<Vec<Value>> {
-        let mut read = connection.prepare(&format!("SELECT * FROM {table}")).unwrap();
-        let columns = read.column_count();
-        let value = |value: ValueRef<'_>| match value {
-            ValueRef::Integer(number) => Value::Integer(number),
-            ValueRef::Text(_) => value.as_str().unwrap().into(),
-            _ => Value::Null,
-        };
-        let rows =
-            read.query_map([], |row| (0..columns).map(|at| row.get_ref(at).map(value)).collect());
-        rows.unwrap().map(Result::unwrap).collect()
-    }
 
     /// A leader finds the settings that a leader of 0.16 has stored.
     #[test]
     fn the_stored_sample_is_read() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../../cluster-tests/data/archive-rules-1.sql");
-        connection.execute_batch(&format!("{sample}; {RULES}; {STARTS}; {OFF}")).unwrap();
+        let connection = open_sample("archive-rules-1.sql");
+        connection.execute_batch(&format!("{RULES}; {STARTS}; {OFF}")).unwrap();
 
         let destination = "s3://bucket/quire".to_owned();
         let keep_ms = 2_592_000_000;
         let shop = Archive { id: 4, destination, database: "shop".to_owned(), keep_ms, since: 9 };
-        let rules = rules_in(rows(&connection, "archive_rules"));
+        let rules = rules_in(rows(&connection, "SELECT * FROM archive_rules"));
         assert_eq!(rules.target_of("shop"), Some(&shop.target()));
         assert_eq!(rules.target_of("scratch"), None);
-        assert_eq!(rows(&connection, "archive_starts"), [start_row(&shop, "3af0bf3e3249e19a")]);
+        assert_eq!(
+            rows(&connection, "SELECT * FROM archive_starts"),
+            [start_row(&shop, "3af0bf3e3249e19a")]
+        );
         let scratch = Archive { id: 7, database: "scratch".to_owned(), ..shop };
-        assert_eq!(archives_in(rows(&connection, "archives_off")), [scratch]);
+        assert_eq!(archives_in(rows(&connection, "SELECT * FROM archives_off")), [scratch]);
     }
 }

@@ -2,12 +2,13 @@
 
 pub(crate) mod archives;
 pub(crate) mod builds;
-pub(crate) mod copies;
+pub(crate) mod database_settings;
 pub(crate) mod events;
 pub(crate) mod keys_off;
 pub(crate) mod lease_reads;
 pub(crate) mod losses;
 pub(crate) mod naming;
+pub(crate) mod origins;
 mod recording;
 pub(crate) mod replicas;
 
@@ -36,11 +37,40 @@ async fn write(
 }
 
 /// Reads this member's copy of the node's own database. A missing table has no rows.
-async fn read(member: &Member, sql: String) -> Result<Vec<Vec<Value>>, Failure> {
+pub(crate) async fn read(member: &Member, sql: String) -> Result<Vec<Vec<Value>>, Failure> {
     let Some(database) = member.find_database(&DatabaseName::system()) else {
         return Ok(Vec::new());
     };
     let account = member.memory().open_account();
     let read = move || database.read_all(&account, &sql);
     Ok(member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use rusqlite::Connection;
+    use rusqlite::types::ValueRef;
+
+    use super::Value;
+
+    /// Opens a database with a stored sample of tables.
+    pub(crate) fn open_sample(name: &str) -> Connection {
+        let path = format!("{}/cluster-tests/data/{name}", env!("CARGO_MANIFEST_DIR"));
+        let connection = Connection::open_in_memory().unwrap();
+        connection.execute_batch(&std::fs::read_to_string(path).unwrap()).unwrap();
+        connection
+    }
+
+    pub(crate) fn rows(connection: &Connection, sql: &str) -> Vec<Vec<Value>> {
+        let mut read = connection.prepare(sql).unwrap();
+        let columns = read.column_count();
+        let value = |value: ValueRef<'_>| match value {
+            ValueRef::Integer(number) => Value::Integer(number),
+            ValueRef::Text(_) => value.as_str().unwrap().into(),
+            _ => Value::Null,
+        };
+        let rows =
+            read.query_map([], |row| (0..columns).map(|at| row.get_ref(at).map(value)).collect());
+        rows.unwrap().map(Result::unwrap).collect()
+    }
 }

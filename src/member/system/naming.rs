@@ -1,5 +1,5 @@
-//! What the node's own database stores about the cluster itself: its name, its leaders, and the
-//! clusters that have had this database. A recovery keeps the database, and gives the cluster a new id.
+//! What the node's own database stores about the cluster itself: its name, its leaders, the
+//! clusters that it was restored from, and those that have had this database. A recovery keeps the database, and gives the cluster a new id.
 //!
 //! *Invariant*: a cluster is noted once, after all that it was recovered from.
 
@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use crate::member::{Failure, Member};
 use crate::sqlite::Value;
-use quire_backup::history::Leader;
+use quire_backup::history::{Leader, Predecessor};
+use quire_backup::owner::cluster_name;
+use quire_base::millis;
 
 use super::{read, write};
 
@@ -20,6 +22,13 @@ const LEADERS: &str = "CREATE TABLE IF NOT EXISTS leaders(slot INTEGER PRIMARY K
     number INTEGER, cluster TEXT, term INTEGER, token INTEGER, first_index INTEGER, \
     since_ms INTEGER)";
 const LEADERS_MAX: u64 = 1000;
+
+/// A recovered cluster has the rows of the one before it, so each names its cluster.
+const PREDECESSORS: &str = "CREATE TABLE IF NOT EXISTS predecessors(successor TEXT, cluster TEXT, \
+    next_index INTEGER, since_ms INTEGER, PRIMARY KEY(successor, cluster))";
+
+/// Predecessors that count. They must fit into the header of a backup.
+pub(crate) const PREDECESSORS_MAX: usize = 16;
 
 /// Reads this member's copy.
 pub(crate) async fn name(member: &Member) -> Result<Option<String>, Failure> {
@@ -55,6 +64,51 @@ pub(crate) async fn note_cluster(
 ) -> Result<(), Failure> {
     let row = vec![cluster.into(), Value::Integer(now_ms.cast_signed())];
     write(member, CLUSTERS, "INSERT OR IGNORE INTO clusters VALUES(?, ?)", row).await
+}
+
+/// Returns the last clusters that this one was restored from.
+pub(crate) async fn predecessors(member: &Member) -> Result<Vec<Predecessor>, Failure> {
+    let own = cluster_name(member.network().cluster()).unwrap_or_default();
+    Ok(predecessors_in(read(member, find_predecessors(&own)).await?))
+}
+
+fn find_predecessors(own: &str) -> String {
+    format!(
+        "SELECT cluster, next_index, since_ms FROM predecessors WHERE successor = '{own}' \
+         ORDER BY rowid DESC LIMIT {PREDECESSORS_MAX}"
+    )
+}
+
+fn predecessors_in(rows: Vec<Vec<Value>>) -> Vec<Predecessor> {
+    let predecessor = |row: Vec<Value>| match &row[..] {
+        [Value::Text(cluster), Value::Integer(next_index), Value::Integer(since_ms)] => {
+            Some(Predecessor {
+                cluster: cluster.to_string(),
+                next_index: next_index.cast_unsigned(),
+                since_ms: since_ms.cast_unsigned(),
+            })
+        }
+        _ => None,
+    };
+    rows.into_iter().filter_map(predecessor).collect()
+}
+
+/// On the leader. A repeated restore keeps the time of the first, since which this cluster has
+/// stood in that place.
+pub(crate) async fn note_predecessor(
+    member: &Arc<Member>,
+    cluster: &str,
+    next_index: u64,
+) -> Result<(), Failure> {
+    let put = "INSERT INTO predecessors VALUES(?1, ?2, ?3, ?4) \
+        ON CONFLICT DO UPDATE SET next_index = max(next_index, ?3)";
+    let row = vec![
+        cluster_name(member.network().cluster()).unwrap_or_default().into(),
+        cluster.into(),
+        Value::Integer(next_index.cast_signed()),
+        Value::Integer(millis(member.env().clock.unix()).cast_signed()),
+    ];
+    write(member, PREDECESSORS, put, row).await
 }
 
 /// Returns the last leaders that have archived for `cluster`, with their terms, the oldest first.
@@ -96,4 +150,22 @@ pub(crate) async fn note_leader(
 pub(crate) async fn has_revoked(member: &Member) -> Result<bool, Failure> {
     let sql = "SELECT 1 FROM settings WHERE key = 'has_revoked'";
     Ok(!read(member, sql.to_owned()).await?.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{open_sample, rows};
+    use super::*;
+
+    #[test]
+    fn the_stored_predecessor_is_not_that_of_a_recovered_cluster() {
+        let connection = open_sample("origins-1.sql");
+        connection.execute_batch(PREDECESSORS).unwrap();
+        let read = |own| predecessors_in(rows(&connection, &find_predecessors(own)));
+
+        let cluster = "3af0bf3e3249e19a".to_owned();
+        let expected = Predecessor { cluster, next_index: 812, since_ms: 1_798_376_700_000 };
+        assert_eq!(read("91c2aa0d5be7f310"), [expected]);
+        assert_eq!(read("0000000000000001"), []);
+    }
 }

@@ -7,7 +7,7 @@ use crate::access::Need;
 use crate::backup::history::requests::wait_for_backup;
 use crate::backup::schedule;
 use crate::member::events::restores::note_departure;
-use crate::member::{Failure, archives, replicas};
+use crate::member::{Failure, archives, database_settings, origins};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use quire_base::{DatabaseName, Permission};
@@ -72,18 +72,14 @@ pub(crate) async fn rename(
     member.rename_database(&old, &new).await?;
     std::mem::drop(slot);
     // "Not leader" would make the client repeat the renaming.
-    let roles = access.move_grants(old.as_str(), Some(new.as_str())).await;
+    let roles = access.move_grants(old.as_str(), new.as_str()).await;
     let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
-    let readers = async {
-        let admits = replicas::admit_readers(member, &old, false).await?;
-        replicas::admit_readers(member, &new, admits).await.map(|_| ())
-    };
     let archive = archives::follow_catalog(member).await.map(|_| ());
     let failed = [
         ("roles", roles),
         ("archive", archive),
         ("backup schedules", schedules),
-        ("replicas", readers.await),
+        ("settings", database_settings::follow_rename(member, &old, &new).await),
     ];
     let failed =
         failed.into_iter().filter_map(|(what, it)| Some(format!("{what} ({})", it.err()?)));
@@ -103,11 +99,11 @@ pub(crate) async fn drop(
 ) -> Result<(Vec<String>, Vec<String>), Failure> {
     let ConnectionContext { member, access, .. } = context;
     check_not_gated(context, name)?;
-    member.existing(name).await?;
+    let id = member.existing(name).await?.id();
     wait_for_backup(member, name).await?;
     let (roles, tokens) = access.rules().granted_on(name.as_str());
-    access.move_grants(name.as_str(), None).await?;
-    replicas::admit_readers(member, name, false).await?;
+    access.set_grants_aside(name.as_str(), &origins::lineage(member, id).await?).await?;
+    database_settings::end(member, name).await?;
     if !roles.is_empty() || !tokens.is_empty() {
         let (roles, tokens) = (roles.join(" "), tokens.join(" "));
         tracing::warn!(database = %name, roles, tokens, "a drop removes roles and tokens");
@@ -115,6 +111,16 @@ pub(crate) async fn drop(
     let _slot = note_departure(member, name, &[]).await;
     member.drop_database(name).await?;
     Ok((roles, tokens))
+}
+
+/// Gives a restored database the roles and tokens that its drop has removed. Returns their number.
+pub(crate) async fn bring_grants_back(
+    context: &ConnectionContext,
+    name: &DatabaseName,
+) -> Result<usize, Failure> {
+    let ConnectionContext { member, access, .. } = context;
+    let id = member.existing(name).await?.id();
+    access.bring_grants_back(name.as_str(), &origins::lineage(member, id).await?).await
 }
 
 fn check_not_gated(context: &ConnectionContext, name: &DatabaseName) -> Result<(), Failure> {

@@ -27,7 +27,7 @@ const KEPT: Rule = (
 );
 const ARCHIVED: Rule = (
     &["keep", "keepseconds", "keephistory", "except"],
-    "only PUT takes keep_seconds and except, as JSON in the body",
+    "only PUT takes keep_seconds, every_seconds and except, as JSON in the body",
 );
 const PART: Rule = (&["table", "tables", "where"], "it would act on the whole database");
 const TARGET: Rule = (&["into", "to", "target"], "it would act on the database in its path");

@@ -22,6 +22,7 @@ mod naming;
 mod query;
 mod replicas;
 mod sessions;
+mod settings;
 mod state;
 mod statements;
 
@@ -79,6 +80,7 @@ fn of_cluster() -> Rows {
     vec![
         ("/cluster", vec![get(state::cluster)]),
         ("/cluster/name", vec![get(naming::describe), put(naming::set)]),
+        ("/cluster/predecessors", vec![put(naming::add_predecessors)]),
         ("/cluster/loss", vec![delete(admin::clear_losses)]),
         ("/db", vec![get(lists::databases)]),
         (
@@ -147,6 +149,8 @@ fn of_database() -> Rows {
         ("/commits", vec![get(commits::list)]),
         ("/commits/{id}", vec![get(commits::show)]),
         ("/statements", vec![get(statements::list), delete(statements::reset)]),
+        ("/settings", vec![get(settings::show)]),
+        ("/dropped-grants", vec![post(admin::bring_grants_back)]),
         ("/concurrent", vec![put(concurrent::turn_on), delete(concurrent::turn_off)]),
         (
             "/lease-reads",

@@ -222,10 +222,7 @@ async fn a_dropped_table_and_a_dropped_database_come_back() -> Result<()> {
     assert_eq!(run(&cluster, &["archive", "status", "--mode", "jsonl"])?, "");
     let file = cluster.scratch("store.db");
     let alone = ["restore", "store", &archive, "--as-of", "latest", "--file", &file];
-    refused_at_last(
-        &quire_with(&[&alone[..], &NO_CLUSTER].concat(), &[])?,
-        "was turned off after version 1",
-    )
+    warned(&quire_with(&[&alone[..], &NO_CLUSTER].concat(), &[])?, "was turned off after version 1")
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -272,7 +269,7 @@ async fn an_archive_that_has_moved_does_not_pass_for_complete() -> Result<()> {
     run(&cluster, &["archive", "off", "shop"])?;
     run(&cluster, &["archive", "on", "shop", &second])?;
     refused_at_last(
-        &cluster.quire(&["restore", "shop", &first, "--as-of", "latest"])?,
+        &cluster.quire(&["restore", "shop", &first, "--as-of", "latest", "--replace"])?,
         "outdated",
     )?;
     let output =

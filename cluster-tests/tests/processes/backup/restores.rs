@@ -3,12 +3,15 @@
 
 mod choices;
 mod clusters;
+mod costs;
 mod forks;
 mod model;
 mod outages;
 mod places;
 mod settings;
 mod stale;
+mod successors;
+mod year;
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -9,7 +9,7 @@ use cluster_tests::commands::{refused, refused_at_last, refused_to_begin, run, w
 use cluster_tests::{Cluster, copy_dir, file_names};
 use serde_json::Value;
 
-use super::{names, next_moment, number, on_each, sorted_names, stderr};
+use super::{names, next_moment, number, on_each, sorted_names};
 use crate::protocols::Http;
 
 const CREATE: &str = "CREATE TABLE t AS SELECT 1 AS n";
@@ -143,9 +143,10 @@ async fn a_new_cluster_gets_the_rules_of_sets_back() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a copy counted as an import, so a restore took the new tenant and reported success.
+/// A copy takes the name of a dropped tenant. That was someone's will, so a restore takes the copy,
+/// and names the dropped one.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_the_template_does_not_hide_a_dropped_tenant() -> Result<()> {
+async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let client = cluster.client()?;
     let (place, backups) = (&cluster.scratch("archive"), &cluster.scratch("backups"));
@@ -160,15 +161,14 @@ async fn a_copy_of_the_template_does_not_hide_a_dropped_tenant() -> Result<()> {
     run(&cluster, &["backup", "t_a", backups])?;
 
     let of_backup = cluster.quire(&["restore", "t_a", backups, "--replace"])?;
-    refused_at_last(&of_backup, "may have been dropped by mistake")?;
+    warned(&of_backup, "has replaced this database")?;
+    assert_eq!(number(&cluster, "t_a", "SELECT n FROM t").await?, 1);
     run(&cluster, &["restore", "t_*", backups, "--only-missing"])?;
     refused_to_begin(&cluster.quire(&["restore", "t_*", "--as-of=latest"])?, &["needs the place"])?;
     for which in ["t_a", "t_*"] {
         let output = cluster.quire(&["restore", which, place, "--as-of=latest", "--replace"])?;
-        ensure!(
-            !output.status.success() && stderr(&output).contains("began as a copy"),
-            "{output:?}"
-        );
+        warned(&output, "then it was dropped or replaced")?;
+        assert_eq!(number(&cluster, "t_a", "SELECT n FROM t").await?, 1);
     }
     Ok(())
 }

@@ -176,8 +176,7 @@ async fn a_set_goes_back_in_time_without_the_other_databases_and_the_users() -> 
     run(&cluster, &["user", "remove", "gone"])?;
 
     let output = cluster.quire(&["restore", "t_*", place, "--as-of", as_of, "--replace"])?;
-    refused_at_last(&output, "quire: t_unarchived: ")?;
-    ensure!(stderr(&output).trim_end().ends_with("2 databases are restored"), "{output:?}");
+    warned(&output, "t_*: 2 restored, 1 left as they are: t_unarchived")?;
     assert_eq!(values(&cluster, ["t_a", "t_b", "left", "shop"]).await?, [1, 1, 2, 2]);
     ensure!(!run(&cluster, &["user", "list"])?.contains("gone"));
 
@@ -274,10 +273,32 @@ async fn an_interrupted_restore_replaces_no_further_database() -> Result<()> {
 
     for (which, name) in [("t_*", "-INT"), ("--all", "-INT"), ("t_*", "-TERM"), ("--all", "-TERM")]
     {
-        let restore = ["restore", which, place, "--replace"];
+        let restore = ["restore", which, place, "--replace", "--verbose"];
         let (code, said) = after_first_line(&cluster, &restore, async |send| send(name)).await?;
         assert_eq!((code, values(&cluster, ["t_0099"]).await?), (Some(1), [2]), "{said}");
     }
+    Ok(())
+}
+
+/// A restore of all databases is interrupted. The same command then restores the rest.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_restore_continues() -> Result<()> {
+    let old = Cluster::start(1).await?;
+    let place = &old.scratch("archive");
+    let tenants = names(60);
+    on_each(&old.client()?, &tenants, CREATE).await?;
+    run(&old, &["archive", "on", "--all", place])?;
+
+    let new = Cluster::start(1).await?;
+    let restore = ["restore", "--all", place, "--as-of=latest", "--verbose"];
+    let (code, said) = after_first_line(&new, &restore, async |send| send("-INT")).await?;
+    ensure!(code == Some(1) && said.contains("run the command again"), "{said}");
+    let first = sorted_names(&new).await?.remove(0);
+    on_each(&new.client()?, &[&first], CHANGE).await?;
+
+    warned(&new.quire(&restore[..4])?, &format!("{first} was restored before"))?;
+    assert_eq!(sorted_names(&new).await?, tenants);
+    assert_eq!(values(&new, [&first, "t_0059"]).await?, [2, 1]);
     Ok(())
 }
 
@@ -312,7 +333,7 @@ async fn a_restore_replaces_no_tenant_that_is_new_since_its_start() -> Result<()
     on_each(&client, &names(200), CREATE).await?;
     run(&cluster, &["backup", "t_*", place])?;
 
-    let restore = ["restore", "t_*", place, "--replace"];
+    let restore = ["restore", "t_*", place, "--replace", "--verbose"];
     let (code, said) = after_first_line(&cluster, &restore, async |_| {
         client.drop_database("t_0199").await?;
         on_each(&cluster.client()?, &["t_0199"], "CREATE TABLE t AS SELECT 7 AS n").await

@@ -106,7 +106,10 @@ async fn health_names_the_space_that_a_snapshot_lacks() -> Result<()> {
     on_each(&client, &["small"], "CREATE TABLE t AS SELECT randomblob(300000) AS body").await?;
     let away = leave_behind(&mut cluster, "small").await?;
     on_each(&client, &["large"], "CREATE TABLE t(body)").await?;
-    on_each(&client, &["large"; 8], "INSERT INTO t VALUES(zeroblob(7000000))").await?;
+    // At once, the last writer could wait for longer than its busy timeout.
+    for _ in 0..8 {
+        on_each(&client, &["large"], "INSERT INTO t VALUES(zeroblob(7000000))").await?;
+    }
 
     cluster.flag(away, &["--set", "limits.disk_budget=50MiB"]);
     cluster.restart(away)?;

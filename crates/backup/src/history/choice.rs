@@ -1,6 +1,7 @@
 //! Finds the version that an operator means. [`select`] takes these steps:
 //!
-//! 1. It keeps the lines that the operator's flags allow, which must be of one cluster.
+//! 1. It keeps the lines that the operator's flags allow, which must be of one cluster. Of a
+//!    cluster and its successor, the time says which one is meant (`succession.rs`).
 //! 2. It finds all *readings* in those lines: the versions that `--as-of` could mean.
 //! 3. It drops the readings of databases that did not have the name then.
 //! 4. It looks for a reason why the only reading may be the wrong one.
@@ -24,7 +25,7 @@ use std::fmt;
 use anyhow::{Result, bail};
 
 use super::directory::Line;
-use super::facts::{Facts, Known, Origin};
+use super::facts::{Facts, Known};
 use super::lineage::show_cluster;
 use super::readings::{Choice, readings, rival_by_clock};
 use super::summary::{show_time, spans};
@@ -62,6 +63,9 @@ pub struct Wanted<'a> {
     pub own: Option<&'a str>,
     /// True when the operator means the archive of `own`, whatever else its place has.
     pub is_own_meant: bool,
+    /// True when `latest` may give the end of an archive that was turned off. The caller then
+    /// judges that.
+    pub accepts_off: bool,
 }
 
 impl Wanted<'_> {
@@ -83,6 +87,13 @@ pub(super) fn named<'a>(lines: &[&'a Line], word: &str) -> Vec<&'a Line> {
         if is_exact { line.name == word } else { line.is_named(word) || line.is_of(word) }
     };
     lines.iter().copied().filter(is_meant).collect()
+}
+
+/// True when the cluster of `own` has gone on from that of `line`. After a restore the versions
+/// begin again, so a version means none from before it.
+fn is_past_of(line: &Line, own: &Line, as_of: AsOf) -> bool {
+    let is_restored = line.succeeded_ms(own.cluster()).is_some();
+    own.descends_from(line.cluster()) || (is_restored && !matches!(as_of, AsOf::Version(_)))
 }
 
 /// Returns the lines among which the operator wants to choose.
@@ -118,8 +129,12 @@ fn narrow<'a>(all: &'a [Line], wanted: &Wanted<'_>) -> Result<Vec<&'a Line>> {
     // in its place.
     let own = lines.iter().copied().find(|line| Some(line.cluster()) == wanted.own);
     if let Some(own) = own.filter(|_| wanted.is_own_meant && !wanted.is_explicit()) {
-        lines.retain(|line| line.cluster() == own.cluster() || own.descends_from(line.cluster()));
+        let cluster = own.cluster();
+        lines.retain(|line| line.cluster() == cluster || is_past_of(line, own, wanted.as_of));
     }
+
+    let all = lines.clone();
+    lines.retain(|line| !all.iter().any(|other| line.yields_to(other, wanted.as_of)));
     Ok(lines)
 }
 
@@ -155,10 +170,11 @@ fn keep_last_holders(found: &mut Vec<Choice<'_>>) {
     let lines: Vec<&Line> = found.iter().map(|it| it.line).collect();
     found.retain(|choice| {
         // Any client can create a dropped database again, and the operator may want the dropped
-        // one. But an import under that name was an operator's will.
+        // one. But an import, a copy or a rename was an operator's will.
         let is_empty = choice.line.last_version() == 0;
         let takes_place = |later: &&Line| {
-            later.follows(choice.line) && (is_empty || later.origin() == Some(Origin::Imported))
+            let is_deliberate = later.is_named_on_purpose(choice.database);
+            later.follows(choice.line) && (is_empty || is_deliberate)
         };
         !lines.iter().any(takes_place)
     });
@@ -252,8 +268,7 @@ fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -
     let line = choice.line;
 
     if let Some(own) = wanted.own.filter(|own| *own != line.cluster() && !wanted.is_explicit()) {
-        let is_ancestor =
-            all.iter().any(|it| it.cluster() == own && it.descends_from(line.cluster()));
+        let is_ancestor = all.iter().any(|it| it.cluster() == own && is_past_of(line, it, as_of));
         if !is_ancestor {
             return Some(format!("{as_of} fits only the archive of another cluster"));
         }
@@ -266,8 +281,11 @@ fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -
         let is_successor = line.facts.as_ref().is_some_and(|it| other.may_stand_for(name, it));
         (other.name.as_deref() == Some(name) || is_successor) && wanted.own != Some(&other.cluster)
     };
-    let mut unrelated = line.namesakes.iter().filter(|it| !it.descends_from(line.cluster()));
-    let other = unrelated.find(|it| may_be_meant(it))?;
+    let came_later = |other: &Facts| match (as_of, line.succeeded_ms(&other.cluster)) {
+        (AsOf::Time(ms), Some(since_ms)) => ms < since_ms,
+        _ => other.descends_from(line.cluster()),
+    };
+    let other = line.namesakes.iter().find(|it| !came_later(it) && may_be_meant(it))?;
     Some(format!(
         "{as_of} fits only {}. But {} had a database {database} too, of which this place has no file",
         show_cluster(line.cluster(), line.facts.as_deref()),
@@ -335,7 +353,9 @@ fn doubt_about_name(
 /// Says why the end of the line is not the database's last state.
 fn doubt_about_end(choice: &Choice<'_>, wanted: &Wanted<'_>) -> Option<String> {
     let Wanted { database, as_of, .. } = *wanted;
-    let why = choice.line.why_stale().or_else(|| why_outlived(choice.line, wanted));
+    let line = choice.line;
+    let is_accepted = wanted.accepts_off && line.is_off() && !line.has_gap_before_drop();
+    let why = line.why_stale().filter(|_| !is_accepted).or_else(|| why_outlived(line, wanted));
     let why = why.filter(|_| as_of == AsOf::Latest)?;
     Some(format!("{as_of} fits only an outdated state of {database}, because {why}"))
 }
@@ -417,7 +437,14 @@ pub async fn choose<'a>(
     as_of: AsOf,
     keys: &Identities,
 ) -> Result<Choice<'a>> {
-    let wanted =
-        Wanted { database, as_of, from_cluster: None, lines: &[], own: None, is_own_meant: false };
+    let wanted = Wanted {
+        database,
+        as_of,
+        from_cluster: None,
+        lines: &[],
+        own: None,
+        is_own_meant: false,
+        accepts_off: false,
+    };
     select(lines, &wanted, keys).await
 }

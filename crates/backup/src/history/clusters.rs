@@ -50,7 +50,7 @@ impl Survey {
             return format!("{title}: its files are lost");
         };
         let end_ms = lines.iter().map(|it| it.end_ms()).max().unwrap_or(0);
-        let bytes: u64 = lines.iter().flat_map(|it| &it.pieces).map(|it| it.file.bytes).sum();
+        let bytes: u64 = lines.iter().map(|it| it.bytes()).sum();
 
         let mut living = last_lines(&lines);
         living.retain(|it| !it.is_dropped() && !it.database().starts_with('_'));
@@ -137,13 +137,29 @@ impl Survey {
             AsOf::Time(ms) => facts.leaders.first().is_some_and(|it| it.since_ms <= ms),
             AsOf::Latest | AsOf::Version(_) => true,
         };
-        let awaits_data =
-            scope.own == Some(cluster) && !self.lines_in(cluster).iter().any(|it| it.was_written());
         let is_successor = has_begun
-            && !awaits_data
+            && !self.awaits_data(cluster, scope)
             && self.facts.values().any(|named| facts.may_stand_for(word, named));
 
         word == cluster || facts.name.as_deref() == Some(word) || is_successor
+    }
+
+    /// True for the running cluster, while no client has written to it.
+    fn awaits_data(&self, cluster: &str, scope: &Scope<'_>) -> bool {
+        scope.own == Some(cluster) && !self.lines_in(cluster).iter().any(|it| it.was_written())
+    }
+
+    /// Of a cluster and its successor, leaves the one that is meant.
+    fn follow_successions(&self, possible: &mut Vec<&str>, scope: &Scope<'_>) {
+        // A restore that was interrupted after it had turned on the archives is still the old one's.
+        let all = possible.clone();
+        possible.retain(|cluster| {
+            let is_successor = all.iter().any(|it| self.succeeded_ms(it, cluster).is_some());
+            !(scope.may_continue && is_successor && self.awaits_data(cluster, scope))
+        });
+
+        let all = possible.clone();
+        possible.retain(|it| !all.iter().any(|other| self.yields_to(it, other, scope.as_of)));
     }
 
     fn choose_cluster(
@@ -159,7 +175,8 @@ impl Survey {
             asked.is_none_or(|asked| self.may_mean(asked, cluster, scope))
                 && (lines.is_empty() || lines.iter().any(|line| line.cluster() == *cluster))
         };
-        let possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
+        let mut possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
+        self.follow_successions(&mut possible, scope);
 
         let is_only = |cluster: &&&str| {
             possible.iter().all(|other| other == *cluster || self.rules_out(cluster, other, as_of))

@@ -20,6 +20,7 @@ use super::facts::Facts;
 use super::forks;
 use super::name::{Kind, Link, Name};
 use super::segment::{Position, read_head};
+use super::succession::Succession;
 use crate::place::{Place, PlaceError};
 
 /// No database can have this name, so backups may use the same prefix.
@@ -32,7 +33,7 @@ const CLOCK: &str = "clock";
 const MARK: &str = "mark";
 
 /// Requests that are made at the same time.
-pub(super) const REQUESTS_MAX: usize = 16;
+pub(super) const REQUESTS_MAX: usize = 32;
 
 /// Returns the directory of one database of one cluster, in the destination `archive`.
 pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
@@ -101,6 +102,7 @@ impl Piece {
 pub struct Line {
     /// `CLUSTER-ID`, and the run if the database has several lines.
     pub name: String,
+    directory: Place,
     /// Start of the run that has taken the place of this line.
     pub(super) replaced_by: Option<Link>,
     /// Ordered by their first version, and the longest first.
@@ -122,6 +124,8 @@ pub struct Line {
     pub(super) recovered_until: Option<u64>,
     /// If its cluster has come from a recovery: the start of its first segment.
     pub(super) begin: Option<Position>,
+    /// If a restored cluster has taken the place of its own.
+    pub(super) succession: Option<Arc<Succession>>,
     /// In a survey of one name: the other clusters that had such a database, but have no line of it.
     pub(super) namesakes: Vec<Arc<Facts>>,
 }
@@ -144,12 +148,28 @@ impl Line {
     }
 
     /// True when clients have written to the database. A restore or a first migration gives version 1.
-    pub(super) fn was_written(&self) -> bool {
+    #[doc(hidden)]
+    pub fn was_written(&self) -> bool {
         self.last_version() > 1 && !self.database().starts_with('_')
     }
 
     pub fn latest_ms(&self) -> u64 {
         self.pieces.iter().map(|it| it.file.name.latest_ms).max().unwrap_or(0)
+    }
+
+    /// Lists its files again, because a leader may have merged some. It gets no further runs.
+    #[doc(hidden)]
+    pub async fn list_again(&mut self) -> Result<()> {
+        let mut listed = Directory::list_names(self.directory.clone()).await?;
+        listed.retain_runs(|run| self.runs.contains(&run));
+        self.pieces = listed.line(self.run()).pieces;
+        Ok(())
+    }
+
+    /// Returns the size of its files.
+    #[doc(hidden)]
+    pub fn bytes(&self) -> u64 {
+        self.pieces.iter().map(|it| it.file.bytes).sum()
     }
 
     /// True when `next` begins with a backup of the same database at this line's last version.
@@ -412,6 +432,7 @@ impl Directory {
 
         Line {
             name: self.name.clone(),
+            directory: self.place.clone(),
             replaced_by: None,
             pieces,
             tip: runs.iter().find_map(|run| self.tips.get(run)).cloned(),
@@ -423,6 +444,7 @@ impl Directory {
             disputed_from: None,
             recovered_until: None,
             begin: None,
+            succession: None,
             namesakes: Vec::new(),
         }
     }
@@ -490,6 +512,15 @@ impl Directory {
     #[doc(hidden)]
     pub fn has_expired_files(&self, start_ms: u64) -> bool {
         !self.expired(start_ms).is_empty()
+    }
+
+    /// Returns the last time that two sides of a fork have, or 0.
+    #[doc(hidden)]
+    pub fn forked_until_ms(&self) -> u64 {
+        let sides = self.lines().into_iter().filter(Line::is_fork);
+        let mut ends: Vec<u64> = sides.map(|line| line.latest_ms()).collect();
+        ends.sort_unstable();
+        ends.into_iter().nth_back(1).unwrap_or(0)
     }
 
     #[doc(hidden)]

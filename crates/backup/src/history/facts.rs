@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use quire_base::DatabaseId;
 
 use super::directory::ROOT;
+use super::succession::Predecessor;
 use crate::place::{Place, PlaceError};
 
 const FORMAT: u32 = 1;
@@ -38,6 +39,8 @@ pub struct Facts {
     pub name: Option<String>,
     /// The oldest first.
     pub recovered_from: Vec<Ancestor>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored_from: Vec<Predecessor>,
     /// The cluster's last leaders. The last one has written these facts.
     pub leaders: Vec<Leader>,
     pub written_ms: u64,
@@ -64,8 +67,14 @@ pub struct Known {
     /// The names that it had before, the oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_names: Vec<String>,
-    /// `None` if the log no longer had the entry that made it.
+    /// `None` if neither the cluster's records nor its log told it.
     pub origin: Option<Origin>,
+    /// For a restored database: the first one that it continues, as `CLUSTER-ID`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<String>,
+    /// True for a database without an archive here that has never had a commit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty: bool,
     /// The last time at which it did not exist yet, or 0.
     pub since_ms: u64,
     /// The first time at which it was found dropped or replaced.
@@ -75,6 +84,11 @@ pub struct Known {
 }
 
 impl Known {
+    /// False if the database has certainly had other names only.
+    pub(super) fn may_have_had_name(&self, name: &str) -> bool {
+        self.has_had_name(name) || self.earlier_names.len() >= EARLIER_NAMES_MAX
+    }
+
     pub(super) fn has_had_name(&self, name: &str) -> bool {
         self.name == name || self.earlier_names.iter().any(|it| it == name)
     }
@@ -97,8 +111,15 @@ pub enum Origin {
     Created,
     /// An import or a restore has made it, so an operator meant it to have this name.
     Imported,
-    /// It began as a copy of another database. A service may have done that for a new tenant.
+    /// It began as a copy of another database.
     Copied,
+}
+
+impl Origin {
+    /// True if someone has chosen the database's name and content, which no stray client does.
+    pub fn is_deliberate(self) -> bool {
+        self != Origin::Created
+    }
 }
 
 /// One member's time as the leader.
@@ -118,6 +139,7 @@ impl Facts {
             cluster: cluster.to_owned(),
             name: None,
             recovered_from: Vec::new(),
+            restored_from: Vec::new(),
             leaders: Vec::new(),
             written_ms: 0,
             next_index: 0,
@@ -177,6 +199,8 @@ impl Facts {
                 name,
                 earlier_names: Vec::new(),
                 origin: None,
+                lineage: None,
+                is_empty: false,
                 since_ms,
                 until_ms: None,
                 keep_ms: None,
@@ -222,6 +246,7 @@ impl Facts {
             match stored.database(known.id) {
                 Some(earlier) => {
                     known.origin = known.origin.or(earlier.origin);
+                    known.lineage = known.lineage.take().or_else(|| earlier.lineage.clone());
                     known.keep_ms = known.keep_ms.or(earlier.keep_ms);
                     known.since_ms = earlier.since_ms;
                     let own =
@@ -240,6 +265,8 @@ impl Facts {
         let mut dropped = stored.databases;
         dropped.retain(|earlier| self.database(earlier.id).is_none());
         for earlier in &mut dropped {
+            // It may have been written just before a drop that no leader saw.
+            earlier.is_empty &= earlier.until_ms.is_some();
             earlier.until_ms = earlier.until_ms.or(Some(self.written_ms));
         }
         self.databases.append(&mut dropped);

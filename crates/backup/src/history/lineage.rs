@@ -63,7 +63,7 @@ impl Line {
     /// True when its last version is known to have this digest.
     #[doc(hidden)]
     pub fn ends_with(&self, digest: u128) -> bool {
-        self.end.is_some_and(|end| end.version == self.last_version() && end.digest == digest)
+        self.digest_of(self.last_version()) == Some(digest)
     }
 
     /// True when its cluster encrypted the file that it wrote last.
@@ -88,6 +88,25 @@ impl Line {
         self.known()?.origin
     }
 
+    /// True if an operator is known to have given the database this name: by a rename, an import,
+    /// a restore or a copy.
+    pub(super) fn is_named_on_purpose(&self, name: &str) -> bool {
+        self.names().any(|it| it != name) || self.origin().is_some_and(Origin::is_deliberate)
+    }
+
+    /// Returns the first database that this one continues, which may be itself, as `CLUSTER-ID`.
+    #[doc(hidden)]
+    pub fn lineage(&self) -> String {
+        let restored = self.known().and_then(|it| it.lineage.clone());
+        restored.unwrap_or_else(|| format!("{}-{}", self.cluster(), self.id()))
+    }
+
+    /// Returns the digest of `version`, if that is the last one and the survey has read it.
+    #[doc(hidden)]
+    pub fn digest_of(&self, version: u64) -> Option<u128> {
+        self.end.filter(|end| end.version == version).map(|end| end.digest)
+    }
+
     /// True when the place has the facts of its cluster.
     #[doc(hidden)]
     pub fn has_facts(&self) -> bool {
@@ -110,13 +129,10 @@ impl Line {
         all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
     }
 
-    /// If this database began empty or as a copy after another of its name was dropped, returns
-    /// the drop's time.
+    /// If this database began empty after another of its name was dropped, returns the drop's time.
     #[doc(hidden)]
     pub fn earlier_drop_ms(&self) -> Option<u64> {
-        let own = self
-            .known()
-            .filter(|it| matches!(it.origin, Some(Origin::Created | Origin::Copied)))?;
+        let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
         let mut all = self.facts.as_ref()?.databases.iter();
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
@@ -284,7 +300,6 @@ impl Line {
         };
         let is_one_side = self.is_fork() || self.disputed_from.is_some();
         let fork = if is_one_side { ", one side of a fork" } else { "" };
-        let bytes: u64 = self.pieces.iter().map(|it| it.file.bytes).sum();
 
         format!(
             "{} of {}{fork}: version {} at {} to version {} at {}, {} KiB of files; {began}, and \
@@ -295,7 +310,7 @@ impl Line {
             show_time(self.first_ms()),
             self.last_version(),
             show_time(self.end_ms()),
-            bytes.div_ceil(1024),
+            self.bytes().div_ceil(1024),
         )
     }
 }

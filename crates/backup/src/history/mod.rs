@@ -12,6 +12,7 @@
 //! | `forks` | tells a run that repeats commits from one with another history |
 //! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
 //! | `copies` | tells apart the copies of a cluster, after a fork |
+//! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
 //! | `survey` | reads the lines and the facts of a whole place |
 //! | `lineage` | which line followed which, and what tells lines apart |
 //! | `writer` | adds files, and merges small ones |
@@ -41,6 +42,7 @@ mod plan;
 mod readings;
 mod rebuild;
 mod segment;
+mod succession;
 mod summary;
 mod survey;
 #[cfg(test)]
@@ -67,8 +69,10 @@ pub use {
     directory::renew_mark,
     facts::Leader,
     facts::{Ancestor, Facts, Known, Origin},
-    plan::{Missing, Plan, Scope, plan, plan_some},
+    plan::{Lack, Missing, Plan, Scope, plan, plan_some},
+    rebuild::lacks_start,
     segment::PageUse,
+    succession::{Claim, Predecessor, successors},
     summary::{Notable, Report, report},
     survey::Survey,
     unclear::{Alternative, Unclear},

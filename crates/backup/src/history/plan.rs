@@ -4,17 +4,19 @@
 //! 2. It gives each name to one of the databases that claim it.
 //! 3. It adds the databases that have no line, from the cluster's list.
 //!
-//! *Invariant*: each database that existed then is a target, or is missing with its reason. If the
-//! operator can say which cluster or fork is meant, there is no plan until that is said.
+//! *Invariant*: each database that existed then is a target, or is missing with its reason. There
+//! is no plan while it is unclear which cluster or fork is meant. A doubt about one database keeps
+//! only that one away.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
+use futures::{StreamExt as _, stream};
 
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::choice::{AsOf, explain, list_spans};
-use super::directory::Line;
+use super::directory::{Line, REQUESTS_MAX};
 use super::facts::{Facts, Origin};
 use super::lineage::{last_lines, show_cluster};
 use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
@@ -37,6 +39,8 @@ pub struct Scope<'a> {
     pub lines: &'a [String],
     /// True when an archive that is known to end too early may give its last version.
     pub allows_stale: bool,
+    /// True when the command may repeat a restore into the running cluster that was interrupted.
+    pub may_continue: bool,
 }
 
 pub struct Plan<'a> {
@@ -55,8 +59,24 @@ pub struct Missing {
     pub id: DatabaseId,
     pub database: String,
     pub why: String,
-    /// True when its archive at this place was turned off. It may have gone on at another one.
-    pub is_off: bool,
+    pub lack: Lack,
+}
+
+pub enum Lack {
+    /// The place has no file of it.
+    Files,
+    /// Its archive at this place was turned off. It may have gone on at another one.
+    Off,
+    /// Its archive lacks the wanted time, or cannot be read.
+    Version,
+    /// Several databases may be meant by its name.
+    Choice(Vec<Alternative>),
+}
+
+/// The lines that the wanted time may mean for one name.
+struct Rivals<'a> {
+    name: &'a str,
+    lines: Vec<&'a Line>,
 }
 
 /// What the lines of one database say about the wanted time.
@@ -130,7 +150,7 @@ fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Alternativ
 fn option_after_recovery(line: &Line, name: &str, all: &[Line]) -> Option<Alternative> {
     let earlier = || all.iter().filter(|it| line.descends_from(it.cluster()));
     let was_given_name =
-        earlier().filter(|it| it.id() == line.id()).any(|it| is_named_on_purpose(it, name));
+        earlier().filter(|it| it.id() == line.id()).any(|it| it.is_named_on_purpose(name));
     let is_rival = |it: &&Line| {
         it.id() != line.id() && it.is_dropped() && it.database() == name && it.last_version() > 0
     };
@@ -142,20 +162,6 @@ fn option_after_recovery(line: &Line, name: &str, all: &[Line]) -> Option<Altern
         Choice::last(dropped).option().flags
     );
     Some(option)
-}
-
-/// True if an operator is known to have given the database its name, by a rename or an import.
-fn is_named_on_purpose(line: &Line, name: &str) -> bool {
-    let was_renamed = line.pieces.iter().any(|it| it.file.name.database != name);
-    was_renamed || line.origin() == Some(Origin::Imported)
-}
-
-/// Fails with `why` if the operator has anything to choose.
-fn ask(options: Vec<Alternative>, why: impl FnOnce() -> String) -> Result<()> {
-    if options.is_empty() {
-        return Ok(());
-    }
-    bail!(Unclear { why: why(), options })
 }
 
 /// Fails if the operator wants the last state of a cluster that has gone on at another place.
@@ -226,13 +232,14 @@ pub async fn plan_some<'a>(
     let mut choices = Vec::new();
     let mut too_early = Vec::new();
     let mut unsure = Vec::new();
-    let mut options = Vec::new();
-    for lines in by_database(&own, &asked).values() {
+    let mut disputes = Vec::new();
+    let mut databases = by_database(&own, &asked);
+    databases.retain(|_, lines| lines.iter().flat_map(|line| line.names()).any(&is_wanted));
+    let searches: Vec<_> = databases.values().map(|it| find(it, &own, as_of, keys)).collect();
+    let findings: Vec<_> = stream::iter(searches).buffered(REQUESTS_MAX).collect().await;
+    for (lines, finding) in databases.values().zip(findings) {
         let [.., newest] = lines[..] else { continue };
-        if !lines.iter().flat_map(|line| line.names()).any(&is_wanted) {
-            continue;
-        }
-        match find(lines, &own, as_of, keys).await {
+        match finding {
             Finding::Target(choice) => {
                 choices.extend(plan.unless_stale(choice, scope, is_asked(newest)));
             }
@@ -246,26 +253,29 @@ pub async fn plan_some<'a>(
             Finding::TooEarly => too_early.push((lines[0], newest)),
             Finding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
             Finding::Unsure(readings) => unsure.push(readings),
-            Finding::Fork(sides) => options.extend(fork_options(sides)),
+            Finding::Fork(lines) => disputes.push(Rivals { name: newest.database(), lines }),
         }
     }
 
     let has_forks = own.iter().any(|it| it.is_fork());
-    options.extend(plan.assign_names(choices, has_forks, is_asked));
+    disputes.extend(plan.assign_names(choices, has_forks, is_asked));
     for readings in unsure {
-        options.extend(plan.add_unsure(&readings, as_of, is_asked));
+        disputes.extend(plan.add_unsure(&readings, as_of, is_asked));
     }
-    let cause =
-        if has_forks { "two copies of the cluster wrote here" } else { "a clock was set back" };
-    ask(options, || {
-        format!("{as_of} fits several histories, because {cause}. Give one line for each database")
-    })?;
-    ask(plan.find_created_again(&survey.lines, as_of, is_asked), || {
-        format!(
-            "{as_of} fits several histories, because a database was dropped, and a client may \
-             have created it again. Give one line for each such name"
-        )
-    })?;
+    // The other databases may be of either copy too, so none is restored.
+    if has_forks && !disputes.is_empty() {
+        let why = format!(
+            "{as_of} fits several histories, because two copies of the cluster wrote here. Give \
+             one line for each database"
+        );
+        bail!(Unclear { why, options: fork_options(disputes.into_iter().flat_map(|it| it.lines)) });
+    }
+    for rivals in disputes {
+        plan.add_rivals(rivals, as_of);
+    }
+    if as_of == AsOf::Latest {
+        plan.leave_out_created_again(&survey.lines, is_asked);
+    }
 
     for (first, newest) in too_early {
         plan.judge_early(first, newest, &own, as_of);
@@ -299,7 +309,20 @@ impl<'a> Plan<'a> {
     }
 
     fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
-        self.missing.push(Missing { id, database: database.to_owned(), why, is_off: false });
+        self.missing.push(Missing { id, database: database.to_owned(), why, lack: Lack::Version });
+    }
+
+    /// Notes a name that the operator must give to one of its databases.
+    fn add_rivals(&mut self, Rivals { name, lines }: Rivals<'a>, as_of: AsOf) {
+        let Some((last, others)) = lines.split_last() else { return };
+        self.targets.remove(name);
+        self.absent.extend(others.iter().map(|line| (*line, "may have lost its name")));
+        self.missing.push(Missing {
+            id: last.id(),
+            database: name.to_owned(),
+            why: format!("{as_of} fits several histories, because a clock was set back"),
+            lack: Lack::Choice(fork_options(lines.iter().copied())),
+        });
     }
 
     /// Returns `choice`, unless it is the end of a line that its database is known to have outlived.
@@ -332,50 +355,58 @@ impl<'a> Plan<'a> {
             id: known.id,
             database: known.name.clone(),
             why: format!("{why} (--allow-stale restores that version)"),
-            is_off: line.is_off(),
+            lack: if line.is_off() { Lack::Off } else { Lack::Version },
         });
         None
     }
 
-    /// Returns the options for each name that a client may have created after a drop. That database
-    /// may be empty, and the dropped one the one to restore. `all` are the lines of the place.
-    fn find_created_again(
-        &self,
-        all: &[Line],
-        as_of: AsOf,
-        is_asked: impl Fn(&Line) -> bool,
-    ) -> Vec<Alternative> {
-        let mut options = Vec::new();
-        for (name, Choice { line, .. }) in &self.targets {
-            if as_of != AsOf::Latest || is_named_on_purpose(line, name) || is_asked(line) {
-                continue;
+    /// Leaves out each database that a client may have created after a drop. It may be empty, and
+    /// the dropped one the one to restore. `all` are the lines of the place.
+    fn leave_out_created_again(&mut self, all: &[Line], is_asked: impl Fn(&Line) -> bool) {
+        let mut dropped: BTreeMap<&str, Vec<&Line>> = BTreeMap::new();
+        for (line, _) in self.absent.iter().filter(|(line, _)| line.last_version() > 0) {
+            dropped.entry(line.database()).or_default().push(line);
+        }
+
+        self.targets.retain(|name, choice| {
+            let line = choice.line;
+            if line.is_named_on_purpose(name) || is_asked(line) {
+                return true;
+            }
+            let options = match dropped.remove(name) {
+                Some(rivals) => fork_options(rivals.into_iter().chain([line])),
+                None => Vec::from_iter(option_after_recovery(line, name, all)),
+            };
+            if options.is_empty() {
+                return true;
             }
 
-            let mut rivals: Vec<&Line> = self.absent.iter().map(|(line, _)| *line).collect();
-            rivals.retain(|it| it.database() == *name && it.last_version() > 0);
-            if !rivals.is_empty() {
-                options.extend(fork_options(rivals.into_iter().chain([*line])));
-            } else {
-                options.extend(option_after_recovery(line, name, all));
-            }
-        }
-        options
+            let why = "a last version fits several histories, because that database was dropped, \
+                       and a client may have created it again";
+            self.missing.push(Missing {
+                id: line.id(),
+                database: (*name).to_owned(),
+                why: why.to_owned(),
+                lack: Lack::Choice(options),
+            });
+            false
+        });
     }
 
-    /// Gives each name to one of the databases that claim it. Returns the options for the names
-    /// that the operator must give.
+    /// Gives each name to one of the databases that claim it. Returns the names that the operator
+    /// must give.
     fn assign_names(
         &mut self,
         choices: Vec<Choice<'a>>,
         has_forks: bool,
         is_asked: impl Fn(&Line) -> bool,
-    ) -> Vec<Alternative> {
+    ) -> Vec<Rivals<'a>> {
         let mut claims: BTreeMap<&str, Vec<Choice<'a>>> = BTreeMap::new();
         for choice in choices {
             claims.entry(choice.database).or_default().push(choice);
         }
 
-        let mut options = Vec::new();
+        let mut disputes = Vec::new();
         for (name, mut rivals) in claims {
             // A line that was turned off stays open when its database loses the name.
             let beats = |a: &Choice<'_>, b: &Choice<'_>| {
@@ -386,7 +417,7 @@ impl<'a> Plan<'a> {
             };
             let wins = |a: &Choice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
             let Some(winner) = rivals.iter().position(wins) else {
-                options.extend(fork_options(rivals.iter().map(|it| it.line)));
+                disputes.push(Rivals { name, lines: rivals.iter().map(|it| it.line).collect() });
                 continue;
             };
 
@@ -401,24 +432,26 @@ impl<'a> Plan<'a> {
                 }
             }
         }
-        options
+        disputes
     }
 
     /// Notes a database of which the wanted time fits several versions. If it also fits another
-    /// database with that name, returns the options for the operator.
+    /// database with that name, returns both.
     fn add_unsure(
         &mut self,
         readings: &[Choice<'a>],
         as_of: AsOf,
         is_asked: impl Fn(&Line) -> bool,
-    ) -> Vec<Alternative> {
-        let [Choice { line, database, .. }, ..] = *readings else { return Vec::new() };
+    ) -> Option<Rivals<'a>> {
+        let [Choice { line, database, .. }, ..] = *readings else { return None };
         match self.targets.get(database).map(|it| it.line) {
             Some(other) if is_asked(other) => {
                 self.absent.push((line, "had lost its name to another one"));
-                return Vec::new();
+                return None;
             }
-            Some(other) if !is_asked(line) => return fork_options([line, other]),
+            Some(other) if !is_asked(line) => {
+                return Some(Rivals { name: database, lines: vec![line, other] });
+            }
             _ => {}
         }
 
@@ -432,7 +465,7 @@ impl<'a> Plan<'a> {
         };
         let why = format!("{as_of} fits several histories{}: {advice}", explain(readings));
         self.add_missing(line.id(), database, why);
-        Vec::new()
+        None
     }
 
     /// Decides whether a database existed at a time before its first version. `first` and `newest`
@@ -514,7 +547,12 @@ impl<'a> Plan<'a> {
                 _ => known.until_ms.is_none(),
             };
             if existed && !planned.contains(&known.id) {
-                self.add_missing(known.id, &known.name, "this place has no file of it".to_owned());
+                self.missing.push(Missing {
+                    id: known.id,
+                    database: known.name.clone(),
+                    why: "this place has no file of it".to_owned(),
+                    lack: Lack::Files,
+                });
             }
         }
     }

@@ -33,12 +33,24 @@ const READ_BYTES: usize = 1 << 20;
 
 /// The files of a line do not lead to the wanted version.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Missing(String);
+#[error("{text}")]
+struct Hole {
+    text: String,
+    /// False if a file is damaged.
+    is_missing: bool,
+    /// The last version before the hole.
+    reached: Option<u64>,
+}
+
+/// True for the error of a line that has lost its start.
+#[doc(hidden)]
+pub fn lacks_start(error: &anyhow::Error) -> bool {
+    error.downcast_ref().is_some_and(|hole: &Hole| hole.reached.is_none())
+}
 
 /// True for an error that a new listing may cure, because a leader has merged files meanwhile.
 pub fn is_outdated(error: &anyhow::Error) -> bool {
-    error.is::<Missing>() || PlaceError::is_missing(error)
+    error.downcast_ref().is_some_and(|hole: &Hole| hole.is_missing) || PlaceError::is_missing(error)
 }
 
 /// True for an error about a file's content. Another file cannot cure a failure of the storage, of
@@ -282,12 +294,9 @@ async fn explain_hole(line: &Line, reached: Option<u64>, faults: &[String]) -> a
         Some(last) => format!("the last version before it that can be reached is {last}"),
         None => "no version before it can be reached".to_owned(),
     };
-    if faults.is_empty() {
-        Missing(format!("{}: {left}", name_missing(line, reached).await)).into()
-    } else {
-        // This is no `Missing`, because a new listing would not cure it.
-        anyhow!("{}: {left}", faults.join("; "))
-    }
+    let is_missing = faults.is_empty();
+    let cause = if is_missing { name_missing(line, reached).await } else { faults.join("; ") };
+    Hole { text: format!("{cause}: {left}"), is_missing, reached }.into()
 }
 
 /// Returns the first segment that begins later than the version `after`, or else the first of all.

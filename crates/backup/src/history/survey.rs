@@ -9,10 +9,13 @@ use anyhow::Result;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 
+use quire_base::DatabaseId;
+
 use super::copies;
 use super::directory::{Directory, Line, REQUESTS_MAX, ROOT};
 use super::facts::Facts;
 use super::segment::read_head;
+use super::succession::Succession;
 use crate::place::Place;
 
 #[derive(Default)]
@@ -27,22 +30,61 @@ pub struct Survey {
     pub unread_facts: BTreeMap<String, anyhow::Error>,
     /// Why a database's directory cannot be read, by its name.
     pub unread_directories: BTreeMap<String, anyhow::Error>,
+    /// By the cluster that has a successor.
+    pub(super) successions: BTreeMap<String, Arc<Succession>>,
+}
+
+/// The directories that a survey lists.
+#[derive(Clone, Copy)]
+enum Listed<'a> {
+    All,
+    /// Those that the facts do not rule out for this name, and those of these databases.
+    Likely(&'a str, &'a [DatabaseId]),
+}
+
+impl Listed<'_> {
+    fn has(self, directory: &str, stored: &BTreeMap<String, Vec<Facts>>) -> bool {
+        let Listed::Likely(name, ids) = self else { return true };
+        let Some((cluster, id)) = parse_directory_name(directory) else { return true };
+        let Some(all) = stored.get(cluster).filter(|all| !all.is_empty()) else { return true };
+        let may_have_had_name =
+            |facts: &Facts| facts.database(id).is_none_or(|it| it.may_have_had_name(name));
+        ids.contains(&id) || all.iter().any(may_have_had_name)
+    }
 }
 
 /// One copy of a cluster with a fork, and all its copies.
 type View<'a> = (&'a Arc<Facts>, &'a [Arc<Facts>]);
 
-/// True for `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
-fn is_directory_name(name: &str) -> bool {
-    name.split_once('-').is_some_and(|(cluster, id)| {
-        cluster.bytes().all(|byte| byte.is_ascii_hexdigit()) && id.parse::<u64>().is_ok()
-    })
+/// Reads `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
+fn parse_directory_name(name: &str) -> Option<(&str, DatabaseId)> {
+    let (cluster, id) = name.split_once('-')?;
+    cluster.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some((cluster, id.parse().ok()?))
 }
 
 impl Survey {
     /// With `database`, it has only the lines of the databases that have ever had this name.
     pub async fn read(archive: &Place, database: Option<&str>) -> Result<Survey> {
-        Survey::read_view(archive, database, None).await
+        Survey::read_view(archive, database, Listed::All, None).await
+    }
+
+    /// Like [`Survey::read`] for one name, but the facts spare it the listings of all other
+    /// databases. They can lag behind a rename, so `ids` are those that have the name in a running
+    /// cluster. If the files show that the facts are outdated, it lists all.
+    pub async fn read_one(archive: &Place, name: &str, ids: &[DatabaseId]) -> Result<Survey> {
+        let survey =
+            Survey::read_view(archive, Some(name), Listed::Likely(name, ids), None).await?;
+        let agrees = |line: &Line| {
+            let is_as_listed = line.known().is_some_and(|known| {
+                known.name == line.database() && known.until_ms.is_some() == line.is_dropped()
+            });
+            is_as_listed && survey.has_current_facts(line.cluster())
+        };
+        let is_settled = !survey.lines.is_empty() && survey.lines.iter().all(agrees);
+        if is_settled && survey.unread_facts.is_empty() {
+            return Ok(survey);
+        }
+        Survey::read(archive, Some(name)).await
     }
 
     /// Fails if a directory could not be read. It may be that of the wanted database.
@@ -61,12 +103,13 @@ impl Survey {
     /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
     pub async fn read_copy(&self, archive: &Place, copy: &Arc<Facts>) -> Result<Survey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
-        Survey::read_view(archive, None, Some((copy, all))).await
+        Survey::read_view(archive, None, Listed::All, Some((copy, all))).await
     }
 
     async fn read_view(
         archive: &Place,
         database: Option<&str>,
+        listed: Listed<'_>,
         view: Option<View<'_>>,
     ) -> Result<Survey> {
         let root = archive.join(ROOT);
@@ -87,7 +130,8 @@ impl Survey {
             }
         }
 
-        directories.retain(|name| is_directory_name(name));
+        directories
+            .retain(|name| parse_directory_name(name).is_some() && listed.has(name, &stored));
         let mut reads = Vec::new();
         for name in &directories {
             let view = view.filter(|(copy, _)| name.starts_with(&copy.cluster));
@@ -121,6 +165,7 @@ impl Survey {
         }
 
         survey.add_recoveries().await;
+        survey.add_successions();
         if let Some(name) = database {
             survey.add_namesakes(name);
         }
@@ -136,6 +181,7 @@ impl Survey {
     /// Tells each line how much of its cluster's log a recovery has kept, and with what a line
     /// after a recovery begins.
     async fn add_recoveries(&mut self) {
+        let mut reads = Vec::new();
         for line in &mut self.lines {
             let successors = self.facts.values().filter(|it| it.descends_from(line.cluster()));
             let first_leaders = successors.filter_map(|it| it.leaders.first());
@@ -145,9 +191,12 @@ impl Survey {
             let is_successor = line.facts.as_ref().is_some_and(|it| !it.recovered_from.is_empty());
             let first = line.segments().next().filter(|_| is_successor).map(|it| it.file.clone());
             if let Some(file) = first {
-                line.begin = read_head(&file.place, file.bytes).await.ok().map(|head| head.begin);
+                reads.push(async move {
+                    line.begin = read_head(&file.place, file.bytes).await.ok().map(|it| it.begin);
+                });
             }
         }
+        stream::iter(reads).buffer_unordered(REQUESTS_MAX).count().await;
     }
 
     /// Tells each line which unrelated or later clusters had a database `name` that the place lacks.
@@ -159,7 +208,11 @@ impl Survey {
         });
 
         for line in &mut self.lines {
-            let is_no_ancestor = |facts: &&Arc<Facts>| !line.descends_from(&facts.cluster);
+            let is_no_ancestor = |facts: &&Arc<Facts>| {
+                let succession = self.successions.get(&facts.cluster);
+                !line.descends_from(&facts.cluster)
+                    && succession.is_none_or(|it| !it.clusters.contains(line.cluster()))
+            };
             line.namesakes =
                 without_lines.iter().copied().filter(is_no_ancestor).cloned().collect();
         }

@@ -348,6 +348,19 @@ fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
     })
 }
 
+#[test]
+fn the_stored_facts_of_a_restored_cluster_say_what_it_continues() -> Result<()> {
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/facts");
+    let text = std::fs::read_to_string(sample.join("restored.json"))?;
+    let facts: Facts = serde_json::from_str(&text)?;
+
+    assert_eq!(facts.restored_from[0].cluster, "3af0bf3e3249e19a");
+    let known = facts.databases.iter().map(|it| (it.lineage.as_deref(), it.is_empty));
+    assert_eq!(Vec::from_iter(known), [(Some("3af0bf3e3249e19a-4"), false), (None, true)]);
+    assert_eq!(serde_json::to_string(&facts)?, text);
+    Ok(())
+}
+
 /// The sample has format 1. A later leader adds to it, and forgets no dropped database.
 #[test]
 fn the_stored_facts_open_and_are_inherited() -> Result<()> {

@@ -8,14 +8,14 @@ use super::directory::Line;
 const LISTED_MAX: usize = 8;
 
 /// The error for a target that the operator must say more about.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Unclear {
     pub why: String,
     pub options: Vec<Alternative>,
 }
 
 /// One of the things that the operator may mean.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Alternative {
     /// The flags that choose it.
     pub flags: String,

@@ -25,7 +25,8 @@ use crate::api::answers::{AccessChange, KeptChanges, Token, User, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
-use crate::data::sets::OLD_LEADER;
+use crate::data::sets::{OLD_LEADER, Which};
+use crate::data::settings;
 use crate::process::{note, say};
 pub use saved::CheckAccounts;
 
@@ -63,6 +64,9 @@ pub enum UserCommand {
     },
     /// List the users with their roles and tokens
     List {
+        /// Print a row for each token instead
+        #[arg(long)]
+        tokens: bool,
         /// Output format
         #[arg(long, value_enum, default_value_t)]
         mode: Mode,
@@ -120,9 +124,9 @@ pub enum AccessCommand {
 pub enum ChangesCommand {
     /// Record the changed rows of a database, for GET /db/NAME/changes
     On {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
         /// Time for which changes are kept [default: as before, or 24h]
         #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
         keep: Option<Duration>,
@@ -132,9 +136,9 @@ pub enum ChangesCommand {
     },
     /// Stop recording, and remove the recorded changes
     Off {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
 }
 
@@ -163,7 +167,10 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             saved.map_err(|error| explain_refused_set(error, role))?;
             say(format_args!("{name}: saved"));
         }
-        UserCommand::List { mode } => list(&api.get_as("/users").await?, *mode)?,
+        UserCommand::List { tokens: true, mode } => {
+            list_tokens(&api.get_as("/users").await?, *mode)?;
+        }
+        UserCommand::List { mode, .. } => list(&api.get_as("/users").await?, *mode)?,
         UserCommand::Remove { name } => {
             api.call(Method::DELETE, &format!("/users/{name}"), Json::Null).await?;
             say(format_args!("{name}: removed"));
@@ -215,14 +222,33 @@ fn list(listed: &Users, mode: Mode) -> Result<()> {
     if listed.access == "open" {
         eprintln!("access control is off, so every client is an admin: see `quire access on`");
     }
-    let rows: Vec<_> = listed.users.iter().map(user_row).collect();
+    let rows: Vec<_> = listed.users.iter().map(|user| user_row(user, mode)).collect();
     Output::stdout(mode).table(&["user", "roles", "password", "tokens"], &rows)
 }
 
-fn user_row(user: &User) -> [Value; 4] {
+fn list_tokens(listed: &Users, mode: Mode) -> Result<()> {
+    let text = |text: Option<String>| text.map_or(Value::Null, Value::from);
+    let mut rows = Vec::new();
+    for user in &listed.users {
+        for token in &user.tokens {
+            let Token { id, database, role, .. } = token;
+            let limits = [database.clone(), role.clone(), expiry_of(token)].map(text);
+            let [database, role, expires] = limits;
+            rows.push([id.as_str().into(), user.name.as_str().into(), database, role, expires]);
+        }
+    }
+    Output::stdout(mode).table(&["token", "user", "database", "role", "expires"], &rows)
+}
+
+fn user_row(user: &User, mode: Mode) -> [Value; 4] {
+    // A table for people has no room for the tokens of all tenants.
+    const SHOWN_MAX: usize = 5;
     let roles: Vec<_> = user.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
     let password = if user.has_password { "yes" } else { "no" };
-    let tokens: Vec<_> = user.tokens.iter().map(describe_token).collect();
+    let mut tokens: Vec<_> = user.tokens.iter().map(describe_token).collect();
+    if mode.is_for_people() && tokens.len() > SHOWN_MAX {
+        tokens = vec![format!("{} tokens: see --tokens", tokens.len())];
+    }
     [user.name.as_str().into(), roles.join(", ").into(), password.into(), tokens.join(", ").into()]
 }
 
@@ -231,11 +257,13 @@ fn describe_token(token: &Token) -> String {
     let mut parts = vec![token.id.clone()];
     parts.extend(token.database.clone());
     parts.extend(token.role.clone());
-    if let Some(seconds) = token.expires.and_then(|seconds| u64::try_from(seconds).ok()) {
-        let end = UNIX_EPOCH + Duration::from_secs(seconds);
-        parts.push(format!("until {}", humantime::format_rfc3339_seconds(end)));
-    }
+    parts.extend(expiry_of(token).map(|time| format!("until {time}")));
     parts.join(" ")
+}
+
+fn expiry_of(token: &Token) -> Option<String> {
+    let end = UNIX_EPOCH + Duration::from_secs(u64::try_from(token.expires?).ok()?);
+    Some(humantime::format_rfc3339_seconds(end).to_string())
 }
 
 pub(crate) async fn access(api: &Api, command: &AccessCommand) -> Result<()> {
@@ -269,9 +297,11 @@ pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
         }
         ChangesCommand::Off { database } => (database, Method::DELETE, Json::Null, "not recorded"),
     };
-    let kept: KeptChanges = api.call_as(method, &format!("/db/{database}/changes"), body).await?;
+    let is_one = matches!(database, Which::One(_));
+    let (database, answer) = settings::change(api, database, (method, "changes"), body).await?;
+    let kept = KeptChanges::deserialize(answer)?;
     say(format_args!("{database}: changes are {said}"));
-    if let Some((seconds, bytes)) = kept.keep_seconds.zip(kept.keep_bytes) {
+    if let Some((seconds, bytes)) = kept.keep_seconds.zip(kept.keep_bytes).filter(|_| is_one) {
         let time = humantime::format_duration(Duration::from_secs(seconds));
         say(format_args!("they are kept for {time}, up to {}", ByteSize(bytes)));
     }

@@ -127,6 +127,16 @@ pub(crate) struct Listed {
     pub id: u64,
     pub version: u64,
     pub pages: u64,
+    /// Set if an import, a copy or a restore has made the database, under a leader from 0.17 on.
+    pub import: Option<Import>,
+}
+
+/// Both are `None` unless a restore has made the database.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Import {
+    pub source: Option<String>,
+    pub lineage: Option<String>,
 }
 
 /// Answer to `POST /db/NAME/copy`.

@@ -27,10 +27,10 @@ use quire_base::{DatabaseName, DatabaseSet};
 use crate::api::Api;
 use crate::backup::keys::IdentityArgs;
 use crate::backup::statuses;
+use crate::data::sets::Which;
 use crate::process::unless_interrupted;
 pub use listing::HistoryArgs;
 pub(crate) use listing::history;
-use switch::Which;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ArchiveCommand {
@@ -53,6 +53,10 @@ pub enum ArchiveCommand {
         /// Time for which each commit can be restored, such as 12h or 90d [default: 30d, or as it is]
         #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
         keep: Option<Duration>,
+        /// Shortest time between two files of a database, up to 1h; a longer one costs fewer
+        /// requests, and a disaster loses more [default: 1s, or as it is]
+        #[arg(long, value_name = "TIME", value_parser = crate::args::parse_duration)]
+        every: Option<Duration>,
         /// Do not ask before a shorter time removes history
         #[arg(long, short)]
         yes: bool,
@@ -88,6 +92,9 @@ pub enum ArchiveCommand {
         /// Check all archives of the place, with the users and settings
         #[arg(long)]
         all: bool,
+        /// Print what can be restored of each database, however many they are
+        #[arg(long, short)]
+        verbose: bool,
         #[command(flatten)]
         identity: IdentityArgs,
     },
@@ -107,26 +114,27 @@ fn name_or_set(text: &str) -> Result<String> {
 
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
-        ArchiveCommand::On { database: first, place, except, keep, yes, .. } => {
+        ArchiveCommand::On { database: first, place, except, keep, every, yes, .. } => {
             let (which, place) = match place {
                 Some(place) => (Which::parse(first)?, place),
                 None => (Which::Set(DatabaseSet::all()), first),
             };
-            switch::turn_on(api, &which, except, place, *keep, *yes).await
+            let wish = switch::Wish { except, place, keep: *keep, every: *every };
+            switch::turn_on(api, &which, wish, *yes).await
         }
         ArchiveCommand::Off { database, .. } => {
             switch::turn_off(api, &Which::parse(database.as_deref().unwrap_or("*"))?).await
         }
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
-        ArchiveCommand::Verify { database: place, all: true, identity, .. } => {
-            let (all, keys) = (DatabaseSet::all(), identity.read()?);
-            unless_interrupted(verify::set(api, &all, place.as_deref(), &keys)).await
-        }
-        ArchiveCommand::Verify { database, place, identity, .. } => {
+        ArchiveCommand::Verify { database, place, all, verbose, identity } => {
             const FIRST: &str = "write the name of a database first, or --all before a place";
-            let (text, place) = (database.as_deref().unwrap_or_default(), place.as_deref());
+            let (text, place) = match (database.as_deref(), all) {
+                (place, true) => ("*", place),
+                (text, false) => (text.unwrap_or_default(), place.as_deref()),
+            };
             if let Some(set) = DatabaseSet::parse(text).context(FIRST)? {
-                return unless_interrupted(verify::set(api, &set, place, &identity.read()?)).await;
+                let keys = identity.read()?;
+                return unless_interrupted(verify::set(api, &set, place, &keys, *verbose)).await;
             }
             let name = DatabaseName::stored(text).context(FIRST)?;
             unless_interrupted(verify::one(api, &name, place, &identity.read()?)).await
@@ -135,7 +143,7 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
 }
 
 /// Returns a place that an operator has typed, in the form in which a node has its destinations.
-fn absolute(place: &str) -> String {
+pub(super) fn absolute(place: &str) -> String {
     match std::path::absolute(place) {
         Ok(path) if !place.contains("://") => path.display().to_string(),
         _ => place.to_owned(),

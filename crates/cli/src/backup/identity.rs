@@ -4,6 +4,7 @@ use anyhow::Result;
 use serde::Deserialize;
 
 use crate::api::{Api, unless_refused};
+use quire_backup::history::Predecessor;
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -11,7 +12,12 @@ pub(crate) struct Identity {
     /// The id under which archives and backups know the cluster.
     pub cluster: String,
     pub name: Option<String>,
-    recovered_from: Vec<String>,
+    pub recovered_from: Vec<String>,
+    /// `None` if the leader is older than 0.17, and records no restores.
+    pub restored_from: Option<Vec<Predecessor>>,
+    /// These two are of the database that the request has named.
+    pub is_imported: Option<bool>,
+    pub lineage: Option<String>,
     /// True when a user was once removed, or a token revoked.
     pub has_revoked: bool,
 }

@@ -1,8 +1,10 @@
 //! Commands for backups, continuous archives and restores.
 
 pub(crate) mod backups;
+mod brief;
 pub mod history;
 mod identity;
 pub mod keys;
 pub(crate) mod restore;
+mod room;
 pub(crate) mod statuses;

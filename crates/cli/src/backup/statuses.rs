@@ -1,6 +1,6 @@
 //! What the leader says about its archives, and `quire archive status`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -8,11 +8,13 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use crate::output::table::{Mode, Output};
+use quire_backup::bucket::Requests;
 use quire_backup::history::show_time;
 use quire_base::DatabaseSet;
 use quire_client::Value;
 
 use crate::api::Api;
+use crate::data::sets::some_of;
 use crate::process::note;
 
 /// The name under which the users and settings are archived.
@@ -28,6 +30,9 @@ pub(crate) struct Archives {
     #[serde(default)]
     pub rules: Vec<Rule>,
     pub cluster: Option<String>,
+    /// The leader's, by bucket.
+    #[serde(default)]
+    requests: BTreeMap<String, Requests>,
 }
 
 #[derive(Deserialize)]
@@ -35,6 +40,7 @@ pub(crate) struct Status {
     pub database: String,
     pub destination: String,
     pub keep_seconds: u64,
+    pub every_seconds: Option<u64>,
     pub version: Option<u64>,
     pub lag_seconds: f64,
     pub is_dropped: bool,
@@ -50,6 +56,7 @@ pub(crate) struct Rule {
     pub pattern: String,
     pub destination: Option<String>,
     pub keep_seconds: Option<u64>,
+    pub every_seconds: Option<u64>,
 }
 
 impl Archives {
@@ -68,6 +75,12 @@ impl Archives {
     pub(crate) fn rule_for_name(&self, name: &str) -> Option<&Rule> {
         let find = |pattern| self.rules.iter().find(|it| it.pattern == pattern);
         DatabaseSet::patterns_of(name).find_map(find).filter(|it| it.destination.is_some())
+    }
+
+    /// True when the most exact pattern for the name is an exception.
+    pub(crate) fn leaves_out(&self, name: &str) -> bool {
+        let find = |pattern| self.rules.iter().find(|it| it.pattern == pattern);
+        DatabaseSet::patterns_of(name).find_map(find).is_some_and(|it| it.destination.is_none())
     }
 
     pub(crate) fn exceptions(&self) -> impl Iterator<Item = &str> {
@@ -128,14 +141,20 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let columns = ["database", "destination", "keep", "version", "lag", "gaps", "error"];
     Output::stdout(mode).table(&columns, &listed.archives.iter().map(row).collect::<Vec<_>>())?;
 
-    for Rule { pattern, destination, .. } in &listed.rules {
+    for Rule { pattern, destination, every_seconds, .. } in &listed.rules {
         let (Ok(Some(set)), Some(place)) = (DatabaseSet::parse(pattern), destination) else {
             continue;
         };
         let of = if set.is_all() { String::new() } else { format!(" of {set}") };
         let names = Vec::from_iter(listed.exceptions().filter(|it| set.includes(it))).join(", ");
         let except = if names.is_empty() { names } else { format!(", except {names}") };
-        note(format_args!("note: each new database{of} is archived to {place}{except}"));
+        let every = every_seconds.filter(|seconds| *seconds > 1);
+        let every = every.map(|it| format!(" every {}", show_keep(it))).unwrap_or_default();
+        note(format_args!("note: each new database{of} is archived to {place}{every}{except}"));
+    }
+    note_own_intervals(&listed);
+    for (bucket, requests) in &listed.requests {
+        note(format_args!("note: s3://{bucket}: {}", describe_requests(requests)));
     }
     if let Some(failing) = listed.archives.iter().find(|it| it.error.is_some()) {
         let error = failing.error.as_deref().unwrap_or_default();
@@ -157,6 +176,46 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
         bail!("archives with a warning: {}", warnings.len());
     }
     Ok(())
+}
+
+/// Names the archives with another interval than their rule has, or than the default.
+fn note_own_intervals(listed: &Archives) {
+    let mut names_by_seconds: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    for status in listed.archives.iter().filter(|it| !it.is_dropped && it.database != SYSTEM) {
+        let of_rule = listed.rule_for_name(&status.database).and_then(|it| it.every_seconds);
+        if let Some(seconds) = status.every_seconds.filter(|it| *it != of_rule.unwrap_or(1)) {
+            names_by_seconds.entry(seconds).or_default().push(status.database.clone());
+        }
+    }
+    for (seconds, names) in names_by_seconds {
+        note(format_args!("note: archived every {}: {}", show_keep(seconds), some_of(&names)));
+    }
+}
+
+/// A leader that has counted for less than a day gives an estimate. Its first minutes would make
+/// that far too high, because it then lists and checks each archive.
+fn describe_requests(requests: &Requests) -> String {
+    const DAY_SECONDS: u64 = 86_400;
+    const START_SECONDS: u64 = 600;
+    let Requests { seconds, writes, listings, reads, removals } = *requests;
+    if seconds < START_SECONDS {
+        return format!(
+            "{writes} writes, {listings} listings, {reads} reads and {removals} removals so far. \
+             The estimate for a day needs {}",
+            show_keep(START_SECONDS)
+        );
+    }
+
+    let a_day = |count: u64| count * DAY_SECONDS / seconds;
+    let counted = show_keep(seconds / 60 * 60);
+    format!(
+        "a day has {} writes, {} listings, {} reads and {} removals, at the leader's rate of the \
+         last {counted}",
+        a_day(writes),
+        a_day(listings),
+        a_day(reads),
+        a_day(removals)
+    )
 }
 
 /// After a change of keys: waits until each archive has a backup for them, at most for the time
@@ -185,5 +244,19 @@ pub(crate) async fn wait_for_new_keys(api: &Api) {
             ));
         }
         tokio::time::sleep(listed.pause()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_day_is_estimated_only_after_the_start() {
+        let after = |seconds| {
+            describe_requests(&Requests { seconds, writes: 10, listings: 2, reads: 1, removals: 0 })
+        };
+        assert!(after(15).starts_with("10 writes, 2 listings, 1 reads and 0 removals so far"));
+        assert!(after(3600).starts_with("a day has 240 writes, 48 listings, 24 reads and 0 rem"));
     }
 }

@@ -15,11 +15,15 @@ use futures::future::join_all;
 use serde::Serialize;
 
 use crate::output::table::with_header;
+use quire_base::DatabaseSet;
 use quire_client::wire::response::DIGEST_HEALTHY;
 use quire_client::{Client, Digest, NodeInfo, Options};
 
+use crate::api::Api;
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask::check_answers;
+use crate::data::sets::Which;
+use crate::data::settings;
 use crate::process::{say, say_json};
 
 /// Time limit for reading every page of a database.
@@ -32,7 +36,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub struct DigestArgs {
     #[command(flatten)]
     server: ServerArgs,
-    /// Name of the database
+    /// Name of the database, or a set such as 't_*'
     database: String,
     /// Read and hash all pages instead of comparing the stored hashes
     #[arg(long)]
@@ -68,14 +72,46 @@ pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
         }
     }
 
-    let (answers, verdict) = compare(args, &client, &members, leader).await?;
-    match args.json {
-        true => say_json(answers.iter().map(MemberDigest::line))?,
-        false => say(table(&answers)),
-    }
+    let verdict = match DatabaseSet::parse(&args.database)? {
+        Some(set) => compare_set(args, &client, &members, leader, set).await,
+        None => {
+            let (answers, verdict) =
+                compare(args, &args.database, &client, &members, leader).await?;
+            if args.json {
+                say_json(answers.iter().map(|it| it.line(None)))?;
+            } else {
+                say(table(&answers));
+            }
+            verdict
+        }
+    };
 
     let faults: Vec<String> = verdict.err().into_iter().chain(faults).collect();
     ensure!(faults.is_empty(), "{}", faults.join("; "));
+    Ok(())
+}
+
+/// Prints only the databases that differ, and a summary.
+async fn compare_set(
+    args: &DigestArgs,
+    client: &Client,
+    members: &[(u64, String)],
+    leader: u64,
+    set: DatabaseSet,
+) -> Comparison {
+    let compare_one = async |name: &str| {
+        let (answers, verdict) = compare(args, name, client, members, leader).await?;
+        if args.json {
+            say_json(answers.iter().map(|it| it.line(Some(name))))?;
+        }
+        verdict.map_err(anyhow::Error::msg)
+    };
+    let api = Api { addresses: args.server.addresses(), timeout: args.timeout };
+    let compared = settings::for_each(&api, &Which::Set(set), compare_one, |_, ()| ()).await;
+    let databases = compared.map_err(|error| format!("{error:#}"))?;
+    if !args.json {
+        say(format_args!("{databases}: equal on {} of the members", members.len()));
+    }
     Ok(())
 }
 
@@ -89,6 +125,9 @@ struct MemberDigest {
 
 #[derive(Serialize)]
 struct DigestLine<'a> {
+    /// Only for a set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<&'a str>,
     member: u64,
     address: &'a str,
     leader: bool,
@@ -100,8 +139,9 @@ struct DigestLine<'a> {
 }
 
 impl MemberDigest {
-    fn line(&self) -> DigestLine<'_> {
+    fn line<'a>(&'a self, database: Option<&'a str>) -> DigestLine<'a> {
         DigestLine {
+            database,
             member: self.id,
             address: &self.address,
             leader: self.leads,
@@ -153,6 +193,7 @@ type Comparison = Result<(), String>;
 
 async fn compare(
     args: &DigestArgs,
+    database: &str,
     client: &Client,
     members: &[(u64, String)],
     leader: u64,
@@ -161,14 +202,14 @@ async fn compare(
 
     // Polls until every member has reached the leader's version. Even with --deep, these requests
     // ask only for the stored digests, which is cheap.
-    let mut answers = ask(client, members, leader, &args.database, false).await?;
+    let mut answers = ask(client, members, leader, database, false).await?;
     let target = answers.iter().find(|a| a.leads).map_or(0, |a| a.digest.version);
     while answers.iter().any(|a| a.digest.version < target) {
         if Instant::now() > deadline {
             return Ok((answers.clone(), behind(&answers, target, args.timeout.as_secs())));
         }
         tokio::time::sleep(PAUSE).await;
-        answers = ask(client, members, leader, &args.database, false).await?;
+        answers = ask(client, members, leader, database, false).await?;
     }
     let mut history = History::default();
     if args.deep {
@@ -177,14 +218,14 @@ async fn compare(
         // case the loop below compares the members by their stored digests.
         let options = Options { call_timeout: DEEP_MAX, ..Options::default() };
         let deep = args.server.client(options)?;
-        answers = ask(&deep, members, leader, &args.database, true).await?;
+        answers = ask(&deep, members, leader, database, true).await?;
         if let Some(verdict) = history.judge(&answers) {
             return Ok((answers, verdict));
         }
         deadline = Instant::now() + args.timeout;
     }
     loop {
-        answers = ask(client, members, leader, &args.database, false).await?;
+        answers = ask(client, members, leader, database, false).await?;
         match history.judge(&answers) {
             Some(verdict) => return Ok((answers, verdict)),
             None if Instant::now() > deadline => {

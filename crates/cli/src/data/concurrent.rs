@@ -4,9 +4,10 @@ use anyhow::Result;
 use clap::Subcommand;
 use hyper::Method;
 
+use super::sets::Which;
+use super::settings;
 use crate::api::Api;
 use crate::process::{note, say};
-use quire_base::DatabaseName;
 
 const ADVICE: &str = "\
 A COMMIT can now fail with 517 (SQLITE_BUSY_SNAPSHOT), and the program must then run the
@@ -24,15 +25,15 @@ pub enum ConcurrentCommand {
     /// Make each plain BEGIN concurrent, for a program that repeats a transaction after a conflict
     #[command(after_help = ADVICE)]
     On {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
     /// Make only BEGIN CONCURRENT concurrent
     Off {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
 }
 
@@ -41,7 +42,8 @@ pub(crate) async fn run(api: &Api, command: &ConcurrentCommand) -> Result<()> {
         ConcurrentCommand::On { database } => (database, Method::PUT, "concurrent"),
         ConcurrentCommand::Off { database } => (database, Method::DELETE, "not concurrent"),
     };
-    api.call(method, &format!("/db/{database}/concurrent"), serde_json::Value::Null).await?;
+    let (database, _) =
+        settings::change(api, database, (method, "concurrent"), serde_json::Value::Null).await?;
     say(format_args!("{database}: a plain BEGIN is {said}"));
     if matches!(command, ConcurrentCommand::On { .. }) {
         ADVICE.lines().for_each(note);

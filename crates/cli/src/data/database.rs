@@ -14,8 +14,8 @@ use quire_base::{DatabaseSet, InvalidDatabaseSet};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, Schedule, ScheduleStatus, Value};
 
-use super::copy;
-use super::sets::{self, SetRoles};
+use super::sets::{self, SetRoles, Which};
+use super::{copy, settings};
 use crate::api::Api;
 use crate::api::answers::{Listed, Users};
 use crate::args::{ServerArgs, parse_wait};
@@ -76,7 +76,13 @@ pub enum DatabaseCommand {
         /// Name of the new database
         name: String,
     },
-    /// Copy a database as it is now; the copy gets none of its roles or settings
+    /// Show which databases have concurrent transactions, changes, lease reads and replicas
+    Settings {
+        /// Name of a database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse, default_value = "*")]
+        database: Which,
+    },
+    /// Copy a database as it is now; the copy gets none of its roles or tokens
     Copy {
         /// Name of the database
         from: String,
@@ -90,7 +96,7 @@ pub enum DatabaseCommand {
         /// New name; it must be unused
         to: String,
     },
-    /// Remove a database with its files, roles and tokens; this cannot be undone
+    /// Remove a database with its files, roles and tokens; only a restore undoes that
     Drop {
         /// Name of the database
         name: String,
@@ -116,6 +122,9 @@ pub async fn execute(
         DatabaseCommand::List { set } => {
             return list(client, &set.clone().unwrap_or_else(DatabaseSet::all), output).await;
         }
+        DatabaseCommand::Settings { database } => {
+            return settings::show(&leader_api(client).await?, database, output).await;
+        }
         DatabaseCommand::Copy { from, to } => return copy::run(client, from, to, output).await,
         DatabaseCommand::Create { name } => {
             (client.create_database(name).await, format!("{name}: created"))
@@ -137,7 +146,7 @@ pub async fn execute(
             let granted =
                 granted_on(&look_up(client, None, "/users").await.unwrap_or_default(), name);
             if !granted.is_empty() {
-                let advice = "a restore does not bring them back: see `quire user import`";
+                let advice = "`quire restore` brings them back only with --with-tokens";
                 notes.push(format!("removed with it: {}; {advice}", granted.join(", ")));
             }
             (client.drop_database(name).await, format!("{name}: dropped"))
@@ -293,9 +302,12 @@ pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
     granted
 }
 
+async fn leader_api(client: &Client) -> Result<Api> {
+    Ok(Api { addresses: vec![client.leader().await?.address], timeout: LOOK_UP_MAX })
+}
+
 async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Result<()> {
-    let api = Api { addresses: vec![client.leader().await?.address], timeout: LOOK_UP_MAX };
-    let listed = match sets::list(&api, set).await {
+    let listed = match sets::list(&leader_api(client).await?, set).await {
         Ok(Some(listed)) => listed,
         // The driver follows a change of leader, and also works with a node that has no HTTP.
         Ok(None) | Err(_) => list_one_by_one(client, set).await?,
@@ -308,7 +320,7 @@ async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Re
     output.table(&["database", "version", "pages"], &rows)
 }
 
-async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<Listed>> {
+pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<Listed>> {
     let mut names = client.databases().await?;
     names.retain(|name| set.contains(name));
     names.sort();
@@ -324,6 +336,7 @@ async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Result<Vec<Liste
             id: digest.database,
             version: digest.version,
             pages: digest.pages,
+            import: None,
         });
     }
     Ok(listed)

@@ -11,7 +11,8 @@ pub(crate) mod migrate;
 pub(crate) mod reads;
 pub(crate) mod replicas;
 pub(crate) mod schema;
-pub(crate) mod sets;
+pub mod sets;
+pub(crate) mod settings;
 pub(crate) mod sql_dump;
 pub mod upload;
 

@@ -6,9 +6,11 @@ use hyper::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::sets::Which;
+use super::settings;
 use crate::api::Api;
 use crate::process::{note, say};
-use quire_base::{DatabaseName, ReadLevel};
+use quire_base::ReadLevel;
 
 const WARNINGS: &str = "\
 warning: a lease read can be stale if the leader's clock stops, as in some paused virtual machines
@@ -19,21 +21,21 @@ pub enum ReadsCommand {
     /// Let the leader answer reads without asking a quorum, which relies on its clock
     #[command(after_help = WARNINGS)]
     Lease {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
     /// Let a quorum confirm each read, as it does by default
     Linearizable {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
     /// Print the level
     Show {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
 }
 
@@ -43,25 +45,26 @@ struct Setting {
 }
 
 pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
-    let path = |database| format!("/db/{database}/lease-reads");
+    let change = async |which, method| {
+        settings::change(api, which, (method, "lease-reads"), Value::Null).await
+    };
     match command {
         ReadsCommand::Lease { database } => {
-            api.call(Method::PUT, &path(database), Value::Null).await?;
-            tell(database, ReadLevel::Lease.name());
+            tell(&change(database, Method::PUT).await?.0, ReadLevel::Lease.name());
             WARNINGS.lines().for_each(note);
         }
         ReadsCommand::Linearizable { database } => {
-            api.call(Method::DELETE, &path(database), Value::Null).await?;
-            tell(database, ReadLevel::Linearizable.name());
+            tell(&change(database, Method::DELETE).await?.0, ReadLevel::Linearizable.name());
         }
         ReadsCommand::Show { database } => {
-            let Setting { level } = api.get_as(&path(database)).await?;
-            tell(database, &level);
+            let read = async |name: &str| api.get_as(&format!("/db/{name}/lease-reads")).await;
+            settings::for_each(api, database, read, |name, Setting { level }| tell(name, &level))
+                .await?;
         }
     }
     Ok(())
 }
 
-fn tell(database: &DatabaseName, level: &str) {
+fn tell(database: &str, level: &str) {
     say(format_args!("{database}: clients that name no read level get {level}"));
 }

@@ -4,23 +4,24 @@ use anyhow::Result;
 use clap::Subcommand;
 use hyper::Method;
 
+use super::sets::Which;
+use super::settings;
 use crate::api::Api;
 use crate::process::say;
-use quire_base::DatabaseName;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicasCommand {
     /// Let each user with the role read keep a replica
     On {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
     /// Let only admins keep a replica
     Off {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
+        /// Name of the database, or a set such as 't_*'
+        #[arg(value_parser = Which::parse)]
+        database: Which,
     },
 }
 
@@ -34,7 +35,8 @@ pub(crate) async fn run(api: &Api, command: &ReplicasCommand) -> Result<()> {
             (database, Method::DELETE, "only admins may keep a replica")
         }
     };
-    api.call(method, &format!("/db/{database}/replicas"), serde_json::Value::Null).await?;
+    let (database, _) =
+        settings::change(api, database, (method, "replicas"), serde_json::Value::Null).await?;
     say(format_args!("{database}: {said}"));
     Ok(())
 }

@@ -14,7 +14,7 @@ use super::database::look_up;
 use crate::api::Api;
 use crate::api::answers::{DatabasePage, Listed, Users};
 use crate::process::note;
-use quire_base::{DatabaseSet, Permission, limits};
+use quire_base::{DatabaseName, DatabaseSet, Permission, limits};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError};
 
@@ -26,6 +26,22 @@ const NAMED_MAX: usize = 10;
 
 pub(crate) const OLD_LEADER: &str =
     "the leader runs a version before 0.16: upgrade all members first";
+
+/// The databases that a command names. `--all` is the set of all databases.
+#[derive(Clone, Debug)]
+pub enum Which {
+    One(DatabaseName),
+    Set(DatabaseSet),
+}
+
+impl Which {
+    pub(crate) fn parse(text: &str) -> Result<Which> {
+        Ok(match DatabaseSet::parse(text)? {
+            Some(set) => Which::Set(set),
+            None => Which::One(DatabaseName::new(text)?),
+        })
+    }
+}
 
 /// Returns the databases of `set` that the caller may read, in the order of their names. Returns
 /// `None` if the leader is older than 0.16.
@@ -140,6 +156,10 @@ impl<'a> Round<'a> {
     }
 }
 
+pub(crate) fn count(databases: usize) -> String {
+    format!("{databases} database{}", if databases == 1 { "" } else { "s" })
+}
+
 /// Joins the first of `names`.
 pub(crate) fn some_of(names: &[String]) -> String {
     let more = if names.len() > NAMED_MAX { ", ..." } else { "" };
@@ -184,6 +204,14 @@ impl SetRoles {
 
     /// Names the users who get a role on `names`. `former` is the name before a renaming.
     pub(crate) fn note_gains(&self, names: &[&str], former: Option<&str>) {
+        for gain in self.gains(names, former) {
+            note(format_args!("note: {gain}"));
+        }
+    }
+
+    /// Returns the sentences of [`SetRoles::note_gains`].
+    pub(crate) fn gains(&self, names: &[&str], former: Option<&str>) -> Vec<String> {
+        let mut gains = Vec::new();
         let mut users: BTreeMap<&DatabaseSet, Vec<String>> = BTreeMap::new();
         for (set, user, role) in &self.0 {
             if !former.is_some_and(|former| set.contains(former)) {
@@ -195,8 +223,9 @@ impl SetRoles {
             let reached: Vec<String> = reached.map(|name| name.to_string()).collect();
             if !reached.is_empty() {
                 let reached = some_of(&reached);
-                note(format_args!("note: roles on {set} reach {reached}: {}", users.join(", ")));
+                gains.push(format!("roles on {set} reach {reached}: {}", users.join(", ")));
             }
         }
+        gains
     }
 }

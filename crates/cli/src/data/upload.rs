@@ -2,31 +2,71 @@
 //!
 //! *Invariant*: an error says that nothing was changed, or that the outcome is unknown.
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::Result;
 use bytes::Bytes;
 
 use quire_client::{Client, DriverError, Import, ImportTarget};
 
 use super::database::{explain, warn_of_failing_archive};
 use crate::events::restored;
-use crate::process::{note, progress_bar, unless_interrupted};
+use crate::process::{Interrupted, note, progress_bar, unless_interrupted};
+
+/// The error of a step that has had no effect.
+#[derive(Debug, thiserror::Error)]
+#[error("{0:#}{UNCHANGED}")]
+pub(crate) struct Unchanged(pub anyhow::Error);
+
+/// The error of an upload that may have had its effect.
+#[derive(Debug, thiserror::Error)]
+#[error("it is unknown if {name} was imported ({cause:#}): see `quire database list`{advice}")]
+pub(crate) struct UnknownOutcome {
+    name: String,
+    pub cause: anyhow::Error,
+    pub advice: String,
+}
+
+/// Returns the cause of `error`, without the words that nothing was changed.
+pub(crate) fn cause_of(error: &anyhow::Error) -> &anyhow::Error {
+    error.downcast_ref().map_or(error, |Unchanged(cause)| cause)
+}
+
+/// True if a signal has ended the step that has failed with `error`.
+pub(crate) fn is_interruption(error: &anyhow::Error) -> bool {
+    let unknown = error.downcast_ref().map(|it: &UnknownOutcome| &it.cause);
+    unknown.unwrap_or(cause_of(error)).is::<Interrupted>()
+}
+
+/// How the pages of a restore differ from those of an import.
+pub struct Restored<'a> {
+    /// The leader checks this digest, and only warns if the database fails its other checks.
+    pub digest: u128,
+    /// Tells the leader what the database continues. It follows the name in the requests.
+    pub mark: &'a str,
+    /// False if the caller shows the progress.
+    pub shows_progress: bool,
+}
 
 /// Imports the pages that `next` returns, and shows the progress. Returns the number of bytes.
-/// A restore has a `digest`. It only warns if the database fails its check.
 pub async fn upload(
     client: &Client,
-    target: ImportTarget,
-    digest: Option<u128>,
+    mut target: ImportTarget,
+    restored: Option<Restored<'_>>,
     next: impl AsyncFnMut() -> Result<Option<Bytes>>,
 ) -> Result<u64> {
-    let (name, bytes) =
-        (target.name.clone(), u64::from(target.pages) * u64::from(target.page_size));
+    let name = target.name.to_string();
+    let bytes = u64::from(target.pages) * u64::from(target.page_size);
     let replaces = target.replace;
+    let digest = restored.as_ref().map(|it| it.digest);
+    let shows_progress = restored.as_ref().is_none_or(|it| it.shows_progress);
+    if let Some(Restored { mark, .. }) = restored {
+        target.name = format!("{name}{mark}").into();
+    }
+
     let mut import =
         unless_interrupted(async { client.import(target).await.map_err(explain) }).await?;
     let mut is_finishing = false;
     let sent = unless_interrupted(async {
-        let progress = send(&mut import, bytes, next).await?;
+        let progress = send(&mut import, if shows_progress { bytes } else { 0 }, next).await?;
         progress.set_message("checking");
         is_finishing = true;
         match digest {
@@ -40,10 +80,10 @@ pub async fn upload(
                 note(format_args!("warning: {name} is back as it was, with a fault: {it}"))
             });
             if replaces {
-                warn_of_failing_archive(client, &name.to_string()).await;
+                warn_of_failing_archive(client, &name).await;
             }
             if replaces || digest.is_some() {
-                restored::note_positions(client, &name.to_string()).await;
+                restored::note_positions(client, &name).await;
             }
             return Ok(bytes);
         }
@@ -53,16 +93,13 @@ pub async fn upload(
     // If this fails, the leader removes the import after `timeouts.import`.
     let _ = tokio::time::timeout(CANCEL_MAX, import.cancel()).await;
     if is_finishing && !is_refused {
-        bail!("{UNKNOWN} {name} was imported ({error:#}): see `quire database list`");
+        return Err(UnknownOutcome { name, cause: error, advice: String::new() }.into());
     }
-    Err(anyhow!("{error:#}{UNCHANGED}"))
+    Err(Unchanged(error).into())
 }
 
 /// End of the error of an upload that had no effect.
 pub const UNCHANGED: &str = "; nothing was changed";
-
-/// Start of the error of an upload that may have had its effect.
-pub(crate) const UNKNOWN: &str = "it is unknown if";
 
 /// Time limit for removing a failed import.
 const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);

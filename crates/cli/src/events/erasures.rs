@@ -21,7 +21,8 @@ use quire_events::db::{self, Cluster, Database, DbError, PoolOptions, ReadLevel,
 use quire_events::erasure;
 
 use crate::data::database::{ClusterArgs, explain};
-use crate::data::upload::{UNCHANGED, UNKNOWN};
+use crate::data::sets;
+use crate::data::upload::{UNCHANGED, UnknownOutcome};
 use crate::process::{note, say, shell_word, unless_interrupted};
 use crate::scratch;
 use known::KnownSubjects;
@@ -108,6 +109,14 @@ pub struct Erasures {
     known: Option<KnownSubjects>,
 }
 
+/// The context of an error that has left a database without its erasures.
+#[derive(Debug, thiserror::Error)]
+#[error("erased keys may work again in {name}, so {advice}")]
+pub(crate) struct Unrepeated {
+    name: String,
+    advice: String,
+}
+
 /// Reason why the list of the replaced database may be incomplete.
 enum Unread {
     /// The node gives no copy from behind its schema gate, which may open only by the restore.
@@ -154,8 +163,8 @@ impl Erasures {
     /// Adds the subjects of the present database. Returns the reason if there is no list to read.
     /// Fails if a later attempt may get the list.
     async fn read_replaced(&mut self) -> Result<Option<Unread>> {
-        let is_missing = match self.client.databases().await {
-            Ok(names) => !names.contains(&self.name),
+        let is_missing = match sets::exists(&self.client, &self.name).await {
+            Ok(exists) => !exists,
             // The upload is refused too, and gets a better message.
             Err(DriverError::Sqlite { code: code::AUTH, message }) => {
                 return Ok(Some(Unread::Lost(message)));
@@ -218,17 +227,12 @@ impl Erasures {
     }
 
     /// Takes the error of the upload. Keeps the file if the database may have been replaced.
-    pub fn abandon(&self, error: anyhow::Error) -> anyhow::Error {
-        match &self.file {
-            Some(file) if error.to_string().starts_with(UNKNOWN) => {
-                anyhow!("{error:#}, and {}", self.advice(file))
-            }
-            Some(file) => {
-                let _ = std::fs::remove_file(file);
-                error
-            }
-            None => error,
+    pub fn abandon(&self, mut error: anyhow::Error) -> anyhow::Error {
+        match (&self.file, error.downcast_mut::<UnknownOutcome>()) {
+            (Some(file), Some(unknown)) => unknown.advice = format!(", and {}", self.advice(file)),
+            _ => self.discard(),
         }
+        error
     }
 
     /// Removes the file, because no upload follows.
@@ -285,7 +289,7 @@ impl Erasures {
             Ok(false) => note(format_args!(
                 "warning: {name} has no table ev_key now: if its keys come back, {advice}"
             )),
-            Err(error) => bail!("erased keys may work again in {name} ({error:#}): {advice}"),
+            Err(error) => return Err(error.context(Unrepeated { name: name.clone(), advice })),
         }
         Ok(())
     }

@@ -63,6 +63,13 @@ pub enum Mode {
     Html,
 }
 
+impl Mode {
+    /// True for the tables that are drawn for a person, and not for a program.
+    pub(crate) fn is_for_people(self) -> bool {
+        matches!(self, Mode::Table | Mode::Column | Mode::Box)
+    }
+}
+
 /// Largest number of rows in a table. More rows begin another table.
 pub const TABLE_ROWS_MAX: usize = 10_000;
 

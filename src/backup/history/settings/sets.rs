@@ -119,6 +119,7 @@ pub(crate) async fn turn_on(
     let own =
         settings.archives.iter().filter(|it| is_in(set, it) || (set.is_all() && it.is_system()));
     edits.extend(setting.change_times(own));
+    edits.extend(wish.interval_for(set.to_string()));
     settings.edit(edits).await?;
 
     let elsewhere = warn_of_other_destinations(member, set, &settings, &setting.destination);

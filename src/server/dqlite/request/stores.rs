@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 
 use crate::backup::schedule;
-use crate::member::{ImportTarget, copies};
+use crate::member::{ImportTarget, origins};
 use crate::server::admin::databases;
 use crate::server::dqlite::dump::Dumping;
 use crate::sqlite::Cancel;
@@ -68,14 +68,14 @@ impl DqliteConnection {
             let wire::ImportTarget { pages, replace, check, .. } = target;
             let page_size = usize::try_from(target.page_size).unwrap_or(0);
             let text = target.name.to_string_lossy();
-            let name = name(&Text::from(text.strip_suffix(copies::SUFFIX).unwrap_or(&text)))?;
+            let name = name(&Text::from(origins::Import::parse(&text).0))?;
             Ok::<_, Refusal>(ImportTarget { name, page_size, pages, replace, check })
         };
         match action {
             ImportAction::Begin(target) => {
-                let is_copy = target.name.to_string_lossy().ends_with(copies::SUFFIX);
+                let (_, import) = origins::Import::parse(&target.name.to_string_lossy());
                 let id = member.begin_import(&checked(target)?).await?;
-                if is_copy && let Err(failure) = copies::note(member, id).await {
+                if let Err(failure) = origins::note(member, id, import).await {
                     // If this fails too, the import is removed after `timeouts.import`.
                     let _ = member.cancel_import(id).await;
                     return Err(failure.into());

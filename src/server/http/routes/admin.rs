@@ -90,6 +90,15 @@ pub(super) async fn drop_database(call: HttpRequest) -> Answer {
     act(&call, operation.audit_line, drop).await
 }
 
+pub(super) async fn bring_grants_back(call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
+    let name = call.database()?;
+    let bring = || async {
+        Ok(json!({ "count": databases::bring_grants_back(call.context(), &name).await? }))
+    };
+    act(&call, format!("bring back the roles and tokens of the dropped {name}"), bring).await
+}
+
 pub(super) async fn list_users(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
     call.at_leader(|| async {

@@ -1,5 +1,7 @@
 //! Continuous archives, and the keys for which the members encrypt.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::json;
 
@@ -20,23 +22,32 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
     let only = call.option("database");
     call.at_leader(|| async {
         let statuses = requests::statuses(member, only.as_deref()).await?;
+        let intervals = archives::Intervals::read(member).await?;
         let mut rules = Vec::new();
         for (pattern, target) in archives::rules(member).await?.0 {
             let (destination, keep_seconds) =
                 target.map(|it| (it.destination, it.keep_ms / 1000)).unzip();
-            rules.push(
-                json!({ "pattern": pattern, "destination": destination, "keep_seconds": keep_seconds }),
-            );
+            rules.push(json!({
+                "pattern": pattern,
+                "destination": destination,
+                "keep_seconds": keep_seconds,
+                "every_seconds": intervals.of(&pattern).as_secs(),
+            }));
         }
-        let cluster = cluster_name(member.network().cluster());
-        Ok(json(&json!({ "archives": statuses, "rules": rules, "cluster": cluster })))
+        Ok(json(&json!({
+            "archives": statuses,
+            "rules": rules,
+            "cluster": cluster_name(member.network().cluster()),
+            "requests": BTreeMap::from_iter(quire_backup::bucket::requests()),
+        })))
     })
     .await
 }
 
 fn audit_line(what: &str, wish: &Wish) -> String {
     let keep = wish.keep_seconds.map(|seconds| format!(" for {seconds} s")).unwrap_or_default();
-    format!("archive {what} to {}{keep}", wish.destination)
+    let every = wish.every_seconds.map(|seconds| format!(" every {seconds} s")).unwrap_or_default();
+    format!("archive {what} to {}{keep}{every}", wish.destination)
 }
 
 pub(super) async fn turn_on(call: HttpRequest) -> Answer {
@@ -45,10 +56,13 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     struct Setting {
         destination: String,
         keep_seconds: Option<u64>,
+        every_seconds: Option<u64>,
     }
     call.client.require(Need::ADMIN).await?;
-    let (name, Setting { destination, keep_seconds }) = (call.database()?, call.read_json().await?);
-    let wish = Wish { destination, keep_seconds, keeps_history: call.flag("keep_history")? };
+    let name = call.database()?;
+    let Setting { destination, keep_seconds, every_seconds } = call.read_json().await?;
+    let keeps_history = call.flag("keep_history")?;
+    let wish = Wish { destination, keep_seconds, every_seconds, keeps_history };
     let add = || settings::turn_on(call.member(), &name, &wish);
     act(&call, audit_line(name.as_str(), &wish), add).await
 }
@@ -79,16 +93,18 @@ async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
     struct Rule {
         destination: String,
         keep_seconds: Option<u64>,
+        every_seconds: Option<u64>,
         #[serde(default)]
         except: Vec<String>,
     }
     let set = admit_set(call, set).await?;
-    let Rule { destination, keep_seconds, except } = call.read_json().await?;
+    let Rule { destination, keep_seconds, every_seconds, except } = call.read_json().await?;
     for pattern in &except {
         set.check_part(pattern).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
     }
 
-    let wish = Wish { destination, keep_seconds, keeps_history: call.flag("keep_history")? };
+    let keeps_history = call.flag("keep_history")?;
+    let wish = Wish { destination, keep_seconds, every_seconds, keeps_history };
     let add = || sets::turn_on(call.member(), &set, &wish, &except);
     act(call, audit_line(&in_words(&set), &wish), add).await
 }
@@ -131,14 +147,10 @@ async fn admit_reader(call: &HttpRequest) -> Result<DatabaseName, Problem> {
     call.database()
 }
 
-fn flushed(call: &HttpRequest, destinations: &[String]) -> Answer {
-    let cluster = cluster_name(call.member().network().cluster());
-    Ok(json(&json!({ "destinations": destinations, "cluster": cluster })))
-}
-
 pub(super) async fn flush(call: HttpRequest) -> Answer {
     let name = admit_reader(&call).await?;
-    call.at_leader(|| async { flushed(&call, &requests::flush(call.member(), &name).await?) }).await
+    call.at_leader(|| async { Ok(json(&json!(requests::flush(call.member(), &name).await?))) })
+        .await
 }
 
 pub(super) async fn flush_all(call: HttpRequest) -> Answer {
@@ -151,7 +163,7 @@ pub(super) async fn flush_set(Variables(set): Variables<String>, call: HttpReque
 
 async fn flush_some(call: &HttpRequest, set: Option<&str>) -> Answer {
     let set = admit_set(call, set).await?;
-    call.at_leader(|| async { flushed(call, &requests::flush_set(call.member(), &set).await?) })
+    call.at_leader(|| async { Ok(json(&json!(requests::flush_set(call.member(), &set).await?))) })
         .await
 }
 

@@ -17,10 +17,9 @@ use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
 use crate::access::Need;
-use crate::backup::history::facts::is_imported;
-use crate::backup::job::{header_of, pieces};
+use crate::backup::job::{add_origin, header_of, pieces};
 use crate::backup::{self, Header};
-use crate::member::{Failure, copies};
+use crate::member::{Failure, origins};
 use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, BACKUP, Problem, json};
@@ -67,7 +66,9 @@ async fn download(call: HttpRequest, as_backup: bool) -> Answer {
     call.client.audit(&copy);
     let snapshot = store.snapshot_applied().map_err(Failure::from)?;
     let mut header = header_of(&member, &snapshot, &name);
-    header.is_imported = as_backup && is_imported(&member, store.id()).await;
+    if as_backup {
+        add_origin(&member, store.id(), &mut header).await?;
+    }
     let (content_type, suffix) =
         if as_backup { (BACKUP, "db.zst") } else { ("application/vnd.sqlite3", "db") };
     let mut headers = vec![
@@ -207,7 +208,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     let Header { page_size, pages, digest, version, .. } =
         header_of(call.member(), &snapshot, &from);
     // The digest proves that the copy is the same. It need not be any better than its source.
-    let name = format!("{to}{}", copies::SUFFIX).as_str().into();
+    let name = format!("{to}{}", origins::COPY).as_str().into();
     let target = ImportTarget { name, page_size, pages, replace: false, check: false };
     let mut answer = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
         // Another client has taken the name meanwhile. A copy has no option to replace.

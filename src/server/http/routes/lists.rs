@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::access::Need;
+use crate::member::origins;
 use crate::server::admin::databases::Page;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
@@ -55,6 +56,8 @@ pub(super) async fn databases(call: HttpRequest) -> Answer {
         let names: Vec<_> = listed.iter().map(|(name, _)| name.as_str()).collect();
         let Some(page) = &page else { return Ok(json(&json!({ "databases": names }))) };
 
+        let ids: Vec<_> = listed.iter().map(|(_, store)| store.id()).collect();
+        let imports = origins::of_ids(member, &ids).await?;
         let describe = |(name, store): &(DatabaseName, Arc<Store>)| {
             let point = store.applied();
             json!({
@@ -63,6 +66,7 @@ pub(super) async fn databases(call: HttpRequest) -> Answer {
                 "version": point.version,
                 "pages": point.page_count,
                 "bytes": u64::from(point.page_count) * store.page_size() as u64,
+                "import": imports.get(&store.id()),
             })
         };
         // The number would tell a tenant how many others there are.

@@ -1,4 +1,4 @@
-//! `/cluster/name`: the name by which a restore tells this cluster from others.
+//! `/cluster/name` and `/cluster/predecessors`: what a restore tells this cluster from others by.
 
 use serde::Deserialize;
 use serde_json::json;
@@ -6,9 +6,11 @@ use serde_json::json;
 use super::admin::act;
 use crate::access::Need;
 use crate::backup::history::facts;
+use crate::backup::history::origin::Provenance;
 use crate::member::naming;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
+use quire_backup::history::Predecessor;
 use quire_backup::owner::cluster_name;
 
 pub(super) async fn describe(call: HttpRequest) -> Answer {
@@ -20,15 +22,17 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
         let noted = naming::clusters(member).await?.into_iter().map(|(id, _)| id);
         let ancestors: Vec<String> = noted.filter(|id| Some(id) != cluster.as_ref()).collect();
         let name = naming::name(member).await?;
-        let is_imported = match call.option("database_id").and_then(|id| id.parse().ok()) {
-            Some(id) => Some(facts::is_imported(member, id).await),
+        let provenance = match call.option("database_id").and_then(|id| id.parse().ok()) {
+            Some(id) => Some(Provenance::of(member, id).await?),
             None => None,
         };
         Ok(json(&json!({
             "cluster": cluster,
             "name": name,
             "recovered_from": ancestors,
-            "is_imported": is_imported,
+            "restored_from": naming::predecessors(member).await?,
+            "is_imported": provenance.as_ref().map(Provenance::is_imported),
+            "lineage": provenance.and_then(|it| it.lineage),
             "has_revoked": naming::has_revoked(member).await?,
         })))
     })
@@ -45,4 +49,16 @@ pub(super) async fn set(call: HttpRequest) -> Answer {
     let Setting { name } = call.read_json().await?;
     act(&call, format!("name the cluster {name:.128?}"), || facts::set_name(call.member(), &name))
         .await
+}
+
+pub(super) async fn add_predecessors(call: HttpRequest) -> Answer {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Restored {
+        predecessors: Vec<Predecessor>,
+    }
+    call.client.require(Need::ADMIN).await?;
+    let Restored { predecessors } = call.read_json().await?;
+    let line = "note the clusters that this one was restored from".to_owned();
+    act(&call, line, || facts::note_predecessors(call.member(), &predecessors)).await
 }

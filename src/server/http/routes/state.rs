@@ -251,7 +251,7 @@ fn set_archives(member: &Member, shows: impl Fn(&str) -> bool) {
     let mut gaps = BTreeMap::<&str, f64>::new();
     for archive in &archives {
         let lag = lags.entry(&archive.database).or_default();
-        *lag = lag.max(archive.lag_seconds);
+        *lag = lag.max(archive.unexpected_lag_seconds());
         *gaps.entry(&archive.database).or_default() += archive.gaps.len() as f64;
     }
     set_all(&member.metrics().archive_lag_seconds, "database", lags);

@@ -37,6 +37,10 @@ pub struct Bucket {
     pub strayed: Vec<String>,
     /// Number of all requests so far.
     pub requests: usize,
+    /// The prefix of each listing so far.
+    pub listed: Vec<String>,
+    /// Each request fails, as with a session token that has ended.
+    pub is_expired: bool,
     /// A full bucket takes no file, but still reads and deletes.
     pub is_full: bool,
     written: BTreeMap<String, SystemTime>,
@@ -120,6 +124,12 @@ impl Bucket {
         if let Some(left) = self.busy.get_mut(kind).filter(|left| **left > 0) {
             *left -= 1;
             return refuse(503, "SlowDown");
+        }
+        if options.contains_key("list-type") {
+            self.listed.push(key.to_owned());
+        }
+        if self.is_expired {
+            return refuse(400, "ExpiredToken");
         }
         if options.contains_key("delete") {
             return refuse(501, "NotImplemented");

@@ -96,7 +96,9 @@ async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {
     assert_eq!(archived(&cluster).await?, ["_quire 60", "copy 60"]);
     warned(&cluster.quire(&["archive", "status"])?, "except scratch")?;
     let rules = leader(&cluster).await?.ok("GET /archives", "").await?["rules"].take();
-    assert_eq!(rules[0], json!({ "pattern": "*", "destination": archive, "keep_seconds": 60 }));
+    let rule =
+        json!({ "pattern": "*", "destination": archive, "keep_seconds": 60, "every_seconds": 1 });
+    assert_eq!(rules[0], rule);
 
     refused_at_last(&cluster.quire(&["archive", "on", "--all", &other])?, "off --all` first")?;
     run(&cluster, &["archive", "on", "scratch", &other, "--keep", "5m"])?;

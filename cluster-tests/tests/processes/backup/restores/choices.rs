@@ -47,7 +47,7 @@ async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
     settle(&production).await?;
     insert(&staging, "shop", [-1, -2, -3]).await?;
     settle(&staging).await?;
-    let warns = || says(&staging, "health --strict", 1, &["the archive of shop has a fork"]);
+    let warns = || says(&staging, "health --strict", 1, &["has a fork"]);
     wait_for("a warning", async || Ok(warns().ok())).await?;
     staging.kill(1)?;
     production.kill(1)?;
@@ -94,7 +94,7 @@ async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
     says(&cluster, &format!("restore shop --as-of {now} --into d"), 1, &["clock was set back"])?;
     let new = start_another().await?;
     let all = format!("restore --all {place} --as-of {now} --no-archives");
-    let said = says(&new, &all, 1, &["clock was set back", "nothing was changed"])?;
+    let said = says(&new, &all, 1, &["shop: ", "clock was set back"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
     let flags = option(&said, "an import or a restore")?;
     says(&new, &format!("{all} {flags}"), 1, &["shop: restored", "but not a, b, c"])?;

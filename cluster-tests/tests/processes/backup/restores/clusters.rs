@@ -50,6 +50,7 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all, 1, &["shop: this place has no file of it, because it had no archive"])?;
     assert_eq!(databases(&new).await?, ["bad"]);
+    says(&new, &format!("{all} --allow-unarchived"), 0, &["note: shop: this place has no file"])?;
     Ok(())
 }
 
@@ -105,18 +106,21 @@ async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
 }
 
 /// `shop` is dropped by mistake, and the application creates it again. A restore of all databases
-/// must not take the empty one by itself.
+/// must not take the empty one by itself, nor keep the others away.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_a_client_created_again_needs_a_line() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
     run(&old, "database drop shop")?;
     create(&old, "shop", [9]).await?;
+    create(&old, "books", [7]).await?;
+    run(&old, &format!("archive on books {place}"))?;
     settle(&old).await?;
     old.kill(1)?;
 
     let new = start_another().await?;
     let all = format!("restore --all {place} --as-of latest --no-archives --replace");
-    let said = says(&new, &all, 1, &["created it again", "nothing was changed"])?;
+    let said = says(&new, &all, 1, &["shop: ", "created it again"])?;
+    assert_eq!(databases(&new).await?, ["books"]);
     for (words, expected) in [("then it was dropped", &[1, 2][..]), ("it is open", &[9])] {
         run(&new, &format!("{all} {}", option(&said, words)?))?;
         assert_eq!(rows(&new, "shop").await?, expected);
@@ -146,61 +150,48 @@ async fn a_dry_run_fails_like_the_restore() -> Result<()> {
     Ok(())
 }
 
-/// Production is lost, and so is the cluster that was restored from it. The runbook has the name,
-/// which must not bring back the state of the first loss.
+/// Production is lost, and so is the cluster that was restored from it as a trial and set up by hand.
+/// The runbook has the name, which must not bring back the state of the first loss.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn after_a_second_loss_the_name_fits_both_clusters() -> Result<()> {
-    for is_by_hand in [false, true] {
-        let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
-        run(&first, "cluster name production")?;
-        run(&first, &format!("backup --all {place}"))?;
-        settle(&first).await?;
-        first.kill(1)?;
+async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand() -> Result<()> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&first, "cluster name production")?;
+    run(&first, &format!("backup --all {place}"))?;
+    settle(&first).await?;
+    first.kill(1)?;
 
-        let all = format!("restore --all {place} --as-of latest --from-cluster");
-        let mut second = start_another().await?;
-        if is_by_hand {
-            let advice = "`quire cluster name production`";
-            says(&second, &format!("{all} production --no-archives"), 0, &[advice])?;
-            run(&second, &format!("archive on --all {place}"))?;
-            ensure!(run(&second, "cluster name")?.contains("has no name"));
-        } else {
-            says(&second, &format!("{all} production"), 0, &["set the cluster's name production"])?;
-        }
-        insert(&second, "shop", [2]).await?;
-        // The names of backups tell only seconds.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        run(&second, &format!("backup --all {place}"))?;
-        settle(&second).await?;
-        if is_by_hand {
-            for what in ["--all", "shop", "--all --as-of latest", "shop --as-of latest"] {
-                let restore = format!("restore {what} {place} --replace --from-cluster production");
-                says(&second, &restore, 1, &[&format!("--from-cluster {}", id_of(&second)?)])?;
-            }
-            // The first cluster is kept as a fallback, and starts once more.
-            restart(&mut first).await?;
-            first.kill(1)?;
-        } else {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            printed(&second.quire(&["backup", "shop", &place, "--at", second.address(1)])?)?;
-            let restore = format!("restore shop {place} --replace --from-cluster production");
-            says(&second, &restore, 1, &["several clusters"])?;
-        }
-        let successor = id_of(&second)?;
-        second.kill(1)?;
-
-        let third = start_another().await?;
-        for restore in ["--all", "shop"] {
-            for as_of in ["--as-of latest", ""] {
-                let words = format!("restore {restore} {place} {as_of} --from-cluster production");
-                says(&third, &words, 1, &[&format!("--from-cluster {successor}")])?;
-            }
-        }
-        assert_eq!(databases(&third).await?, [""; 0]);
-        run(&third, &format!("{all} {successor} --no-archives"))?;
-        assert_eq!(rows(&third, "shop").await?, [1, 2]);
+    let all = format!("restore --all {place} --as-of latest --from-cluster");
+    let mut second = start_another().await?;
+    let advice = "`quire cluster name production`";
+    says(&second, &format!("{all} production --no-archives"), 0, &[advice])?;
+    run(&second, &format!("archive on --all {place}"))?;
+    ensure!(run(&second, "cluster name")?.contains("has no name"));
+    insert(&second, "shop", [2]).await?;
+    // The names of backups tell only seconds.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    run(&second, &format!("backup --all {place}"))?;
+    settle(&second).await?;
+    let successor = id_of(&second)?;
+    for what in ["--all", "shop", "--all --as-of latest", "shop --as-of latest"] {
+        let restore = format!("restore {what} {place} --replace --from-cluster production");
+        says(&second, &restore, 1, &[&format!("--from-cluster {successor}")])?;
     }
+    // The first cluster is kept as a fallback, and starts once more.
+    restart(&mut first).await?;
+    first.kill(1)?;
+    second.kill(1)?;
+
+    let third = start_another().await?;
+    for restore in ["--all", "shop"] {
+        for as_of in ["--as-of latest", ""] {
+            let words = format!("restore {restore} {place} {as_of} --from-cluster production");
+            says(&third, &words, 1, &[&format!("--from-cluster {successor}")])?;
+        }
+    }
+    assert_eq!(databases(&third).await?, [""; 0]);
+    run(&third, &format!("{all} {successor} --no-archives"))?;
+    assert_eq!(rows(&third, "shop").await?, [1, 2]);
     Ok(())
 }
 
@@ -341,7 +332,8 @@ async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {
 
         let new = start_another().await?;
         let all = format!("restore --all {place} --as-of latest --no-archives");
-        let said = says(&new, &all, 1, &["created it again", "nothing was changed"])?;
+        let said = says(&new, &all, 1, &["created it again"])?;
+        assert_eq!(databases(&new).await?, [""; 0]);
         if is_recovered {
             let advice = said.split("alone, with ").nth(1).and_then(|rest| rest.lines().next());
             run(&new, &format!("restore shop {place} {}", advice.unwrap_or_default()))?;

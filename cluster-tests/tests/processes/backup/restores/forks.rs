@@ -39,7 +39,7 @@ async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
     let all = format!("restore --all {place} --as-of latest --no-archives --replace");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     let flag = option(&said, "shop at version 3")?;
-    says(&new, &format!("{all} {flag}"), 1, &["notes: this place has no file of it"])?;
+    says(&new, &format!("{all} {flag}"), 0, &["notes: it is not restored"])?;
     assert_eq!(databases(&new).await?, ["conf", "pii", "shop"]);
     assert_eq!(rows(&new, "conf").await?, [1]);
     assert_eq!(rows(&new, "shop").await?, [1, 2]);

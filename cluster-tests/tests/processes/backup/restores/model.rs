@@ -1,5 +1,5 @@
 //! Random histories in one place, made by real clusters. Each restore gives the rows that a model
-//! expects, or refuses and names the cause. It may refuse only if the history gives it a reason.
+//! expects, or refuses and names the cause. It must not refuse where only one history fits.
 //!
 //! `QUIRE_TEST_SEED=N` repeats one history.
 
@@ -36,6 +36,7 @@ enum Step {
     Rename,
     Drop,
     Replace,
+    Duplicate,
     Restore,
     OffAndOn,
     Restart,
@@ -47,11 +48,11 @@ enum Step {
     NoteTime,
 }
 
-const STEPS: [Step; 19] = {
+const STEPS: [Step; 20] = {
     use Step::*;
     [
         Write, Write, Write, Write, Rename, Drop, Drop, Replace, Restore, OffAndOn, Restart, Copy,
-        Recover, NewKey, MoveClock, MoveClock, RemoveFile, NoteTime, NoteTime,
+        Recover, NewKey, MoveClock, MoveClock, RemoveFile, NoteTime, NoteTime, Duplicate,
     ]
 };
 
@@ -67,8 +68,12 @@ struct World {
     /// Each state that any database has had.
     existed: BTreeSet<Rows>,
     times: Vec<(String, State)>,
-    /// The names that a dropped or renamed database had, until an import takes them.
+    /// The last names of the dropped and replaced databases.
+    dropped: BTreeSet<&'static str>,
+    /// Those of them that a client has created again. Two histories fit each.
     reused: BTreeSet<&'static str>,
+    /// Those of them that a rename has given away. A recovered cluster does not know of that rename.
+    renamed_in: BTreeSet<&'static str>,
     is_clock_wrong: bool,
     has_clock_stepped: bool,
     /// A commit has the time that the clock showed. One that was behind can pass for an earlier one.
@@ -99,7 +104,9 @@ impl World {
             living: State::new(),
             existed: BTreeSet::new(),
             times: Vec::new(),
+            dropped: BTreeSet::new(),
             reused: BTreeSet::new(),
+            renamed_in: BTreeSet::new(),
             is_clock_wrong: false,
             has_clock_stepped: false,
             was_clock_behind: false,
@@ -122,6 +129,16 @@ impl World {
         self.living.insert(name, rows);
     }
 
+    /// Notes that an operator has put a database in the place of `name`.
+    fn replace(&mut self, name: &'static str, rows: Rows) {
+        if self.living.contains_key(name) {
+            self.dropped.insert(name);
+        }
+        self.reused.remove(name);
+        self.renamed_in.remove(name);
+        self.set(name, rows);
+    }
+
     fn archive(&self, name: &str) -> Result<()> {
         run(&self.cluster, &format!("archive on {name} {}", self.place)).map(drop)
     }
@@ -133,6 +150,7 @@ impl World {
             let sql = format!("CREATE TABLE t AS SELECT {row} AS n");
             self.cluster.client()?.database(name).execute(&sql, ()).await?;
             self.archive(name)?;
+            self.reused.extend(self.dropped.get(name).copied());
         } else {
             insert(&self.cluster, name, [row]).await?;
         }
@@ -149,8 +167,7 @@ impl World {
         rusqlite::Connection::open(&file)?.execute_batch(&format!("{TABLE}; {inserts}"))?;
         run(&self.cluster, &format!("import --replace {name} {file}"))?;
         self.archive(name)?;
-        self.reused.remove(name);
-        self.set(name, rows);
+        self.replace(name, rows);
         Ok(())
     }
 
@@ -212,13 +229,18 @@ impl World {
             Step::Rename if exists && !self.living.contains_key(other) => {
                 run(&self.cluster, &format!("database rename {name} {other}"))?;
                 let rows = self.living.remove(name).context("a database")?;
-                self.set(other, rows);
-                self.reused.extend([name, other]);
+                self.replace(other, rows);
+                self.renamed_in.extend(self.dropped.get(other).copied());
+            }
+            Step::Duplicate if exists && !self.living.contains_key(other) => {
+                run(&self.cluster, &format!("database copy {name} {other}"))?;
+                self.archive(other)?;
+                self.replace(other, self.living[name].clone());
             }
             Step::Drop if exists => {
                 run(&self.cluster, &format!("database drop {name}"))?;
                 self.living.remove(name);
-                self.reused.insert(name);
+                self.dropped.insert(name);
             }
             Step::Replace => {
                 let rows = vec![self.new_row()];
@@ -232,8 +254,7 @@ impl World {
                     at_control(&self.cluster, &format!("{restore} --into {other} --replace"))?;
                 if output.status.success() {
                     self.archive(other)?;
-                    self.reused.remove(other);
-                    self.set(other, self.living[name].clone());
+                    self.replace(other, self.living[name].clone());
                     assert_eq!(rows(&self.cluster, other).await?, self.living[other]);
                 }
             }
@@ -252,6 +273,7 @@ impl World {
             Step::Copy if exists && !self.has_fork => self.fork(name).await?,
             Step::Recover => {
                 recover(&mut self.cluster).await?;
+                self.reused.append(&mut self.renamed_in);
                 self.is_clock_wrong = false;
             }
             Step::NewKey => drop(change_key(&self.cluster, &self.identity)?),
@@ -271,18 +293,25 @@ impl World {
         settle(&self.cluster).await
     }
 
-    /// Restores one database into a file, without a cluster. Returns its rows, or what was said.
-    fn restore(&self, name: &str, flags: &str) -> Result<Result<Rows, String>> {
+    /// Restores one database into a file, without a cluster.
+    fn restore_file(&self, name: &str, flags: &str) -> Result<Output> {
         let World { cluster, place, identity, .. } = self;
         let file = cluster.scratch("restored.db");
         let _ = fs::remove_file(&file);
         let words = format!("restore {name} {place} {flags} --identity {identity} --file {file}");
         let mut command = Command::new(program()?);
-        let output = command.args(words.split(' ')).args(["--server", "127.0.0.1:1"]).output()?;
+        Ok(command.args(words.split(' ')).args(["--server", "127.0.0.1:1"]).output()?)
+    }
+
+    /// Returns the rows of one restored database, or what was said.
+    fn restore(&self, name: &str, flags: &str) -> Result<Result<Rows, String>> {
+        let output = self.restore_file(name, flags)?;
+        let file = self.cluster.scratch("restored.db");
         if output.status.success() {
             return Ok(Ok(read_rows(&file)?));
         }
 
+        let words = format!("{name} {flags}");
         let said = said(&output);
         ensure!(CAUSES.iter().any(|cause| said.contains(cause)), "{words}: no cause: {said}");
         ensure!(!Path::new(&file).exists(), "{words}: a refusal has written the file");
@@ -332,7 +361,8 @@ impl World {
         Ok(last.filter(|_| !self.has_clock_stepped).map_or("", |it| it.0).to_owned())
     }
 
-    /// Turns an archive off before a last write. No restore may then give the rows without it.
+    /// Turns an archive off before a last write. No restore may then give the rows without it, and
+    /// not warn.
     async fn check_stale(&mut self) -> Result<()> {
         let Some(name) = self.living.keys().next().copied() else { return Ok(()) };
         restart(&mut self.cluster).await?;
@@ -341,8 +371,9 @@ impl World {
         insert(&self.cluster, name, [row]).await?;
         self.cluster.kill(1)?;
 
-        let restored = self.restore(name, "--as-of latest")?;
-        ensure!(restored.is_err(), "{name} lacks {row}: {restored:?}");
+        let output = self.restore_file(name, "--as-of latest")?;
+        let has_warned = said(&output).contains("may be outdated");
+        ensure!(!output.status.success() || has_warned, "{name} lacks {row}: {output:?}");
         Ok(())
     }
 
@@ -359,12 +390,12 @@ impl World {
         let back = databases(new).await?;
 
         if !output.status.success() {
-            let is_reused = said.contains("created it again") && !self.reused.is_empty();
+            let is_reused = as_of == "latest" && expected.keys().any(|it| self.reused.contains(it));
             ensure!(self.may_refuse(as_of) || is_reused, "--all at {as_of} is refused: {said}");
             ensure!(CAUSES.iter().any(|cause| said.contains(cause)), "no cause: {said}");
         }
         if said.contains("nothing was changed") {
-            ensure!(back.is_empty(), "{back:?}: {said}");
+            ensure!(back.is_empty() && self.may_refuse(as_of), "{back:?}: {said}");
             return Ok(());
         }
         if as_of != "latest" && self.was_clock_behind {
@@ -380,6 +411,8 @@ impl World {
                     "{name} at {as_of}: {found:?}, not {rows_then:?}: {said}"
                 );
             } else {
+                let is_reused = as_of == "latest" && self.reused.contains(name);
+                ensure!(self.may_refuse(as_of) || is_reused, "{name} is not back: {said}");
                 missing += 1;
             }
         }

@@ -27,7 +27,7 @@ fn toggle(place: &str) -> Result<()> {
 }
 
 /// Writes to another database until the log has lost all that it has now.
-async fn outlast_log(cluster: &Cluster) -> Result<()> {
+pub(super) async fn outlast_log(cluster: &Cluster) -> Result<()> {
     let log = cluster.dir(1).join("log");
     let mut segments = file_names(&log)?;
     segments.retain(|name| name.starts_with(|c: char| c.is_ascii_digit()));

@@ -15,7 +15,6 @@ async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
     let new = start_another().await?;
     says(&new, &format!("archive verify --all {place}"), 1, &["were turned off"])?;
     let one = format!("restore shop {place} --as-of latest");
-    says(&new, &one, 1, &["outdated", "--as-of 2", "nothing was changed"])?;
     let all = format!("restore --all {place} --no-archives --as-of");
     says(&new, &format!("{all} latest"), 1, &["turned off its archives", "--allow-stale"])?;
     says(&new, &format!("{all} {later}"), 1, &["shop: its archive here was turned off"])?;
@@ -24,6 +23,10 @@ async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
 
     says(&new, &format!("{all} latest --allow-stale"), 0, &["shop may be outdated"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
+
+    // One database comes back with a warning, as long as it replaces nothing.
+    says(&new, &format!("{one} --into copy"), 0, &["warning: shop may be outdated"])?;
+    says(&new, &format!("{one} --replace"), 1, &["outdated", "--as-of 2", "nothing was changed"])?;
     Ok(())
 }
 
@@ -48,9 +51,9 @@ async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
 
     let new = start_another().await?;
     let causes = [
-        "error: written: its archive here was turned off",
+        "note: written: it is not restored",
         &format!("It was archived to {second}"),
-        "1 databases are restored, but not moved, written",
+        "1 databases are restored",
     ];
     says(&new, &format!("restore --all {place} --as-of latest"), 1, &causes)?;
     assert_eq!(databases(&new).await?, ["shop"]);

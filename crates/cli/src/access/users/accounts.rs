@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::data::sets::some_of;
+
 /// The user that a cluster makes for itself when access control is turned on.
 const FIRST_ADMIN: &str = "admin";
 
@@ -36,7 +38,7 @@ impl Account {
     fn show_roles(&self) -> String {
         let roles: Vec<String> =
             self.roles.iter().map(|(on, role)| format!("{on}={role}")).collect();
-        if roles.is_empty() { "no role".to_owned() } else { roles.join(", ") }
+        if roles.is_empty() { "no role".to_owned() } else { some_of(&roles) }
     }
 }
 
@@ -95,21 +97,27 @@ impl Accounts {
         self.users.iter().map(|user| user.name.as_str()).filter(is_unknown).collect()
     }
 
-    /// Names each change that an import of `archived` would make.
-    pub(crate) fn changes(&self, archived: &Accounts) -> Vec<String> {
+    /// Names each change that an import of `archived` would make, after its topic.
+    pub(crate) fn changes(&self, archived: &Accounts) -> Vec<(&'static str, String)> {
         let mut changes = Vec::new();
         for user in &archived.users {
             let name = &user.name;
             let present = self.users.iter().find(|it| it.name == *name);
             match present {
-                None => changes.push(format!("the user {name}, with {}", user.show_roles())),
+                None => {
+                    changes.push(("users", format!("the user {name}, with {}", user.show_roles())))
+                }
                 Some(present) => {
                     if present.roles != user.roles {
                         let (new, old) = (user.show_roles(), present.show_roles());
-                        changes.push(format!("the roles of {name}: {new} instead of {old}"));
+                        changes.push((
+                            "roles",
+                            format!("the roles of {name}: {new} instead of {old}"),
+                        ));
                     }
                     if present.password_hash != user.password_hash {
-                        changes.push(format!("the password of {name}, as it was then"));
+                        changes
+                            .push(("passwords", format!("the password of {name}, as it was then")));
                     }
                 }
             }
@@ -119,12 +127,12 @@ impl Accounts {
                 BTreeSet::from_iter(present.iter().flat_map(|it| &it.tokens).map(|it| &it.id));
             let is_new = |token: &&Token| !ids.contains(&token.id);
             for token in user.tokens.iter().filter(is_new) {
-                changes.push(format!("the token {} of {name}", token.id));
+                changes.push(("tokens", format!("the token {} of {name}", token.id)));
             }
         }
 
         if self.is_open() && !archived.is_open() {
-            changes.push("access control on".to_owned());
+            changes.push(("access", "access control on".to_owned()));
         }
         changes
     }

@@ -8,7 +8,7 @@ use std::io::{self, Read, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -17,7 +17,7 @@ use quire_client::{Client, Options, Schedule};
 
 use super::accounts::Accounts;
 use super::warn;
-use crate::api::Api;
+use crate::api::{Api, Refused};
 use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
@@ -90,8 +90,9 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     ensure!(is_piped || path.symlink_metadata().is_err(), "{name} exists: name another file");
     let accounts = api.get("/accounts").await?;
     // A node of 0.14 has no encryption, and no route for it.
+    let is_unknown = |refused: &Refused| refused.status == StatusCode::NOT_FOUND;
     let recipients = match recipients(api).await {
-        Err(error) if error.to_string().contains("no such path") => Vec::new(),
+        Err(error) if error.downcast_ref().is_some_and(is_unknown) => Vec::new(),
         recipients => recipients?,
     };
     let format = if recipients.is_empty() { 1 } else { FORMAT };

@@ -20,6 +20,7 @@ use quire_client::{Client, Digest, DriverError};
 use quire_store::pages::PAGE_SIZE;
 
 use super::{BackupArgs, names_file};
+use crate::backup::identity::Identity;
 use crate::data::database::{explain, look_up};
 use crate::data::sets::{self, Round};
 use crate::piped::{self, Spool};
@@ -192,7 +193,10 @@ impl Copier<'_> {
             // Without an answer, a restore only asks more often which backup is meant.
             let path = format!("/cluster/name?database_id={}", digest.database);
             let answer = look_up(client, None, &path).await.unwrap_or_default();
-            header.is_imported = answer["is_imported"] == true;
+            let identity: Identity = serde_json::from_value(answer).unwrap_or_default();
+            header.is_imported = identity.is_imported == Some(true);
+            header.lineage = identity.lineage;
+            header.restored_from = identity.restored_from.unwrap_or_default();
         }
         let progress = progress_bar(if self.shows_progress { dump.bytes() } else { 0 });
         let pieces =

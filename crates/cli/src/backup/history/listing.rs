@@ -9,13 +9,13 @@ use serde_json::{Value as Json, json};
 
 use crate::output::table::{Mode, Output};
 use crate::scratch;
-use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{self, Line, Notable, REPLAYED_BYTES_MAX, Report, Span, show_time};
 use quire_base::DatabaseName;
 use quire_client::Value;
 
-use crate::api::Api;
+use super::past::lines_at;
+use crate::api::{Api, Unanswered};
 use crate::backup::keys::IdentityArgs;
 use crate::backup::statuses::Archives;
 use crate::data::database::ClusterArgs;
@@ -56,7 +56,7 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     let bytes_max = if *full { u64::MAX } else { REPLAYED_BYTES_MAX };
 
     if let Some(place) = place {
-        let lines = history::lines_of(&Place::parse(place).await?, Some(database.as_str())).await?;
+        let lines = lines_at(place, database).await?;
         ensure!(!lines.is_empty(), "{place} has no archive of {database}");
         let mut report = history::report(&lines).await?;
         add_details(&mut report, &lines, &keys, bytes_max).await;
@@ -69,7 +69,7 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     let flushed = api.call(Method::POST, &path, Json::Null).await;
     // Each further request would wait for a leader just as long.
     let flushed = match flushed {
-        Err(error) if error.to_string().starts_with("no member can") => {
+        Err(error) if error.is::<Unanswered>() => {
             bail!("{error:#}. With the place of the archive, this command needs no cluster")
         }
         flushed => flushed,
@@ -104,7 +104,7 @@ async fn read_lines(api: &Api, database: &DatabaseName) -> Result<Vec<Line>> {
     let listed = Archives::get(api, Some(database.as_str())).await?;
     let mut lines = Vec::new();
     for place in listed.places_of(database.as_str()) {
-        let found = history::lines_of(&Place::parse(place).await?, Some(database.as_str())).await?;
+        let found = lines_at(place, database).await?;
         ensure!(!found.is_empty(), "this machine does not see the archive at {place}");
         lines.extend(found);
     }
@@ -122,7 +122,7 @@ fn show_in(zone: &TimeZone, ms: u64) -> String {
 }
 
 fn show(report: &Report, mode: Mode) -> Result<()> {
-    let is_for_people = matches!(mode, Mode::Table | Mode::Column | Mode::Box);
+    let is_for_people = mode.is_for_people();
     if !is_for_people {
         super::time::note_utc();
     }

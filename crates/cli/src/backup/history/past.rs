@@ -20,19 +20,20 @@ use crate::scratch;
 use quire_backup::Place;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{self, AsOf, Choice, Line, Rebuilt, Unclear, Wanted, show_time};
-use quire_base::DatabaseName;
+use quire_backup::history::show_time;
+use quire_backup::history::{self, AsOf, Choice, Line, Rebuilt, Survey, Unclear, Wanted};
+use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Value;
 
 use super::time::parse_as_of;
-use crate::api::Api;
+use crate::api::{Api, Unanswered};
 use crate::backup::keys::IdentityArgs;
 use crate::data::Functions;
-use crate::data::upload::UNCHANGED;
+use crate::data::upload::{UNCHANGED, Unchanged};
 use crate::process::{note, shell_word, unless_interrupted};
 
 /// A leader may merge files while they are read. This is the most listings of one restore.
-pub(crate) const LISTINGS_MAX: usize = 4;
+const LISTINGS_MAX: usize = 4;
 
 /// Longest wait for a cluster to complete an archive that may have the target already, and the
 /// pause between two looks at its state.
@@ -40,7 +41,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Lines that a command describes when it passes them over. The rest are counted.
-const PASSED_MAX: usize = 8;
+const PASSED_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct PastArgs {
@@ -54,9 +55,38 @@ pub struct PastArgs {
     pub identity: IdentityArgs,
 }
 
+/// What a running cluster has answered to the request to complete an archive.
+#[derive(Deserialize)]
+pub(super) struct Flushed {
+    pub destinations: Vec<String>,
+    pub cluster: String,
+    /// The ids of the databases with that name. A leader before 0.17 does not tell them.
+    pub databases: Option<Vec<DatabaseId>>,
+}
+
+/// Reads the lines of one name. `ids` are those that have it in a running cluster, and `None` if
+/// that cluster may have renamed a database just now, and does not tell which.
+pub(super) async fn survey_one(
+    place: &Place,
+    name: &DatabaseName,
+    ids: Option<&[DatabaseId]>,
+) -> Result<Survey> {
+    match ids {
+        Some(ids) => Survey::read_one(place, name.as_str(), ids).await,
+        None => Survey::read(place, Some(name.as_str())).await,
+    }
+}
+
+pub(super) async fn lines_at(place: &str, name: &DatabaseName) -> Result<Vec<Line>> {
+    let survey = Survey::read_one(&Place::parse(place).await?, name.as_str(), &[]).await?;
+    Ok(survey.require_directories()?.lines)
+}
+
 /// The places of an archive.
-pub(crate) struct Source {
+struct Source {
     places: Vec<Place>,
+    /// For [`survey_one`].
+    ids: Option<Vec<DatabaseId>>,
     /// The running cluster, if it archives the database.
     cluster: Option<String>,
     /// True when that cluster has confirmed that its archive in these places is complete.
@@ -104,40 +134,33 @@ impl State {
 
 impl Source {
     /// Has the cluster complete the archive. With `place`, no cluster need answer.
-    pub(crate) async fn find(
-        api: &Api,
-        database: &DatabaseName,
-        place: Option<&str>,
-    ) -> Result<Source> {
-        #[derive(Deserialize)]
-        struct Flushed {
-            destinations: Vec<String>,
-            cluster: String,
-        }
-        let flushed = api
-            .call(Method::POST, &format!("/db/{database}/archive"), serde_json::Value::Null)
-            .await;
-        let flushed = flushed.and_then(|answer| Ok(serde_json::from_value::<Flushed>(answer)?));
+    async fn find(api: &Api, database: &DatabaseName, place: Option<&str>) -> Result<Source> {
+        let path = format!("/db/{database}/archive");
+        let flushed = api.call_as(Method::POST, &path, serde_json::Value::Null).await;
+        let mut ids = Some(Vec::new());
         let (texts, cluster, is_complete) = match (place, flushed) {
             (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
-            (Some(place), Ok(Flushed { destinations, cluster })) => {
+            (Some(place), Ok(Flushed { destinations, cluster, databases })) => {
+                ids = databases;
                 let is_same =
                     find_same(&super::absolute(place), destinations).await.last() == Some(&true);
                 (vec![place.to_owned()], Some(cluster), is_same)
             }
-            (None, flushed) => {
-                let flushed = flushed.map_err(|error| match format!("{error:#}") {
-                    error if error.contains("name the place") => anyhow!(error),
-                    error => anyhow!("{error}. `quire restore` needs no answer if you name the place of the archive"),
-                })?;
-                (flushed.destinations, Some(flushed.cluster), true)
+            (None, Ok(Flushed { destinations, cluster, databases })) => {
+                ids = databases;
+                (destinations, Some(cluster), true)
             }
+            (None, Err(error)) if error.is::<Unanswered>() => {
+                let advice = "`quire restore` needs no answer if you name the place of the archive";
+                return Err(anyhow!("{error:#}. {advice}"));
+            }
+            (None, Err(error)) => return Err(error),
         };
         let mut places = Vec::new();
         for text in texts {
             places.push(Place::parse(&text).await?);
         }
-        Ok(Source { places, cluster, is_complete, is_behind: false })
+        Ok(Source { places, ids, cluster, is_complete, is_behind: false })
     }
 
     /// Like [`Source::find`], but does not wait for an archive that cannot be written. Then it also
@@ -166,22 +189,9 @@ impl Source {
             }
         }
         let cluster = api.get("/cluster").await?["cluster"].as_str().map(str::to_owned);
-        let source = Source { places, cluster, is_complete: false, is_behind: !state.is_current };
+        let is_behind = !state.is_current;
+        let source = Source { places, ids: None, cluster, is_complete: false, is_behind };
         Ok((source, Some(state)))
-    }
-
-    /// Has the cluster complete the archive of `database`. Returns false if that is stuck.
-    pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
-        Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
-    }
-
-    /// True when the running cluster has all commits of `database` in its archive at `place`.
-    pub(crate) async fn is_complete_at(
-        api: &Api,
-        database: &DatabaseName,
-        place: Option<&str>,
-    ) -> bool {
-        Source::find_soon(api, database, place).await.is_ok_and(|(source, _)| source.is_complete)
     }
 
     fn show_places(&self) -> String {
@@ -192,7 +202,7 @@ impl Source {
     async fn all_lines(&self, database: &DatabaseName) -> Result<Vec<Line>> {
         let mut lines = Vec::new();
         for place in &self.places {
-            let survey = history::Survey::read(place, Some(database.as_str())).await?;
+            let survey = survey_one(place, database, self.ids.as_deref()).await?;
             for error in survey.unread_facts.values() {
                 note(format_args!("warning: a lost last file cannot be noticed: {error:#}"));
             }
@@ -218,38 +228,40 @@ impl Source {
         );
         Ok(())
     }
-
-    /// Only a running cluster can tell that the newest file is missing.
-    pub(crate) fn note_end(&self, lines: &[Line]) {
-        let confirmed = self.cluster.as_deref().filter(|_| self.is_complete);
-        if let Some(line) = lines.last().filter(|line| Some(line.cluster()) != confirmed) {
-            note_open_end(line);
-        }
-    }
 }
 
-pub(crate) fn note_open_end(line: &Line) {
-    note(format_args!(
-        "note: the archive of {} ends with version {} at {}. No running cluster has confirmed \
-         that, so later commits may be missing",
+/// Has the cluster complete the archive of `database`. Returns false if that is stuck.
+pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
+    Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
+}
+
+/// Only a running cluster can tell that the newest file is missing.
+pub(crate) fn open_end(line: &Line) -> String {
+    format!(
+        "the archive of {} ends with version {} at {}. No running cluster has confirmed that, so \
+         later commits may be missing",
         line.database(),
         line.last_version(),
         show_time(line.end_ms())
-    ));
+    )
+}
+
+pub(crate) fn passed_over(line: &Line) -> String {
+    format!("passed over --line {}: {}", line.name, line.describe())
 }
 
 /// Names the lines that a command does not use. `lines` has the newest last.
-pub(crate) fn note_passed<'a>(lines: impl Iterator<Item = &'a Line>) {
+fn name_passed<'a>(lines: impl Iterator<Item = &'a Line>) -> Vec<String> {
     let lines: Vec<&Line> = lines.collect();
     let (older, newest) = lines.split_at(lines.len().saturating_sub(PASSED_MAX));
-    if !older.is_empty() {
-        let count = older.len();
-        note(format_args!(
-            "note: passed over {count} more lines: see `quire history` with the place"
-        ));
-    }
-    for line in newest {
-        note(format_args!("note: passed over --line {}: {}", line.name, line.describe()));
+    let count = older.len();
+    let more = format!("passed over {count} more lines: see `quire history` with the place");
+    (count > 0).then_some(more).into_iter().chain(newest.iter().map(|it| passed_over(it))).collect()
+}
+
+pub(super) fn note_passed<'a>(lines: impl Iterator<Item = &'a Line>) {
+    for text in name_passed(lines) {
+        note(format_args!("note: {text}"));
     }
 }
 
@@ -259,10 +271,7 @@ async fn lines_if_readable(destination: &str, database: &DatabaseName) -> Vec<Li
     if destination.starts_with("s3://") && std::env::var_os("AWS_ACCESS_KEY_ID").is_none() {
         return Vec::new();
     }
-    let read = async {
-        history::lines_of(&Place::parse(destination).await?, Some(database.as_str())).await
-    };
-    match tokio::time::timeout(PATIENCE, read).await {
+    match tokio::time::timeout(PATIENCE, lines_at(destination, database)).await {
         Ok(Ok(lines)) => lines,
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
@@ -297,46 +306,94 @@ pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
     for option in &unclear.options {
         note(format_args!("{}: {}", option.flags, option.description));
     }
-    anyhow!("{}{UNCHANGED}", unclear.summary())
+    Unchanged(anyhow!(unclear.summary())).into()
 }
 
-/// Adds the earlier line of the database to the error of a `line` that has lost its start.
-pub(crate) fn offer_earlier(error: anyhow::Error, line: &Line, all: &[Line]) -> anyhow::Error {
-    let before = all.iter().take_while(|it| it.name != line.name);
-    let earlier = before.filter(|it| it.cluster() == line.cluster() && it.id() == line.id()).last();
-    match earlier {
-        Some(earlier) if error.to_string().ends_with("no version before it can be reached") => {
-            anyhow!(
-                "{error:#} in this line. For the one before, restore it alone with --line {} \
-                 --as-of {}",
-                earlier.name,
-                earlier.last_version()
-            )
+/// Returns the flags for the end of the line before `line`, if `all` has one of its database.
+pub(crate) fn earlier_flags<'a>(
+    line: &Line,
+    all: impl Iterator<Item = &'a Line>,
+) -> Option<String> {
+    let before = all.take_while(|it| it.name != line.name);
+    let earlier =
+        before.filter(|it| it.cluster() == line.cluster() && it.id() == line.id()).last()?;
+    Some(format!("--line {} --as-of {}", earlier.name, earlier.last_version()))
+}
+
+/// Adds the result of [`earlier_flags`] to the error of a line that has lost its start.
+pub(crate) fn offer_earlier(error: anyhow::Error, flags: Option<&str>) -> anyhow::Error {
+    match flags.filter(|_| history::lacks_start(&error)) {
+        Some(flags) => {
+            anyhow!("{error:#} in this line. For the one before, restore it alone with {flags}")
         }
-        _ => error,
+        None => error,
     }
 }
 
-/// Names what an operator may not expect of a rebuilt version of `database`.
-pub(crate) fn note_surprises(database: &str, line: &Line, rebuilt: &Rebuilt) {
+/// Says so if the database that comes back as `database` had another name at last.
+pub(crate) fn why_renamed(database: &str, line: &Line) -> Option<String> {
     let last_name = line.database();
-    if last_name != database {
-        note(format_args!(
-            "note: this {database} was renamed to {last_name}. Roles go by name, so those on \
-             {last_name} do not guard a restored {database}"
-        ));
+    (last_name != database).then(|| {
+        format!(
+            "this {database} was renamed to {last_name}. Roles go by name, so those on {last_name} \
+             do not guard a restored {database}"
+        )
+    })
+}
+
+/// The place may have lost all files of an earlier database of this name, which then is no choice.
+pub(crate) fn why_emptied(line: &Line) -> Option<String> {
+    let time = show_time(line.earlier_drop_ms()?);
+    Some(format!(
+        "this {} began empty, after an earlier one was dropped at {time}",
+        line.database()
+    ))
+}
+
+pub(crate) fn faults(rebuilt: &Rebuilt) -> impl Iterator<Item = String> {
+    rebuilt.faults.iter().map(|fault| format!("{fault}; other files took its place"))
+}
+
+/// Makes a temporary file in `directory`. Lists the line again if its leader has merged files.
+pub(crate) async fn rebuild(
+    line: &Line,
+    version: u64,
+    keys: &Identities,
+    directory: &Path,
+) -> Result<Rebuilt> {
+    let mut line = line.clone();
+    for _ in 1..LISTINGS_MAX {
+        match history::rebuild(&line, version, keys, directory).await {
+            Err(error) if history::is_outdated(&error) => line.list_again().await?,
+            rebuilt => return rebuilt,
+        }
     }
-    // The place may have lost all files of the earlier one, which then is no choice.
-    if let Some(drop_ms) = line.earlier_drop_ms() {
-        note(format_args!(
-            "warning: this {last_name} began empty or as a copy, after an earlier one was dropped \
-             at {}",
-            show_time(drop_ms)
-        ));
-    }
-    for fault in &rebuilt.faults {
-        note(format_args!("warning: {fault}; other files took its place"));
-    }
+    history::rebuild(&line, version, keys, directory).await
+}
+
+/// True when `own` has written the database, and its name tells it from each other cluster in
+/// `lines` that it has not gone on from, as that of production tells it from staging.
+fn is_named_apart(own: Option<&str>, lines: &[Line]) -> bool {
+    let written = lines.iter().find(|it| Some(it.cluster()) == own && it.was_written());
+    let Some((own, name)) = written.and_then(|it| Some((it, it.cluster_name()?))) else {
+        return false;
+    };
+    lines.iter().all(|line| {
+        line.cluster() == own.cluster()
+            || own.descends_from(line.cluster())
+            || line.succeeded_ms(own.cluster()).is_some()
+            || line.cluster_name().is_some_and(|other| other != name)
+    })
+}
+
+/// The version that a [`Request`] means.
+pub(crate) struct Chosen {
+    pub line: Line,
+    pub version: u64,
+    /// The result of [`earlier_flags`].
+    pub earlier: Option<String>,
+    /// What was taken, and what was passed over.
+    pub notes: Vec<String>,
 }
 
 /// A version of one database, as an operator has asked for it.
@@ -348,21 +405,25 @@ pub(crate) struct Request<'a> {
     pub lines: &'a [String],
     /// True when the running cluster's archive is meant, whatever else its place has.
     pub is_own_meant: bool,
+    /// True when `latest` may mean the end of an archive that was turned off.
+    pub accepts_off: bool,
     pub keys: &'a Identities,
 }
 
 impl Request<'_> {
-    async fn choose<'a>(&self, source: &Source, lines: &'a [Line]) -> Result<Choice<'a>> {
+    async fn select<'a>(&self, source: &Source, lines: &'a [Line]) -> Result<Choice<'a>> {
         // A cluster without lines in a named place is there to get another cluster's data.
         let own =
             if self.place.is_some() { source.own_in(lines) } else { source.cluster.as_deref() };
+        let is_only_by_name = self.place.is_none() && is_named_apart(own, lines);
         let wanted = Wanted {
             database: self.database.as_str(),
             as_of: self.as_of,
             from_cluster: self.from_cluster,
             lines: self.lines,
             own,
-            is_own_meant: self.is_own_meant,
+            is_own_meant: self.is_own_meant || is_only_by_name,
+            accepts_off: self.accepts_off,
         };
         history::select(lines, &wanted, self.keys).await
     }
@@ -377,7 +438,7 @@ impl Request<'_> {
         } else {
             let chosen = async {
                 let lines = source.all_lines(self.database).await?;
-                self.choose(&source, &lines).await.map(drop)
+                self.select(&source, &lines).await.map(drop)
             };
             chosen.await.err().filter(|error| !error.is::<Unclear>())
         };
@@ -393,53 +454,41 @@ impl Request<'_> {
         Ok(if completed.cluster.is_some() { completed } else { source })
     }
 
-    /// Makes a temporary file in `directory`, and returns it with its line. `check` runs between
-    /// the choice and the long work, so that no advice leads to a restore of an unclear target.
-    pub(crate) async fn rebuild(
-        &self,
-        api: &Api,
-        directory: &Path,
-        check: impl AsyncFn() -> Result<()>,
-    ) -> Result<(Rebuilt, Line)> {
+    pub(crate) async fn choose(&self, api: &Api) -> Result<Chosen> {
         let source = self.find_source(api).await?;
         let mut listings = 0;
         loop {
             listings += 1;
             let lines = source.all_lines(self.database).await?;
-            let rebuilt = async {
-                let choice = self.choose(&source, &lines).await.map_err(list_readings)?;
-                source.check_end(&choice)?;
-                check().await?;
-                if choice.database != self.database.as_str() && matches!(self.as_of, AsOf::Time(_))
-                {
-                    note(format_args!("note: this database was called {} then", choice.database));
-                }
-                let line = choice.line;
-                match history::rebuild(line, choice.version, self.keys, directory).await {
-                    Ok(rebuilt) => Ok((rebuilt, line)),
-                    Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => {
-                        Err(error)
-                    }
-                    Err(error) => Err(offer_earlier(error, line, &lines)),
-                }
-            };
-            let (rebuilt, line) = match rebuilt.await {
+            let choice = match self.select(&source, &lines).await {
                 Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => continue,
-                rebuilt => rebuilt?,
+                selected => selected.map_err(list_readings)?,
             };
-
-            if lines.len() > 1 {
-                note_passed(lines.iter().filter(|it| it.name != line.name));
-            }
-            if lines.len() > 1 || source.cluster.as_deref() != Some(line.cluster()) {
-                note(format_args!("note: took --line {}: {}", line.name, line.describe()));
-            }
-            note_surprises(self.database.as_str(), line, &rebuilt);
-            if self.as_of == AsOf::Latest {
-                source.note_end(std::slice::from_ref(line));
-            }
-            return Ok((rebuilt, line.clone()));
+            source.check_end(&choice)?;
+            return Ok(Chosen {
+                line: choice.line.clone(),
+                version: choice.version,
+                earlier: earlier_flags(choice.line, lines.iter()),
+                notes: self.describe_choice(&choice, &source, &lines),
+            });
         }
+    }
+
+    fn describe_choice(&self, choice: &Choice<'_>, source: &Source, lines: &[Line]) -> Vec<String> {
+        let line = choice.line;
+        let is_own = source.cluster.as_deref() == Some(line.cluster());
+        let mut notes = name_passed(lines.iter().filter(|it| it.name != line.name));
+        if lines.len() > 1 || !is_own {
+            notes.push(format!("took --line {}: {}", line.name, line.describe()));
+        }
+        if choice.database != self.database.as_str() && matches!(self.as_of, AsOf::Time(_)) {
+            notes.push(format!("this database was called {} then", choice.database));
+        }
+        let is_confirmed = is_own && source.is_complete;
+        if self.as_of == AsOf::Latest && !is_confirmed && !line.is_dropped() && !line.is_off() {
+            notes.push(open_end(line));
+        }
+        notes
     }
 }
 
@@ -464,11 +513,18 @@ pub async fn query(
         from_cluster: None,
         lines: &past.line,
         is_own_meant: true,
+        accepts_off: false,
         keys: &keys,
     };
-    let temporary = scratch::directory();
-    let (rebuilt, _) =
-        unless_interrupted(request.rebuild(api, &temporary, async || Ok(()))).await?;
+    let Chosen { line, version, earlier, notes } = unless_interrupted(request.choose(api)).await?;
+    let rebuilt = unless_interrupted(rebuild(&line, version, &keys, &scratch::directory())).await;
+    let rebuilt = rebuilt.map_err(|error| offer_earlier(error, earlier.as_deref()))?;
+    for text in notes.into_iter().chain(why_renamed(database.as_str(), &line)) {
+        note(format_args!("note: {text}"));
+    }
+    for text in why_emptied(&line).into_iter().chain(faults(&rebuilt)) {
+        note(format_args!("warning: {text}"));
+    }
     note(format_args!("{database} at {}", describe(&rebuilt)));
     let connection =
         Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;

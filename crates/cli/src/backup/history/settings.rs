@@ -2,13 +2,12 @@
 //!
 //! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
 //! them, and no place is written that the operator has not named. Encryption comes before all that
-//! writes files, and is never turned off. Each change is named. Members and invitations stay
+//! writes files, and is never turned off. Each kind of change is named. Members and invitations stay
 //! behind.
 
 mod archived;
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -23,6 +22,7 @@ use quire_client::Client;
 use crate::access::users::accounts::Accounts;
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
+use crate::backup::brief::Brief;
 use crate::backup::identity::Identity;
 use crate::backup::statuses::{route_of, show_keep};
 use crate::data::database::explain;
@@ -43,7 +43,7 @@ pub(crate) struct Request<'a> {
     pub cluster: &'a str,
     /// Its name.
     pub name: Option<&'a str>,
-    pub keys: Keys,
+    pub keys: &'a Keys,
     /// The place that is restored from.
     pub source: &'a str,
     /// Further places that archives and schedules may write to. `None` leaves them all off.
@@ -51,9 +51,10 @@ pub(crate) struct Request<'a> {
     pub replaces: bool,
     pub with_users: bool,
     /// The names whose archived tokens and roles may be another database's. `None` keeps them all.
-    pub names_in_doubt: Option<BTreeSet<String>>,
+    pub names_in_doubt: Option<&'a BTreeSet<String>>,
     pub with_keys: bool,
     pub is_dry_run: bool,
+    pub is_verbose: bool,
 }
 
 /// True when `destination` is one of the places that an operator has typed.
@@ -77,6 +78,16 @@ pub(crate) struct Changes<'a> {
     /// True once this cluster writes to a place of the archived one.
     has_taken_over: bool,
     failures: Vec<(String, String)>,
+    /// The changes that were made, and the notes, until they are printed.
+    made: Brief<&'static str>,
+    notes: Brief<&'static str>,
+}
+
+/// The changes are named even after an error or a signal.
+impl Drop for Changes<'_> {
+    fn drop(&mut self) {
+        self.print();
+    }
 }
 
 impl<'a> Changes<'a> {
@@ -90,11 +101,13 @@ impl<'a> Changes<'a> {
         let own_keys: Vec<String> =
             serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
         // An interrupted restore may have set the archived keys already.
-        let is_restored = matches!(&request.keys, Keys::Known(keys) if *keys == own_keys);
+        let is_restored = matches!(request.keys, Keys::Known(keys) if *keys == own_keys);
         let mut changes = Changes {
             api,
             client,
             archived,
+            made: Brief::new(request.is_verbose),
+            notes: Brief::new(request.is_verbose),
             request,
             identity: Identity::read(api).await?,
             had_own_keys: !own_keys.is_empty() && !is_restored,
@@ -103,6 +116,7 @@ impl<'a> Changes<'a> {
             failures: Vec::new(),
         };
         changes.is_encryption_sound = changes.restore_keys(&own_keys).await;
+        changes.print();
         Ok(changes)
     }
 
@@ -141,9 +155,12 @@ impl<'a> Changes<'a> {
         if self.identity.name.is_none() && !is_same_cluster {
             self.restore_name().await;
         }
+        if is_new {
+            self.restore_lease_reads(restored).await;
+        }
         // The users come last, because they may end the caller's access.
         self.restore_users(&accounts, is_new || self.request.with_users, restored).await?;
-        Ok(self.failures)
+        Ok(std::mem::take(&mut self.failures))
     }
 
     /// A cluster that goes back in time has all its settings from later decisions, even none.
@@ -151,33 +168,57 @@ impl<'a> Changes<'a> {
         self.identity.continues(self.request.cluster)
     }
 
-    fn announce(&self, what: impl Display) {
+    fn print(&mut self) {
+        for line in self.made.take() {
+            say(line);
+        }
+        for line in self.notes.take() {
+            note(line);
+        }
+    }
+
+    fn announce(&mut self, topic: &'static str, what: &str) {
         let verb = if self.request.is_dry_run { "would set" } else { "set" };
-        say(format_args!("{verb} {what}"));
+        self.made.add(topic, format!("{verb} {what}"));
     }
 
     /// Runs `change`, except in a dry run, and names it. Returns false if it has failed.
-    async fn make(&mut self, what: String, change: impl Future<Output = Result<()>>) -> bool {
+    async fn make(
+        &mut self,
+        topic: &'static str,
+        what: String,
+        change: impl Future<Output = Result<()>>,
+    ) -> bool {
         if !self.request.is_dry_run
             && let Err(error) = change.await
         {
             self.failures.push((what, format!("{error:#}")));
             return false;
         }
-        self.announce(what);
+        self.announce(topic, &what);
         true
     }
 
-    async fn put(&mut self, what: String, path: &str, body: Json) -> bool {
+    async fn put(&mut self, topic: &'static str, what: String, path: &str, body: Json) -> bool {
         let api = self.api;
-        self.make(what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
+        self.make(topic, what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
+    }
+
+    /// A copy of a place has the settings of the original, which must not get this cluster's files.
+    /// And a cluster that goes back in time may have ended the setting on purpose.
+    fn warn_unnamed(&mut self, topic: &'static str, what: &str, command: &str) {
+        let warning = format!(
+            "warning: {what} stays off, because --write-to does not name that place. If this \
+             cluster should write there, run `quire {command}`"
+        );
+        self.notes.add(topic, warning);
     }
 
     /// Returns false if new files might be less protected than those of the archived cluster.
     async fn restore_keys(&mut self, own: &[String]) -> bool {
         let request = &self.request;
         let keeps_own = (self.is_same_cluster() || !own.is_empty()) && !request.with_keys;
-        let archived = match &request.keys {
+        let archived = match request.keys {
             Keys::Known(keys) => keys,
             Keys::Unknown(_) if keeps_own || request.write_to.is_none() => return keeps_own,
             Keys::Unknown(why) => {
@@ -204,7 +245,7 @@ impl<'a> Changes<'a> {
             if own.is_empty() { String::new() } else { format!(" instead of {}", own.join(", ")) };
         let what = format!("encryption for {keys}{instead}");
         let body = json!({ "recipients": archived });
-        self.put(what, "/encryption", body).await
+        self.put("keys", what, "/encryption", body).await
     }
 
     /// A cluster that goes on in a place gets the name too. Otherwise, after a second loss, the name
@@ -218,7 +259,7 @@ impl<'a> Changes<'a> {
             ));
         }
         let what = format!("the cluster's name {name}");
-        self.put(what, "/cluster/name", json!({ "name": name })).await;
+        self.put("name", what, "/cluster/name", json!({ "name": name })).await;
     }
 
     /// `answer` is the running cluster's list of its archives.
@@ -232,89 +273,116 @@ impl<'a> Changes<'a> {
         let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
         let archived = self.archived;
         let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
-        let mut restored_sets = Vec::new();
+        // The databases of these rules need no word of their own.
+        let mut settled_sets = BTreeSet::new();
         for rule in &archived.rules {
             if self.restore_rule(rule, places, has_rules || !present.is_empty()).await {
-                restored_sets.push(&rule.set);
+                settled_sets.insert(&rule.set);
             }
         }
-
-        let present_names: BTreeSet<&str> =
-            present.iter().filter_map(|it| it["database"].as_str()).collect();
-        for (name, id) in restored {
-            let Some(archive) = self.archived.archive_of(name, *id) else { continue };
-            // An earlier `--keep` could be shorter, and would remove history.
-            if present_names.contains(name.as_str()) {
-                continue;
-            }
-            // The rule of a set has given each of its many tenants its archive already.
-            let has_given_it = |rule: &Rule| {
-                rule.set != "*"
-                    && restored_sets.contains(&&rule.set)
+        let is_by_rule = |name: &str, archive: &Archive| {
+            let is_like_it = |rule: &Rule| {
+                settled_sets.contains(&rule.set)
                     && (&rule.destination, rule.keep_seconds)
                         == (&archive.destination, archive.keep_seconds)
+                    && archived.interval_of(&rule.set) == archived.interval_of(name)
             };
-            if archived.rule_for(name.as_str()).is_some_and(has_given_it)
-                && !archived.is_exception(name.as_str())
-            {
-                continue;
-            }
+            archived.rule_for(name).is_some_and(is_like_it) && !archived.is_left_out(name)
+        };
 
-            let (destination, keep_seconds) = (&archive.destination, archive.keep_seconds);
-            let keep = show_keep(keep_seconds);
-            let what = format!("the archive of {name} to {destination}");
-            if is_among(destination, places).await {
-                self.has_taken_over = true;
-                let body = json!({ "destination": destination, "keep_seconds": keep_seconds });
-                self.put(format!("{what}, for {keep}"), &format!("/db/{name}/archive"), body).await;
-            } else {
-                warn_unnamed(&what, &command_for(name.as_str(), archive));
+        // An earlier `--keep` could be shorter than that of an archive which is on, and would
+        // remove history.
+        let present_names: BTreeSet<&str> =
+            present.iter().filter_map(|it| it["database"].as_str()).collect();
+        let needs_own =
+            |name: &str, it: &Archive| !present_names.contains(name) && !is_by_rule(name, it);
+
+        for (name, id) in restored {
+            let archive = archived.archive_of(name, *id).filter(|it| needs_own(name.as_str(), it));
+            if let Some(archive) = archive {
+                self.restore_archive(name.as_str(), archive, places).await;
             }
         }
-
         for (name, id) in failed {
-            let archive = archived.archives.iter().find(|it| it.id == *id);
-            let is_present = present_names.contains(name);
-            if let Some(archive) = archive.filter(|_| !is_present) {
-                note(format_args!(
+            if let Some(archive) = archived.archive_by_id(*id).filter(|it| needs_own(name, it)) {
+                let warning = format!(
                     "warning: the archive of {name} stays off, because that database is not \
                      restored. Once it is, run `quire {}`",
-                    command_for(name, archive)
-                ));
+                    self.command_for(name, &archive.destination, archive.keep_seconds)
+                );
+                self.notes.add("unrestored archives", warning);
             }
         }
     }
 
+    async fn restore_archive(&mut self, name: &str, archive: &Archive, places: &[String]) {
+        let Archive { destination, keep_seconds, .. } = archive;
+        let what = format!("the archive of {name} to {destination}");
+        if is_among(destination, places).await {
+            self.has_taken_over = true;
+            let what = format!("{what}, for {}", show_keep(*keep_seconds));
+            let body = self.body_for(name, destination, *keep_seconds);
+            self.put("archives", what, &format!("/db/{name}/archive"), body).await;
+        } else {
+            let command = self.command_for(name, destination, *keep_seconds);
+            self.warn_unnamed("archives", &what, &command);
+        }
+    }
+
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
-    /// Returns true if the rule is set.
+    /// Returns true if the rule is set, or the operator is told the command that sets it.
     async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) -> bool {
         let Rule { destination, keep_seconds, .. } = rule;
         let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
-        let (of, which) = if set.is_all() {
-            ("all databases", "--all".to_owned())
-        } else {
-            (rule.set.as_str(), shell_word(&rule.set))
-        };
+        let of = if set.is_all() { "all databases" } else { &rule.set };
         let except = self.archived.exceptions_of(&set);
         let flags: String =
             except.iter().map(|it| format!(" --except {}", shell_word(it))).collect();
-        let keep = show_keep(*keep_seconds);
         let what = format!("the archive of {of} to {destination}");
-        let place = shell_word(destination);
-        let command = format!("archive on {which} {place} --keep {}{flags}", shell_word(&keep));
+        let command = self.command_for(&rule.set, destination, *keep_seconds) + &flags;
 
         if has_archives {
-            note(format_args!(
+            let text = format!(
                 "note: this cluster keeps its own archives. The archived one had `quire {command}`"
-            ));
-        } else if is_among(destination, places).await {
-            self.has_taken_over = true;
-            let body = json!({ "destination": destination, "keep_seconds": keep_seconds, "except": except });
-            return self.put(format!("{what}, for {keep}"), &route_of(&set), body).await;
-        } else {
-            warn_unnamed(&what, &command);
+            );
+            self.notes.add("rules", text);
+            return false;
         }
-        false
+        if !is_among(destination, places).await {
+            self.warn_unnamed("rules", &what, &command);
+            return true;
+        }
+
+        self.has_taken_over = true;
+        let mut body = self.body_for(&rule.set, destination, *keep_seconds);
+        body["except"] = json!(except);
+        let what = format!("{what}, for {}", show_keep(*keep_seconds));
+        self.put("rules", what, &route_of(&set), body).await
+    }
+
+    /// Returns the request that gives a database or a set its archive.
+    fn body_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> Json {
+        let mut body = json!({ "destination": destination, "keep_seconds": keep_seconds });
+        // An earlier leader refuses a key that it does not know.
+        if let Some(seconds) = self.archived.interval_of(pattern)
+            && self.identity.restored_from.is_some()
+        {
+            body["every_seconds"] = seconds.into();
+        }
+        body
+    }
+
+    /// Returns the command for the same.
+    fn command_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> String {
+        let which = if pattern == "*" { "--all".to_owned() } else { shell_word(pattern) };
+        let time = |seconds| shell_word(&show_keep(seconds));
+        let every = self.archived.interval_of(pattern).map(|it| format!(" --every {}", time(it)));
+        let place = shell_word(destination);
+        format!(
+            "archive on {which} {place} --keep {}{}",
+            time(keep_seconds),
+            every.unwrap_or_default()
+        )
     }
 
     async fn restore_schedules(
@@ -338,22 +406,19 @@ impl<'a> Changes<'a> {
             let what = format!("the schedule of {database} to {destination}");
             let is_back = restored.iter().any(|(name, _)| name.as_str() == database);
             if !database.ends_with('*') && !is_back {
-                note(format_args!(
-                    "warning: {what} stays off, because that database is not restored"
-                ));
+                let warning =
+                    format!("warning: {what} stays off, because that database is not restored");
+                self.notes.add("unrestored schedules", warning);
             } else if is_among(destination, places).await {
                 self.has_taken_over = true;
-                self.make(
-                    format!("{what}, every {every}, keeping {keep}"),
-                    schedule.add_to(client),
-                )
-                .await;
+                let what = format!("{what}, every {every}, keeping {keep}");
+                self.make("schedules", what, schedule.add_to(client)).await;
             } else {
                 let which = if database == "*" { "--all".to_owned() } else { shell_word(database) };
                 let (place, every) = (shell_word(destination), shell_word(&every));
                 let command =
                     format!("backup schedule add {which} {place} --every {every} --keep {keep}");
-                warn_unnamed(&what, &command);
+                self.warn_unnamed("schedules", &what, &command);
             }
         }
         Ok(())
@@ -366,7 +431,7 @@ impl<'a> Changes<'a> {
         present: &Accounts,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<BTreeSet<String>> {
-        let Some(mut names) = self.request.names_in_doubt.clone() else {
+        let Some(mut names) = self.request.names_in_doubt.cloned() else {
             return Ok(BTreeSet::new());
         };
         let mut granted = present.names_granted_by(&self.archived.accounts);
@@ -389,25 +454,27 @@ impl<'a> Changes<'a> {
         let in_doubt = self.names_in_doubt(present, restored).await?;
         let without_grants = Vec::from_iter(accounts.remove_grants(&in_doubt));
         let changes = present.changes(&accounts);
-        let restored = restored.iter().map(|(name, _)| name);
-        let with_readers =
-            restored.filter(|name| archived.readers.iter().any(|it| it == name.as_str()));
+        let with_readers = restored.iter().map(|(name, _)| name);
+        let with_readers = with_readers.filter(|name| archived.readers.contains(name.as_str()));
 
         for name in present.unknown_to(&archived.accounts) {
-            note(format_args!(
-                "note: the user {name} stays, although the archive does not have it"
-            ));
+            let text =
+                format!("note: the user {name} stays, although the archive does not have it");
+            self.notes.add("other users", text);
         }
         if !is_wanted {
             if present.is_open() && !archived.accounts.is_open() {
                 note("warning: the archived cluster had access control, and this one has none");
             }
-            note("note: this cluster keeps its own users, roles and tokens");
-            for change in changes {
-                note(format_args!("note: --with-users would set {change}"));
+            if !changes.is_empty() {
+                note("note: this cluster keeps its own users, roles and tokens");
+            }
+            for (topic, change) in changes {
+                self.notes.add(topic, format!("note: --with-users would set {change}"));
             }
             for name in with_readers {
-                note(format_args!("note: --with-users would let readers keep replicas of {name}"));
+                let text = format!("note: --with-users would let readers keep replicas of {name}");
+                self.notes.add("replicas", text);
             }
             return Ok(());
         }
@@ -420,29 +487,23 @@ impl<'a> Changes<'a> {
         }
         for name in with_readers {
             let what = format!("replicas of {name} on, for readers");
-            self.put(what, &format!("/db/{name}/replicas"), Json::Null).await;
+            self.put("replicas", what, &format!("/db/{name}/replicas"), Json::Null).await;
         }
         if !self.request.is_dry_run {
             saved::put_accounts(self.api, serde_json::to_value(&accounts)?).await?;
         }
-        for change in changes {
-            self.announce(change);
+        for (topic, change) in changes {
+            self.announce(topic, &change);
         }
         Ok(())
     }
-}
 
-/// Returns the command that gives the database `name` such an archive.
-fn command_for(name: &str, archive: &Archive) -> String {
-    let keep = show_keep(archive.keep_seconds);
-    format!("archive on {name} {} --keep {}", shell_word(&archive.destination), shell_word(&keep))
-}
-
-/// A copy of a place has the settings of the original, which must not get this cluster's files. And
-/// a cluster that goes back in time may have ended the setting on purpose.
-fn warn_unnamed(what: &str, command: &str) {
-    note(format_args!(
-        "warning: {what} stays off, because --write-to does not name that place. \
-         If this cluster should write there, run `quire {command}`"
-    ));
+    /// This setting belongs to a database's id, which a restore does not keep.
+    async fn restore_lease_reads(&mut self, restored: &[(DatabaseName, DatabaseId)]) {
+        let archived = self.archived;
+        for (name, _) in restored.iter().filter(|(_, id)| archived.lease_reads.contains(id)) {
+            let what = format!("lease reads for {name}");
+            self.put("lease reads", what, &format!("/db/{name}/lease-reads"), Json::Null).await;
+        }
+    }
 }

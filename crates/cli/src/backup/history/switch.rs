@@ -10,27 +10,14 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use hyper::Method;
 use serde_json::{Value as Json, json};
 
-use quire_base::{DatabaseName, DatabaseSet};
+use quire_base::DatabaseSet;
 
 use crate::api::Api;
 use crate::backup::statuses::{Archives, SYSTEM, Status, route_of, show_keep};
-use crate::data::sets::{self, progress_bar, some_of};
+use crate::data::sets::{self, Which, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
 
-/// The databases that a command names. `--all` is the set of all databases.
-pub(super) enum Which {
-    One(DatabaseName),
-    Set(DatabaseSet),
-}
-
 impl Which {
-    pub(super) fn parse(text: &str) -> Result<Which> {
-        Ok(match DatabaseSet::parse(text)? {
-            Some(set) => Which::Set(set),
-            None => Which::One(DatabaseName::new(text)?),
-        })
-    }
-
     fn name(&self) -> Option<&str> {
         match self {
             Which::One(name) => Some(name.as_str()),
@@ -84,17 +71,26 @@ fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
     Ok(())
 }
 
-/// `except` has the names and the narrower sets that a set leaves out.
+pub(super) struct Wish<'a> {
+    /// The names and the narrower sets that a set leaves out.
+    pub except: &'a [String],
+    pub place: &'a str,
+    pub keep: Option<Duration>,
+    pub every: Option<Duration>,
+}
+
 pub(super) async fn turn_on(
     api: &Api,
     which: &Which,
-    except: &[String],
-    place: &str,
-    keep: Option<Duration>,
+    Wish { except, place, keep, every }: Wish<'_>,
     is_confirmed: bool,
 ) -> Result<()> {
     let keep_seconds = keep.map(|it| it.as_secs());
     let mut body = json!({ "destination": place, "keep_seconds": keep_seconds });
+    // An earlier leader refuses a key that it does not know.
+    if let Some(every) = every {
+        body["every_seconds"] = every.as_secs().into();
+    }
     match which {
         Which::Set(set) => {
             for pattern in except {
@@ -148,12 +144,17 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
         }
     }
 
-    let seconds = match which {
-        Which::One(_) => own.first().map(|it| it.keep_seconds),
-        Which::Set(set) => listed.rule_of(set).and_then(|it| it.keep_seconds),
+    let times = match which {
+        Which::One(_) => own.first().map(|it| (it.keep_seconds, it.every_seconds)),
+        Which::Set(set) => {
+            listed.rule_of(set).and_then(|it| Some((it.keep_seconds?, it.every_seconds)))
+        }
     };
-    let seconds = seconds.context("the archive was turned off meanwhile")?;
-    let keep = format!("for {} ({})", show_keep(seconds), in_words(seconds));
+    let (seconds, every_seconds) = times.context("the archive was turned off meanwhile")?;
+    let mut keep = format!("for {} ({})", show_keep(seconds), in_words(seconds));
+    if let Some(seconds) = every_seconds.filter(|seconds| *seconds > 1) {
+        keep += &format!(", with a file every {}", in_words(seconds));
+    }
     let version = own.first().and_then(|it| it.version);
     if let Some(error) = failure {
         say(format_args!("{}: kept {keep}", which.in_words()));

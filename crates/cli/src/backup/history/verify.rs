@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use anyhow::{Result, ensure};
+use futures::{StreamExt as _, stream};
 use hyper::Method;
-use serde::Deserialize;
 use serde_json::Value as Json;
 
 use quire_backup::destination::find_same;
@@ -18,9 +18,13 @@ use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 use super::absolute;
+use super::past::{self, Flushed};
 use super::settings::Archived;
 use crate::api::{Api, text};
+use crate::backup::brief::{Brief, LISTED_MAX};
+use crate::backup::room::{AT_ONCE, Room};
 use crate::backup::statuses::{Archives, SYSTEM, Status, route_of};
+use crate::data::sets::{self, progress_bar};
 use crate::process::{note, say};
 use crate::scratch;
 
@@ -30,31 +34,87 @@ const ATTEMPTS_MAX: usize = 3;
 /// Databases without an archive that a warning names.
 const NAMED_MAX: usize = 10;
 
-/// What a running cluster has answered to the request to complete its archives.
-#[derive(Deserialize)]
-struct Flushed {
-    destinations: Vec<String>,
-    cluster: String,
-}
-
 async fn flush(api: &Api, path: &str) -> Result<Flushed> {
-    Ok(serde_json::from_value(api.call(Method::POST, path, Json::Null).await?)?)
+    api.call_as(Method::POST, path, Json::Null).await
 }
 
-/// A line's name begins with its cluster and the id of its database.
-fn id_of(line: &Line) -> Option<DatabaseId> {
-    line.name.split('-').nth(1)?.parse().ok()
+/// What the files of one line have shown.
+#[derive(Default)]
+struct Verdict {
+    /// What can be restored.
+    spans: Vec<String>,
+    gaps: Vec<String>,
+    faults: Vec<String>,
+    lacks_key: bool,
+}
+
+/// Checks a line, and removes its damaged files from `line`. An error of this machine's disk says
+/// nothing about the archive, so it is returned.
+async fn check_line(line: &mut Line, keys: &Identities) -> Result<Verdict> {
+    let directory = scratch::directory();
+    let mut checked = history::verify(line, keys, &directory).await;
+    for _ in 1..ATTEMPTS_MAX {
+        if !checked.as_ref().is_err_and(history::is_outdated) || line.list_again().await.is_err() {
+            break;
+        }
+        checked = history::verify(line, keys, &directory).await;
+    }
+
+    let (faults, is_read) = match checked {
+        Ok(checked) => checked,
+        Err(error) if error.is::<KeyError>() => return check_end(line, keys, &error).await,
+        Err(error) if error.is::<io::Error>() => return Err(error),
+        Err(error) => {
+            return Ok(Verdict { faults: vec![format!("{error:#}")], ..Verdict::default() });
+        }
+    };
+    let mut verdict = Verdict { faults, lacks_key: !is_read, ..Verdict::default() };
+    let how = if is_read { "can restore" } else { "has the files of" };
+    for span in history::spans(line) {
+        verdict.spans.push(format!("{how} {span}"));
+        if span.end == SpanEnd::Gap {
+            let (name, version) = (&span.database, span.last_version);
+            verdict.gaps.push(format!("the archive of {name} has a gap after version {version}"));
+        }
+    }
+    Ok(verdict)
+}
+
+/// Some files of `line` need another key. Tells whether its last version does.
+async fn check_end(line: &Line, keys: &Identities, error: &anyhow::Error) -> Result<Verdict> {
+    let (name, version) = (line.database(), line.last_version());
+    let mut verdict = Verdict::default();
+    match history::rebuild(line, version, keys, &scratch::directory()).await {
+        Ok(_) => {
+            let line = &line.name;
+            verdict
+                .spans
+                .push(format!("can restore {name} at its last version {version} (line {line})"));
+            verdict.faults.push(format!("some files of {name} need another key: {error:#}"));
+        }
+        Err(local) if local.is::<io::Error>() => return Err(local),
+        Err(_) => verdict.faults.push(format!("this key cannot restore {name}: {error:#}")),
+    }
+    Ok(verdict)
 }
 
 struct Check<'a> {
     keys: &'a Identities,
     /// The databases to check.
     set: &'a DatabaseSet,
+    is_verbose: bool,
     faults: usize,
     lacks_key: bool,
+    /// Those that many databases may have, by topic.
+    warnings: Brief<&'static str>,
 }
 
-impl Check<'_> {
+impl<'a> Check<'a> {
+    fn new(keys: &'a Identities, set: &'a DatabaseSet, is_verbose: bool) -> Check<'a> {
+        let warnings = Brief::new(is_verbose);
+        Check { keys, set, is_verbose, faults: 0, lacks_key: false, warnings }
+    }
+
     /// A set cannot be restored without the list of archives in the users and settings.
     fn wants(&self, name: &str) -> bool {
         self.set.is_all() || self.set.contains(name) || name == SYSTEM
@@ -65,91 +125,101 @@ impl Check<'_> {
         self.faults += 1;
     }
 
-    /// Checks a line of `place`, and removes its damaged files from `line`. An error of this
-    /// machine's disk says nothing about the archive, so it ends the check.
-    async fn line(&mut self, place: &Place, line: &mut Line) -> Result<()> {
-        self.currency(line);
-        let directory = scratch::directory();
-        let mut checked = history::verify(line, self.keys, &directory).await;
-        for _ in 1..ATTEMPTS_MAX {
-            if !checked.as_ref().is_err_and(history::is_outdated) {
-                break;
-            }
-            let Some(listed) = list_again(place, line).await else { break };
-            *line = listed;
-            checked = history::verify(line, self.keys, &directory).await;
+    fn warn(&mut self, topic: &'static str, text: &str) {
+        self.warnings.add(topic, format!("warning: {text}"));
+    }
+
+    /// Checks several lines at a time. Of many databases, it prints only a summary.
+    async fn lines(&mut self, lines: Vec<&mut Line>) -> Result<()> {
+        let names = lines.iter().map(|it| it.database()).filter(|it| *it != SYSTEM);
+        let databases = BTreeSet::from_iter(names).len();
+        let is_listed = databases <= LISTED_MAX || self.is_verbose;
+        let progress = progress_bar(lines.len());
+        for line in &lines {
+            self.currency(line);
         }
 
-        match checked {
-            Ok((faults, is_read)) => {
-                let how = if is_read { "can restore" } else { "has the files of" };
-                for span in history::spans(line) {
-                    say(format_args!("{how} {span}"));
-                    if span.end == SpanEnd::Gap {
-                        note(format_args!(
-                            "warning: the archive of {} has a gap after version {}",
-                            span.database, span.last_version
-                        ));
-                    }
-                }
-                self.lacks_key |= !is_read;
-                for fault in faults {
-                    self.fault(fault);
-                }
-            }
-            Err(error) if error.is::<KeyError>() => self.end_of(line, &error).await?,
-            Err(error) if error.is::<io::Error>() => return Err(error),
-            Err(error) => self.fault(format_args!("{error:#}")),
+        let (room, keys) = (Room::new(), self.keys);
+        let check = async |line: &mut Line| {
+            let _room = room.wait_for(line.bytes()).await?;
+            let verdict = check_line(line, keys).await?;
+            anyhow::Ok((verdict, history::spans(line)))
+        };
+        let checks: Vec<_> = lines.into_iter().map(check).collect();
+        let mut verdicts = stream::iter(checks).buffered(AT_ONCE);
+        let mut times_ms = Vec::new();
+        while let Some(checked) = verdicts.next().await {
+            let (verdict, spans) = checked?;
+            progress.inc(1);
+            times_ms.extend(spans.iter().flat_map(|it| [it.first_ms, it.last_ms]));
+            progress.suspend(|| self.record(verdict, is_listed));
+        }
+
+        progress.finish_and_clear();
+        if let Some((first, last)) = times_ms.iter().min().zip(times_ms.iter().max())
+            && !is_listed
+        {
+            say(format_args!(
+                "checked the archives of {}, from {} to {} (--verbose lists each)",
+                sets::count(databases),
+                show_time(*first),
+                show_time(*last)
+            ));
         }
         Ok(())
     }
 
-    /// Some files of `line` need another key. Tells whether its last version does.
-    async fn end_of(&mut self, line: &Line, error: &anyhow::Error) -> Result<()> {
-        let (name, version) = (line.database(), line.last_version());
-        match history::rebuild(line, version, self.keys, &scratch::directory()).await {
-            Ok(_) => {
-                let line = &line.name;
-                say(format_args!("can restore {name} at its last version {version} (line {line})"));
-                self.fault(format_args!("some files of {name} need another key: {error:#}"));
-            }
-            Err(local) if local.is::<io::Error>() => return Err(local),
-            Err(_) => self.fault(format_args!("this key cannot restore {name}: {error:#}")),
+    fn record(&mut self, verdict: Verdict, is_listed: bool) {
+        for span in verdict.spans.iter().filter(|_| is_listed) {
+            say(span);
         }
-        Ok(())
+        for gap in &verdict.gaps {
+            self.warn("gaps", gap);
+        }
+        for fault in verdict.faults {
+            self.fault(fault);
+        }
+        self.lacks_key |= verdict.lacks_key;
     }
 
     /// Checks that the cluster can be restored as a whole: that its users and settings are there,
     /// and each database that they say is archived with them. `lines` are those of the cluster.
-    async fn cluster(&mut self, survey: &Survey, cluster: &str, lines: &[&Line], place: &str) {
+    /// Returns those settings.
+    async fn cluster(
+        &mut self,
+        survey: &Survey,
+        cluster: &str,
+        lines: &[&Line],
+        place: &str,
+    ) -> Option<Archived> {
         let Some(system) = lines.iter().rfind(|line| line.database() == SYSTEM) else {
-            return self.fault(format_args!(
-                "the users and settings of the cluster {cluster} are missing"
-            ));
+            self.fault(format_args!("the users and settings of the cluster {cluster} are missing"));
+            return None;
         };
         // The check of that line has named the cause of an error.
-        let Ok(settings) = last_settings(system, self.keys).await else { return };
+        let settings = last_settings(system, self.keys).await.ok()?;
         if settings.implies_facts(system) && !survey.has_file_of_facts(cluster) {
             self.fault(format_args!("the file _archive/{cluster}-*-facts.json is missing"));
         }
 
-        let mut archives = BTreeMap::<String, BTreeMap<DatabaseId, String>>::new();
-        for archive in settings.archives {
-            archives.entry(archive.destination).or_default().insert(archive.id, archive.database);
+        let mut archives = BTreeMap::<&str, BTreeMap<DatabaseId, &str>>::new();
+        for archive in &settings.archives {
+            archives.entry(&archive.destination).or_default().insert(archive.id, &archive.database);
         }
 
         // In a copy of the place, the destination has another name.
-        let present: BTreeSet<DatabaseId> = lines.iter().filter_map(|line| id_of(line)).collect();
-        let is_seen = |id: &DatabaseId| present.contains(id) && Some(*id) != id_of(system);
+        let present: BTreeSet<DatabaseId> = lines.iter().map(|line| line.id()).collect();
+        let is_seen = |id: &DatabaseId| present.contains(id) && *id != system.id();
         for (destination, databases) in &archives {
             let is_here = archives.len() == 1
                 || databases.keys().any(is_seen)
-                || find_same(&absolute(place), vec![destination.clone()]).await == [true];
+                || find_same(&absolute(place), vec![(*destination).to_owned()]).await == [true];
             let missing = databases.iter().filter(|(id, _)| is_here && !present.contains(id));
             for (_, name) in missing {
                 self.lacks_files(cluster, name);
             }
         }
+        Some(settings)
     }
 
     /// Checks that a restore of all databases would not refuse the place. `running` is the cluster
@@ -201,6 +271,7 @@ impl Check<'_> {
             own: None,
             lines: &[],
             allows_stale: false,
+            may_continue: false,
         };
         // Without a plan, a restore asks the operator. That is no fault of the files.
         let Ok(plan) = history::plan(survey, &scope, self.keys).await else { return };
@@ -245,7 +316,7 @@ impl Check<'_> {
         if let Some(error) = &status.error {
             self.fault(format_args!("the archive of {} fails: {error}", status.database));
         } else if let Some(warning) = status.warning() {
-            note(format_args!("warning: {warning}"));
+            self.warn("status", &warning);
         }
     }
 
@@ -297,7 +368,7 @@ impl Check<'_> {
         let Some(why) = line.why_stale() else { return };
         let text = format!("{} may be outdated, because {why}", line.database());
         if line.is_off() || line.has_gap_before_drop() {
-            note(format_args!("warning: {text}"));
+            self.warn("ends", &text);
         } else {
             self.fault(text);
         }
@@ -307,16 +378,14 @@ impl Check<'_> {
     async fn backups(&mut self, place: &Place) -> Result<()> {
         let mut databases = listing::databases(place).await?;
         databases.retain(|it| self.wants(it.as_str()));
-        for database in databases {
-            for backup in listing::backups(place, &database).await? {
-                let read = async {
-                    BackupReader::open_with(&backup.file, self.keys).await?.verify().await
-                };
-                let Err(error) = read.await else { continue };
+        let (room, keys) = (Room::new(), self.keys);
+        let checks = databases.iter().map(|name| check_backups(place, name, keys, &room));
+        let checked: Vec<_> = stream::iter(checks).buffered(AT_ONCE).collect().await;
+        for errors in checked {
+            for (file, error) in errors? {
                 if error.is::<KeyError>() {
-                    note(format_args!("warning: {} is not checked: {error:#}", backup.file));
-                } else if backup.file.size().await?.is_some() {
-                    // Otherwise its schedule has removed it meanwhile.
+                    self.warn("backups", &format!("{file} is not checked: {error:#}"));
+                } else {
                     self.fault(format_args!("{error:#}"));
                 }
             }
@@ -324,17 +393,35 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn finish(self, what: &str) -> Result<()> {
+    fn finish(mut self, what: &str) -> Result<()> {
+        for warning in self.warnings.take() {
+            note(warning);
+        }
         ensure!(self.faults == 0, "{what} has faults: {}", self.faults);
         ensure!(!self.lacks_key, "the archive is encrypted: give --identity to check its content");
         Ok(())
     }
 }
 
-async fn list_again(place: &Place, line: &Line) -> Option<Line> {
-    let directory = history::directory_of(place, line.cluster(), id_of(line)?);
-    let lines = history::Directory::list(directory).await.ok()?.lines();
-    lines.into_iter().find(|it| it.name == line.name)
+/// Returns the backups of one database that cannot be read, with the errors.
+async fn check_backups(
+    place: &Place,
+    database: &DatabaseName,
+    keys: &Identities,
+    room: &Room,
+) -> Result<Vec<(Place, anyhow::Error)>> {
+    let mut errors = Vec::new();
+    for backup in listing::backups(place, database).await? {
+        let _room = room.wait_for(backup.bytes).await?;
+        let read = async { BackupReader::open_with(&backup.file, keys).await?.verify().await };
+        // Its schedule may have removed it meanwhile.
+        if let Err(error) = read.await
+            && backup.file.size().await?.is_some()
+        {
+            errors.push((backup.file, error));
+        }
+    }
+    Ok(errors)
 }
 
 /// Reads the last version of `_quire`.
@@ -351,15 +438,6 @@ fn warn_of_missing_facts(cluster: &str) {
     ));
 }
 
-/// Only a running cluster can tell that the newest file is missing.
-fn note_unconfirmed(line: &Line) {
-    let (name, version, time) = (line.database(), line.last_version(), show_time(line.latest_ms()));
-    note(format_args!(
-        "note: the archive of {name} ends with version {version} at {time}. No running cluster \
-         has confirmed that, so later commits may be missing"
-    ));
-}
-
 /// Checks the archive of one database. With `place`, no cluster need answer.
 pub(super) async fn one(
     api: &Api,
@@ -368,15 +446,17 @@ pub(super) async fn one(
     keys: &Identities,
 ) -> Result<()> {
     let name = database.as_str();
-    let mut check = Check { keys, set: &DatabaseSet::all(), faults: 0, lacks_key: false };
+    let all = DatabaseSet::all();
+    let mut check = Check::new(keys, &all, true);
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
+    let ids = flushed.as_ref().map_or(Some(Vec::new()), |it| it.databases.clone());
     let (places, cluster, is_complete) = match (place, flushed) {
         (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
-        (Some(place), Ok(Flushed { destinations, cluster })) => {
+        (Some(place), Ok(Flushed { destinations, cluster, .. })) => {
             let is_same = find_same(&absolute(place), destinations).await.last() == Some(&true);
             (vec![place.to_owned()], Some(cluster), is_same)
         }
-        (None, Ok(Flushed { destinations, cluster })) => (destinations, Some(cluster), true),
+        (None, Ok(Flushed { destinations, cluster, .. })) => (destinations, Some(cluster), true),
         (None, Err(error)) => {
             // A place that takes no writes can still be read.
             let Ok(listed) = Archives::get(api, Some(name)).await else { return Err(error) };
@@ -393,23 +473,22 @@ pub(super) async fn one(
     for text in &places {
         check.writes(api, name, text).await;
         let place = Place::parse(text).await?;
-        let survey = Survey::read(&place, Some(name)).await?.require_directories()?;
+        let survey = past::survey_one(&place, database, ids.as_deref()).await?;
+        let survey = survey.require_directories()?;
         check.facts(&survey, name, cluster.as_deref());
-        found.extend(survey.lines.into_iter().map(|line| (place.clone(), line)));
+        found.extend(survey.lines);
     }
     let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
-    if found.iter().any(|(_, line)| is_own(line)) {
-        super::past::note_passed(found.iter().map(|(_, line)| line).filter(|line| !is_own(line)));
-        found.retain(|(_, line)| is_own(line));
+    if found.iter().any(is_own) {
+        past::note_passed(found.iter().filter(|line| !is_own(line)));
+        found.retain(is_own);
     }
     ensure!(!found.is_empty(), "{} has no archive of {database}", places.join(" or "));
 
-    check.last_holder(name, &Vec::from_iter(found.iter().map(|(_, line)| line)));
-    for (place, line) in &mut found {
-        check.line(place, line).await?;
-    }
-    if let Some((_, line)) = found.last().filter(|(_, line)| !(is_complete && is_own(line))) {
-        note_unconfirmed(line);
+    check.last_holder(name, &Vec::from_iter(&found));
+    check.lines(found.iter_mut().collect()).await?;
+    if let Some(line) = found.last().filter(|line| !(is_complete && is_own(line))) {
+        note(format_args!("note: {}", past::open_end(line)));
     }
     check.finish(&format!("the archive of {database}"))
 }
@@ -420,6 +499,7 @@ pub(super) async fn set(
     set: &DatabaseSet,
     place: Option<&str>,
     keys: &Identities,
+    is_verbose: bool,
 ) -> Result<()> {
     let running = match Archives::get(api, None).await {
         Ok(listed) => Some(listed),
@@ -437,7 +517,7 @@ pub(super) async fn set(
     let of = if set.is_all() { String::new() } else { format!(" of {set}") };
     ensure!(!places.is_empty(), "the cluster has no archive{of}: name a place to check");
 
-    let mut check = Check { keys, set, faults: 0, lacks_key: false };
+    let mut check = Check::new(keys, set, is_verbose);
     for place in &places {
         check_place(api, running.as_ref(), place, &mut check).await?;
     }
@@ -460,7 +540,7 @@ async fn check_place(
             live.extend(&listed.archives);
             live.retain(|it| it.destination == *destination && !it.is_dropped);
             is_complete = complete(api, &live, check).await;
-            warn_of_others(api, check.set, &live, text).await;
+            warn_of_others(api, check.set, listed, &live, text).await;
         }
     }
 
@@ -480,20 +560,13 @@ async fn check_place(
     check.usability(&survey, confirmed.filter(|_| !has_concern));
     check.clusters_without_lines(&survey, None);
     check.backups(&place).await?;
-    for (cluster, facts) in survey.facts.iter().filter(|(it, _)| Some(it.as_str()) != confirmed) {
-        let own = survey.lines.iter().filter(|it| it.cluster() == cluster);
-        let with_files: BTreeSet<DatabaseId> = own.map(Line::id).collect();
-        let present = facts.databases.iter().filter(|it| it.until_ms.is_none());
-        let lacking = present.filter(|it| check.wants(&it.name) && !with_files.contains(&it.id));
-        warn_of_unarchived(&Vec::from_iter(lacking.map(|it| it.name.as_str())), text);
+    for cluster in survey.facts.keys().filter(|it| Some(it.as_str()) != confirmed) {
         check.last_replacement(&survey, cluster).await;
     }
 
-    for line in &mut survey.lines {
-        if check.wants(line.database()) || is_in_set(line) {
-            check.line(&place, line).await?;
-        }
-    }
+    let is_wanted = |line: &&mut Line| check.wants(line.database()) || is_in_set(line);
+    let lines = survey.lines.iter_mut().filter(is_wanted).collect();
+    check.lines(lines).await?;
 
     let mut clusters = BTreeMap::<&str, Vec<&Line>>::new();
     for line in &survey.lines {
@@ -503,11 +576,23 @@ async fn check_place(
         if !survey.facts.contains_key(cluster) {
             warn_of_missing_facts(cluster);
         }
-        check.cluster(&survey, cluster, &lines, text).await;
-        if Some(cluster) != confirmed
-            && let Some(line) = lines.iter().max_by_key(|line| line.latest_ms())
-        {
-            note_unconfirmed(line);
+        let settings = check.cluster(&survey, cluster, &lines, text).await;
+        // A cluster that has a successor has ended, and what it lacked is past.
+        if Some(cluster) == confirmed || lines.iter().any(|it| it.count_successors() > 0) {
+            continue;
+        }
+
+        let with_files: BTreeSet<DatabaseId> = lines.iter().map(|it| it.id()).collect();
+        let listed = survey.facts.get(cluster).into_iter().flat_map(|it| &it.databases);
+        let lacking = listed.filter(|it| it.until_ms.is_none() && !with_files.contains(&it.id));
+        let mut names =
+            Vec::from_iter(lacking.filter(|it| !it.is_empty).map(|it| it.name.as_str()));
+        names.retain(|it| {
+            check.wants(it) && !settings.as_ref().is_some_and(|all| all.is_left_out(it))
+        });
+        warn_of_unarchived(&names, text);
+        if let Some(line) = lines.iter().max_by_key(|line| line.latest_ms()) {
+            note(format_args!("note: {}", past::open_end(line)));
         }
     }
     Ok(())
@@ -535,13 +620,21 @@ async fn complete(api: &Api, live: &[&Status], check: &mut Check<'_>) -> bool {
     flushed.is_ok()
 }
 
-/// Names the cluster's databases that a restore from this place would not bring back.
-async fn warn_of_others(api: &Api, set: &DatabaseSet, live: &[&Status], place: &str) {
+/// Names the cluster's databases that a restore from this place would not bring back, unless an
+/// operator has left them out.
+async fn warn_of_others(
+    api: &Api,
+    set: &DatabaseSet,
+    archives: &Archives,
+    live: &[&Status],
+    place: &str,
+) {
     let Ok(listed) = api.get("/db").await else { return };
     let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
     let names = listed["databases"].as_array().into_iter().flatten().map(text);
-    let others: Vec<&str> =
-        names.filter(|name| set.contains(name) && !archived.contains(name)).collect();
+    let others: Vec<&str> = names
+        .filter(|it| set.contains(it) && !archived.contains(it) && !archives.leaves_out(it))
+        .collect();
     warn_of_unarchived(&others, place);
 }
 

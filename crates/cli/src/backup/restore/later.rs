@@ -5,10 +5,14 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use futures::{StreamExt as _, stream};
+
 use quire_backup::Place;
 use quire_backup::history::{Line, Plan, Survey};
 use quire_backup::listing::{self, Found};
 use quire_base::DatabaseName;
+
+use crate::backup::room::AT_ONCE;
 
 fn is_later_than(found: &Found, line: &Line) -> bool {
     let Ok(header) = &found.header else { return false };
@@ -44,6 +48,7 @@ pub(super) async fn than_plan(
     place: &Place,
     survey: &Survey,
     plan: &Plan<'_>,
+    is_wanted: impl Fn(&str) -> bool,
 ) -> Vec<(DatabaseName, String)> {
     let listed = survey.facts.get(&plan.cluster).and_then(|facts| facts.databases.last());
     let last_id = plan.ids().last().copied().max(listed.map(|known| known.id));
@@ -54,11 +59,12 @@ pub(super) async fn than_plan(
             || plan.targets.values().any(|choice| is_later_than(found, choice.line))
     };
 
-    let mut later = Vec::new();
-    for name in listing::databases(place).await.unwrap_or_default() {
-        if let Some(why) = find(place, &name, is_later).await {
-            later.push((name, why));
-        }
-    }
-    later
+    let mut names = listing::databases(place).await.unwrap_or_default();
+    names.retain(|name| is_wanted(name.as_str()));
+    let search = async |name: DatabaseName| {
+        let why = find(place, &name, is_later).await?;
+        Some((name, why))
+    };
+    let found: Vec<_> = stream::iter(names).map(search).buffered(AT_ONCE).collect().await;
+    found.into_iter().flatten().collect()
 }

@@ -1,6 +1,6 @@
 //! Reads the users and settings of a cluster from a copy of its `_quire`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Result;
@@ -22,12 +22,16 @@ const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS backup_schedules(database, destination, every_ms, keep);
     CREATE TABLE IF NOT EXISTS archives(id, destination, database, keep_ms);
     CREATE TABLE IF NOT EXISTS archive_rules(pattern, destination, keep_ms);
+    CREATE TABLE IF NOT EXISTS archive_intervals(pattern, every_ms);
+    CREATE TABLE IF NOT EXISTS lease_reads(database);
     CREATE TABLE IF NOT EXISTS replica_readers(database);
     CREATE TABLE IF NOT EXISTS leaders(token);
     CREATE TABLE IF NOT EXISTS encryption(recipients)";
 
 const READ: &str = "SELECT json_object(
     'readers', json((SELECT json_group_array(database) FROM replica_readers)),
+    'lease_reads', json((SELECT json_group_array(database) FROM lease_reads)),
+    'intervals', json((SELECT json_group_object(pattern, every_ms / 1000) FROM archive_intervals)),
     'leaders', json((SELECT json_group_array(token) FROM leaders)),
     'archives', json((SELECT json_group_array(json_object(
             'id', id, 'database', database, 'destination', destination,
@@ -62,14 +66,17 @@ pub(crate) struct Archived {
     #[serde(skip)]
     pub recipients: Vec<String>,
     /// The databases of which readers may keep replicas.
-    pub(super) readers: Vec<String>,
+    pub(super) readers: BTreeSet<String>,
+    pub(super) lease_reads: BTreeSet<DatabaseId>,
+    /// In seconds, by name or set.
+    intervals: BTreeMap<String, u64>,
     /// The tokens of the leaders. Those of Quire 0.15 have none.
     leaders: Vec<u64>,
     /// Ordered by id.
     pub archives: Vec<Archive>,
     /// A set stands before each narrower one.
     pub(super) rules: Vec<Rule>,
-    exceptions: Vec<String>,
+    exceptions: BTreeSet<String>,
     pub(super) schedules: Vec<SavedSchedule>,
     pub(super) accounts: Accounts,
 }
@@ -114,14 +121,29 @@ impl Archived {
         archives.chain(self.schedules.iter().map(|it| it.destination.as_str())).collect()
     }
 
+    pub(crate) fn archive_destinations(&self) -> BTreeSet<&str> {
+        self.archives.iter().map(|it| it.destination.as_str()).collect()
+    }
+
+    /// Returns the seconds between two files of a database or a set, if an operator has set them.
+    pub(crate) fn interval_of(&self, name: &str) -> Option<u64> {
+        DatabaseSet::patterns_of(name).find_map(|pattern| self.intervals.get(&pattern).copied())
+    }
+
+    /// True when the most exact pattern for the name is an exception, so that it gets no archive.
+    pub(crate) fn is_left_out(&self, name: &str) -> bool {
+        let is_rule = |pattern: &String| self.rules.iter().any(|it| it.set == *pattern);
+        let mut patterns = DatabaseSet::patterns_of(name).take_while(|it| !is_rule(it));
+        patterns.any(|pattern| self.exceptions.contains(&pattern))
+    }
+
+    pub(crate) fn archive_by_id(&self, id: DatabaseId) -> Option<&Archive> {
+        self.archives.get(self.archives.binary_search_by_key(&id, |it| it.id).ok()?)
+    }
+
     /// Returns the rule of the narrowest set that has the name, whether it makes an exception or not.
     pub(super) fn rule_for(&self, name: &str) -> Option<&Rule> {
         DatabaseSet::patterns_of(name).find_map(|set| self.rules.iter().find(|it| it.set == set))
-    }
-
-    /// True when an exception fits the name.
-    pub(super) fn is_exception(&self, name: &str) -> bool {
-        DatabaseSet::patterns_of(name).any(|pattern| self.exceptions.contains(&pattern))
     }
 
     /// Returns what the rule of `set` must leave out when it is restored. It must not capture the
@@ -139,7 +161,7 @@ impl Archived {
     /// Returns the archive of a restored database. One that has just replaced another may still
     /// lack its own row.
     pub(crate) fn archive_of(&self, name: &DatabaseName, id: DatabaseId) -> Option<&Archive> {
-        let own = self.archives.iter().find(|it| it.id == id);
+        let own = self.archive_by_id(id);
         own.or_else(|| self.archives.iter().rfind(|it| it.database == name.as_str()))
     }
 }

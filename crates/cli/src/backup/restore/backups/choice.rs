@@ -1,42 +1,35 @@
 //! Chooses the backups to restore from a directory that several clusters may have used.
 //!
 //! [`choose`] takes two steps. It finds the one cluster that the operator can mean, and then the last
-//! backup of that cluster for each database. A file's time comes from a clock, so the choice is
+//! backup of that cluster, or of one that it has succeeded, for each database.
+//! A file's time comes from a clock, so the choice is
 //! checked against the ids and versions in the headers.
 //!
-//! *Invariant*: the chosen backups are of one cluster. If it is unclear which cluster is meant, or
+//! *Invariant*: the chosen backups are of one succession. If it is unclear which cluster is meant, or
 //! which backup is its newest, nothing is chosen.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail, ensure};
 use bytesize::ByteSize;
 
-use quire_backup::history::{Alternative, Unclear};
+use quire_backup::history::{Alternative, Claim, Predecessor, Unclear, successors};
 use quire_backup::listing::{self, Found};
 use quire_backup::owner::{UNNAMED, newest_by_cluster};
-use quire_backup::{Header, Place};
+use quire_backup::{Header, Place, encryption};
 use quire_base::DatabaseName;
 
-use super::Failures;
+use super::super::Request;
+use super::super::doubts::{Doubt, Kind};
+use super::super::source::{Saved, Source, Unsaved};
 use crate::backup::history::past::list_readings;
 use crate::backup::identity::Identity;
-use crate::process::note;
 
 /// Largest difference between the clocks of two machines that counts as normal.
 const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);
 
 const ADVICE: &str = "name a file of `quire backup list`";
-
-/// The file of each database, and the databases for which none could be chosen.
-#[derive(Default)]
-pub(super) struct Chosen {
-    /// The cluster that has made the files.
-    pub cluster: String,
-    pub files: Vec<(DatabaseName, Place)>,
-    pub failures: Failures,
-}
 
 #[derive(Clone, Copy)]
 pub(super) struct Asked<'a> {
@@ -114,9 +107,12 @@ impl Candidates {
         self.by_cluster.keys().all(|cluster| cluster == UNNAMED)
     }
 
-    /// Returns the newest backup of `cluster`. Fails if that file is probably not the wanted one.
-    fn take(mut self, cluster: &str) -> Result<Option<Place>> {
-        let at = self.by_cluster.get(cluster).copied();
+    /// Returns the newest backup of the first of `clusters` that has one, with what there is to say
+    /// of it. Fails if that file is probably not the wanted one.
+    fn take(mut self, clusters: &[String]) -> Result<Option<(Candidate, Option<Doubt>)>> {
+        let mut newest = clusters.iter().filter_map(|it| self.by_cluster.get(it).copied());
+        let at = newest.next();
+        let of_predecessor = newest.next();
         // An unreadable file may be the wanted one. Taking an older one would hide that.
         if let Some((taken, error)) = self.unread.take()
             && at.is_none_or(|at| self.all[at].backup.taken <= taken)
@@ -136,8 +132,8 @@ impl Candidates {
         let is_of_same_cluster = |it: &&Candidate| it.header.cluster == last.header.cluster;
         let earlier: Vec<&Candidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
         check_order(&earlier, last)?;
-        check_namesakes(&earlier, last)?;
-        Ok(Some(file.clone()))
+        let doubt = check_namesakes(&earlier, last, of_predecessor.map(|at| &self.all[at]))?;
+        Ok(Some((self.all.swap_remove(at), doubt)))
     }
 }
 
@@ -154,21 +150,26 @@ fn check_order(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the operator may want an earlier database of this name, which was dropped by mistake.
-fn check_namesakes(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
+/// Fails if the operator may want an earlier database of this name, which was dropped by mistake,
+/// or not restored from the cluster before.
+fn check_namesakes(
+    earlier: &[&Candidate],
+    last: &Candidate,
+    of_predecessor: Option<&Candidate>,
+) -> Result<Option<Doubt>> {
     let (namesakes, mut own): (Vec<&Candidate>, Vec<&Candidate>) =
         earlier.iter().partition(|it| it.is_namesake_of(last));
-    let Some(namesake) = namesakes.last() else { return Ok(()) };
+    let Some(namesake) = namesakes.last().copied().or(of_predecessor) else { return Ok(None) };
     let both = format!("{} or {}", last.describe(), namesake.describe());
     own.push(last);
 
-    // An import has replaced the earlier database on purpose. Only the backups that are made soon
-    // after it may know of it.
+    // An import has replaced the earlier database on purpose. A leader of 0.16 told that only to the
+    // backups that were made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
-        note(format_args!(
-            "note: an import or a restore has replaced this database: taking the first of {both}"
-        ));
-        return Ok(());
+        let text = format!(
+            "an import or a restore has replaced this database: taking the first of {both}"
+        );
+        return Ok(Some(Doubt::new(Kind::PassedLine, text)));
     }
 
     // Sizes and digests prove nothing. A client may have created all the tables again, and the first
@@ -179,11 +180,10 @@ fn check_namesakes(earlier: &[&Candidate], last: &Candidate) -> Result<()> {
              mistake: name the file {both}"
         );
     }
-    note(format_args!(
-        "warning: two databases seem to have had this name, or a clock was wrong: taking the \
-         first of {both}"
-    ));
-    Ok(())
+    let text = format!(
+        "two databases seem to have had this name, or a clock was wrong: taking the first of {both}"
+    );
+    Ok(Some(Doubt::new(Kind::BeganEmpty, text)))
 }
 
 /// True when `cluster` has no name, and has made all its backups after the last one of a cluster
@@ -206,13 +206,56 @@ fn awaits_data(cluster: &str, all: &[Candidates]) -> bool {
     headers.filter(|it| it.cluster_or_unnamed() == cluster).all(|it| it.version <= 1)
 }
 
-/// Returns the only cluster of `newest` that `asked` allows. `newest` has each cluster's last backup.
-fn choose_cluster(
+/// Returns the successor of each cluster that has one. `newest` has each cluster's last backup.
+fn find_successors<'a>(
+    newest: &BTreeMap<&'a str, &'a Header>,
+    all: &'a [Candidates],
+) -> BTreeMap<&'a str, (&'a str, u64)> {
+    let mut claims = Vec::new();
+    for cluster in newest.keys().copied() {
+        // A backup from one member lacks the cluster's name and its predecessors.
+        let headers = all.iter().flat_map(|it| &it.all).map(|it| &it.header);
+        let own = headers.filter(|it| it.cluster_or_unnamed() == cluster);
+        let telling = own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
+        if let Some(Header { cluster_name, restored_from, .. }) = telling.max_by_key(|it| &it.taken)
+        {
+            claims.push(Claim { cluster, name: cluster_name.as_deref(), restored_from });
+        }
+    }
+
+    successors(&claims, |Predecessor { cluster, since_ms, .. }| {
+        let restored = UNIX_EPOCH + Duration::from_millis(*since_ms);
+        let is_later =
+            |it: &&Header| !humantime::parse_rfc3339(&it.taken).is_ok_and(|it| it <= restored);
+        newest.get(cluster.as_str()).is_some_and(is_later)
+    })
+}
+
+/// Returns `cluster`, and then those of `possible` that it has succeeded, the newest first.
+fn with_predecessors(
+    cluster: &str,
+    possible: &[&str],
+    successors: &BTreeMap<&str, (&str, u64)>,
+) -> Vec<String> {
+    let mut clusters = vec![cluster.to_owned()];
+    let is_next = |it: &str, found: &[String]| {
+        let successor = successors.get(it).map(|(successor, _)| *successor);
+        !found.iter().any(|known| known == it)
+            && found.iter().any(|known| Some(&**known) == successor)
+    };
+    while let Some(next) = possible.iter().find(|it| is_next(it, &clusters)) {
+        clusters.push((*next).to_owned());
+    }
+    clusters
+}
+
+/// Returns the only succession of clusters that `asked` allows, the newest first.
+fn choose_clusters<'a>(
     archive: &Place,
-    newest: &BTreeMap<&str, &Header>,
-    all: &[Candidates],
+    newest: &BTreeMap<&'a str, &'a Header>,
+    all: &'a [Candidates],
     Asked { cluster: asked, own }: Asked<'_>,
-) -> Result<String> {
+) -> Result<Vec<String>> {
     let is_asked = |cluster: &&str| {
         let Some(asked) = asked else { return true };
         let name = newest[cluster].cluster_name.as_deref();
@@ -225,31 +268,36 @@ fn choose_cluster(
         asked == *cluster || name == Some(asked) || may_have_name
     };
     let possible: Vec<&str> = newest.keys().copied().filter(is_asked).collect();
-    let option = |(cluster, header): (&&str, &&Header)| {
-        let name = header.cluster_name.as_deref().unwrap_or(cluster);
-        let what = format!("the cluster {name}, with {} as its last backup", describe(header));
-        Alternative::of_cluster(cluster, what)
-    };
+    let successors = find_successors(newest, all);
+    let mut successions = possible.iter().map(|it| with_predecessors(it, &possible, &successors));
+    if let Some(clusters) = successions.find(|it| it.len() == possible.len()) {
+        return Ok(clusters);
+    }
 
     let why = match (&possible[..], asked) {
-        ([cluster], _) => {
-            for other in newest.iter().filter(|(it, _)| *it != cluster).map(option) {
-                note(format_args!("note: passed over {}: {}", other.flags, other.description));
-            }
-            return Ok((*cluster).to_owned());
-        }
-        ([], _) if newest.is_empty() => return Ok(asked.unwrap_or(UNNAMED).to_owned()),
+        ([], _) if newest.is_empty() => return Ok(vec![asked.unwrap_or(UNNAMED).to_owned()]),
         ([], Some(asked)) => {
             format!("{archive} has backups of other clusters, and none of {asked}")
         }
         _ => format!("{archive} has backups of several clusters"),
     };
-    Err(list_readings(Unclear { why, options: newest.iter().map(option).collect() }.into()))
+    Err(list_readings(Unclear { why, options: newest.iter().map(option_for).collect() }.into()))
+}
+
+fn option_for((cluster, header): (&&str, &&Header)) -> Alternative {
+    let name = header.cluster_name.as_deref().unwrap_or(cluster);
+    let what = format!("the cluster {name}, with {} as its last backup", describe(header));
+    Alternative::of_cluster(cluster, what)
 }
 
 /// Returns a file for each database. The cluster is `asked`, or else the only one in `archive`. The
 /// cluster that gets the databases has no preference: after a loss, its own backups are empty.
-pub(super) fn choose(archive: &Place, all: Vec<Candidates>, asked: Asked<'_>) -> Result<Chosen> {
+pub(super) fn choose(
+    request: &Request<'_>,
+    archive: &Place,
+    all: Vec<Candidates>,
+    asked: Asked<'_>,
+) -> Result<Source> {
     // A database that was dropped before an upgrade has only unnamed backups. That is no sign of a
     // second cluster.
     let mut newest: BTreeMap<&str, &Header> = BTreeMap::new();
@@ -262,19 +310,42 @@ pub(super) fn choose(archive: &Place, all: Vec<Candidates>, asked: Asked<'_>) ->
             }
         }
     }
-    let cluster = choose_cluster(archive, &newest, &all, asked)?;
+    let clusters = choose_clusters(archive, &newest, &all, asked)?;
+    let cluster = &clusters[0];
 
-    let mut chosen = Chosen { cluster: cluster.clone(), ..Chosen::default() };
+    let mut source = Source::default();
+    if let Some(header) = newest.get(cluster.as_str()).filter(|_| cluster != UNNAMED) {
+        source.cluster.clone_from(cluster);
+        source.cluster_name.clone_from(&header.cluster_name);
+        source.predecessors =
+            vec![Predecessor { cluster: cluster.clone(), next_index: 0, since_ms: 0 }];
+    }
+    for other in newest.iter().filter(|(it, _)| !clusters.iter().any(|used| used == *it)) {
+        let Alternative { flags, description } = option_for(other);
+        let text = format!("passed over {flags}: {description}");
+        source.doubts.push(Doubt::new(Kind::PassedCluster, text));
+    }
+
+    let unnamed = [UNNAMED.to_owned()];
     for candidates in all {
         let name = candidates.name.clone();
         let is_unnamed = asked.cluster.is_none() && candidates.has_only_unnamed();
-        match candidates.take(if is_unnamed { UNNAMED } else { &cluster }) {
-            Ok(Some(file)) => chosen.files.push((name, file)),
-            Ok(None) => {
-                note(format_args!("warning: {name} is left out: it has no backup of {cluster}"));
+        match candidates.take(if is_unnamed { &unnamed } else { &clusters }) {
+            Ok(Some((Candidate { backup, header }, doubt))) => {
+                let is_encrypted = backup.file.to_string().ends_with(encryption::SUFFIX);
+                let target = request.target_of(&name);
+                let saved = Saved::of_backup(target, backup.file, &header, is_encrypted);
+                source.saved.push(Saved { doubts: Vec::from_iter(doubt), ..saved });
             }
-            Err(error) => chosen.failures.add(name, format!("{error:#}")),
+            Ok(None) => {
+                let text = format!("{name} is left out: it has no backup of {cluster}");
+                source.doubts.push(Doubt::new(Kind::Stays, text));
+            }
+            Err(error) => {
+                let doubt = Doubt::about(name, Kind::Lacking, format!("{error:#}"));
+                source.unsaved.push(Unsaved::of(doubt));
+            }
         }
     }
-    Ok(chosen)
+    Ok(source)
 }

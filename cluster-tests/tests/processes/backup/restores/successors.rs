@@ -1,0 +1,206 @@
+//! A restored database or cluster records what it continues, so later restores need no choice.
+
+use super::*;
+
+/// Loses a cluster `production` that has archived and backed up `shop` with the row 1. Returns the
+/// place, and a time at which it had that row.
+async fn lose_production() -> Result<(Cluster, String, String)> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&first, "cluster name production")?;
+    run(&first, &format!("backup --all {place}"))?;
+    let time = moment().await;
+    settle(&first).await?;
+    first.kill(1)?;
+    Ok((first, place, time))
+}
+
+/// Restores all into a new cluster, which adds a row to `shop` and backs it up.
+async fn take_over(place: &str, flags: &str, row: i64) -> Result<Cluster> {
+    let cluster = start_another().await?;
+    run(&cluster, &format!("restore --all {place} --as-of latest {flags}"))?;
+    insert(&cluster, "shop", [row]).await?;
+    settle(&cluster).await?;
+    run(&cluster, &format!("backup --all {place}"))?;
+    Ok(cluster)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_cluster_continues_the_lost_one() -> Result<()> {
+    let (_first, place, before) = lose_production().await?;
+    let mut second = take_over(&place, "", 2).await?;
+    let after = moment().await;
+
+    for (number, (words, expected)) in [
+        (format!("--as-of {before}"), &[1][..]),
+        (format!("{place} --as-of {before}"), &[1]),
+        (format!("{place} --as-of {after}"), &[1, 2]),
+        (format!("{place} --as-of latest --from-cluster production"), &[1, 2]),
+        ("--as-of latest".to_owned(), &[1, 2]),
+        (place.clone(), &[1, 2]),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        run(&second, &format!("restore shop {words} --into copy{number}"))?;
+        assert_eq!(rows(&second, &format!("copy{number}")).await?, expected, "{words}");
+        run(&second, &format!("database drop copy{number}"))?;
+    }
+    settle(&second).await?;
+    second.kill(1)?;
+
+    let third = start_another().await?;
+    let all = format!("restore --all {place} --replace");
+    for (words, expected) in [
+        (format!("{all} --no-archives --as-of {before}"), &[1][..]),
+        (format!("{all} --no-archives --as-of latest"), &[1, 2]),
+        (all, &[1, 2]),
+    ] {
+        run(&third, &words)?;
+        assert_eq!(rows(&third, "shop").await?, expected, "{words}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn production_means_its_own_archive_although_staging_shares_the_place() -> Result<()> {
+    let (production, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&production, "cluster name production")?;
+    settle(&production).await?;
+    let staging = start_another().await?;
+    run(&staging, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    run(&staging, "cluster name staging")?;
+    run(&staging, &format!("archive on --all {place}"))?;
+    insert(&staging, "shop", [-1]).await?;
+    settle(&staging).await?;
+
+    run(&production, "database drop shop")?;
+    run(&production, "restore shop --as-of latest")?;
+    assert_eq!(rows(&production, "shop").await?, [1]);
+    // With the place, staging may want production's rows.
+    let words = format!("restore shop {place} --as-of latest --into copy");
+    says(&staging, &words, 1, &["--from-cluster"])?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_says_how_long_the_last_commits_may_have_waited() -> Result<()> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&first, "other", [1]).await?;
+    run(&first, &format!("archive on --all {place} --every 10m"))?;
+    settle(&first).await?;
+    first.kill(1)?;
+
+    let words = format!("restore --all {place} --as-of latest");
+    says(&start_another().await?, &words, 0, &["a commit has waited up to 10m"])?;
+    Ok(())
+}
+
+/// Staging is restored from production's place, and archives there too. Whatever tells the two
+/// apart, a later restore must not take staging for production's successor.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
+    for sign in ["a name", "a later write", "a sibling"] {
+        let (mut first, place, _) = lose_production().await?;
+        restart(&mut first).await?;
+        let id = id_of(&first)?;
+        let mut staging = take_over(&place, "", -1).await?;
+        match sign {
+            "a name" => drop(run(&staging, "cluster name staging")?),
+            "a later write" => {
+                insert(&first, "shop", [2]).await?;
+                settle(&first).await?;
+            }
+            _ => take_over(&place, &format!("--from-cluster {id}"), -2).await?.kill(1)?,
+        }
+        staging.kill(1)?;
+        first.kill(1)?;
+
+        let new = start_another().await?;
+        for which in ["--all", "shop"] {
+            let words = format!("restore {which} {place} --as-of latest");
+            says(&new, &words, 1, &[&format!("--from-cluster {id}"), "nothing was changed"])?;
+        }
+    }
+    Ok(())
+}
+
+/// The command has turned on the archives before it was interrupted, so the place has two clusters.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_restore_still_means_the_lost_cluster() -> Result<()> {
+    let (_first, place, _) = lose_production().await?;
+    let second = start_another().await?;
+    let all = format!("restore --all {place} --as-of latest");
+    run(&second, &all)?;
+    settle(&second).await?;
+    says(&second, &all, 0, &["an earlier run has restored 1 more"]).map(drop)
+}
+
+/// A database is set back, and the log forgets that before the next backup.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_origin_of_a_database_outlives_the_log() -> Result<()> {
+    let options = Options::new(1).set("limits.log_keep_bytes", "1 KiB");
+    let cluster = Cluster::start_with(options.set("limits.log_segment_bytes", "64 KiB")).await?;
+    let place = cluster.scratch("backups");
+    create(&cluster, "shop", [1]).await?;
+    run(&cluster, &format!("backup shop {place}"))?;
+    run(&cluster, &format!("restore shop {place} --replace"))?;
+    super::outages::outlast_log(&cluster).await?;
+    insert(&cluster, "shop", [2]).await?;
+    run(&cluster, &format!("backup shop {place}"))?;
+
+    run(&cluster, &format!("restore shop {place} --into copy"))?;
+    assert_eq!(rows(&cluster, "copy").await?, [1, 2]);
+    Ok(())
+}
+
+async fn status_for(cluster: &Cluster, token: &str) -> Result<u16> {
+    let mut http = http(cluster).with("authorization", &format!("Bearer {}", token.trim()));
+    Ok(http.send("POST /db/shop/query", "SELECT n FROM t").await?.status)
+}
+
+/// A dropped tenant's token comes back only on request, and only to that tenant. A token that was
+/// revoked before the drop stays away.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_tokens_of_a_dropped_database_come_back_on_request() -> Result<()> {
+    let (cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, "user add app --role *=write")?;
+    let token = run(&cluster, "user token app --database shop")?;
+    let revoked = run(&cluster, "user token app --database shop")?;
+    run(&cluster, "access on")?;
+    run(&cluster, &format!("user revoke {}", &revoked[3..11]))?;
+    says(&cluster, "database drop shop", 0, &["--with-tokens"])?;
+
+    says(&cluster, "restore shop --as-of latest", 0, &["--with-tokens"])?;
+    assert_eq!(status_for(&cluster, &token).await?, 401);
+    run(&cluster, "restore shop --as-of latest --replace --with-tokens")?;
+    assert_eq!(status_for(&cluster, &token).await?, 200);
+    assert_eq!(status_for(&cluster, &revoked).await?, 401);
+
+    // Another customer gets the name.
+    run(&cluster, "database copy shop template")?;
+    run(&cluster, "database drop shop")?;
+    run(&cluster, "database copy template shop")?;
+    says(&cluster, "restore shop --as-of latest --replace --with-tokens", 0, &["kept no roles"])?;
+    assert_eq!(status_for(&cluster, &token).await?, 401);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_names_the_settings_that_it_changes() -> Result<()> {
+    let (cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "shelf", []).await?;
+    run(&cluster, "concurrent on *")?;
+    let time = moment().await;
+    for words in ["concurrent off shop", "reads lease *", "changes on *", "replicas on *"] {
+        run(&cluster, words)?;
+    }
+
+    let advice = ["`quire concurrent off shop`", "`quire reads lease shop`"];
+    let said = says(&cluster, &format!("restore shop --as-of {time} --replace"), 0, &advice)?;
+    assert_eq!(said.matches("has changed the setting").count(), 2, "{said}");
+    let shown = run(&cluster, "database settings --mode csv")?;
+    let rows = ["shelf,on,on,lease,on", "shop,on,on,linearizable,on"];
+    assert_eq!(Vec::from_iter(shown.lines().skip(1)), rows);
+    says(&cluster, "digest *", 0, &["* (2 databases now): equal"]).map(drop)
+}

@@ -1,0 +1,40 @@
+//! Keeps the output of a command short, however many databases it works on.
+
+/// Lines on one topic that are shown one by one.
+const SHOWN_MAX: usize = 2;
+
+/// Databases that get a line of results each.
+pub(super) const LISTED_MAX: usize = 5;
+
+/// Lines by topic, in the order in which the topics came up.
+pub(super) struct Brief<T> {
+    is_verbose: bool,
+    topics: Vec<(T, Vec<String>)>,
+}
+
+impl<T: PartialEq> Brief<T> {
+    pub(super) fn new(is_verbose: bool) -> Brief<T> {
+        Brief { is_verbose, topics: Vec::new() }
+    }
+
+    pub(super) fn add(&mut self, topic: T, line: String) {
+        match self.topics.iter_mut().find(|(known, _)| *known == topic) {
+            Some((_, lines)) => lines.push(line),
+            None => self.topics.push((topic, vec![line])),
+        }
+    }
+
+    /// Removes the lines. Of many on one topic it returns the first, with the number of the others.
+    pub(super) fn take(&mut self) -> Vec<String> {
+        let mut shown = Vec::new();
+        for (_, mut lines) in self.topics.drain(..) {
+            if lines.len() > SHOWN_MAX && !self.is_verbose {
+                let more = lines.len() - 1;
+                shown.push(format!("{} (and {more} more like it: see --verbose)", lines[0]));
+            } else {
+                shown.append(&mut lines);
+            }
+        }
+        shown
+    }
+}

@@ -1,0 +1,252 @@
+//! Carries out a plan. The encryption keys come first, then the databases, and last the other
+//! settings and the users. A dry run reads and checks the same files, and changes nothing.
+//!
+//! *Invariant*: each import that has begun is finished or cancelled, also after a signal.
+
+mod database;
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use anyhow::{Result, anyhow};
+use futures::{StreamExt as _, stream};
+use hyper::Method;
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use quire_backup::encryption::Identities;
+use quire_backup::history::Predecessor;
+use quire_base::limits;
+use quire_client::Client;
+
+use super::Request;
+use super::doubts::{Doubt, Kind};
+use super::plan::Plan;
+use super::report::Report;
+use super::running::Running;
+use super::source::{SETTINGS, Saved, Settings, Source};
+use crate::api::{Api, Unanswered};
+use crate::backup::brief::LISTED_MAX;
+use crate::backup::history::settings::{self, Changes};
+use crate::backup::room::{AT_ONCE, Room};
+use crate::data::sets::{progress_bar, some_of};
+use crate::data::upload::{Unchanged, UnknownOutcome, cause_of, is_interruption};
+use crate::events::erasures::Unrepeated;
+use crate::process::{note, say, unless_interrupted};
+
+/// Imports that run at the same time. Other clients may need the rest.
+const UPLOADS_MAX: usize = limits::IMPORTS_MAX / 2;
+
+struct Applier<'a> {
+    request: &'a Request<'a>,
+    source: &'a Source,
+    running: &'a Running,
+    keys: &'a Identities,
+    api: Api,
+    client: Client,
+    room: Room,
+    uploads: Semaphore,
+    /// Set after a signal, or when the cluster is gone. No further database begins then.
+    is_over: Cell<bool>,
+}
+
+/// `running` is `None` for a restore into a file.
+pub(super) async fn apply(
+    request: &Request<'_>,
+    plan: Plan<'_>,
+    source: &Source,
+    running: Option<&Running>,
+    keys: &Identities,
+) -> Result<()> {
+    let Plan { steps, done, settings, without_keys, doubts } = plan;
+    let mut report = Report::begin(request, doubts, done.len())?;
+    let nothing = Running::default();
+    let applier = Applier {
+        request,
+        source,
+        running: running.unwrap_or(&nothing),
+        keys,
+        api: request.args.cluster.api(),
+        client: request.args.cluster.client()?,
+        room: Room::new(),
+        uploads: Semaphore::new(UPLOADS_MAX),
+        is_over: Cell::new(false),
+    };
+
+    // An archive that is on already would write the restored databases without encryption.
+    let changes = match settings {
+        Some(settings) => Some(unless_interrupted(applier.restore_keys(settings)).await),
+        None => None,
+    };
+    let has_keys = matches!(&changes, Some(Ok(changes)) if changes.is_encryption_sound());
+    if let Some(doubt) = without_keys.filter(|_| !has_keys) {
+        return Err(Unchanged(anyhow!("{doubt}")).into());
+    }
+
+    let restored = applier.restore_databases(&steps, &mut report).await;
+    report.print_exceptions();
+    let back = [done, restored?].concat();
+    if request.is_all() && !back.is_empty() {
+        unless_interrupted(applier.note_predecessors(&mut report)).await?;
+    }
+    if let Some(changes) = changes {
+        applier.restore_settings(changes, &back, &mut report).await?;
+    }
+    applier.note_unrestored(&back, &mut report);
+    report.finish()
+}
+
+impl<'a> Applier<'a> {
+    async fn restore_keys(&'a self, settings: &'a Settings) -> Result<Changes<'a>> {
+        let args = self.request.args;
+        let request = settings::Request {
+            cluster: &self.source.cluster,
+            name: self.source.cluster_name.as_deref(),
+            keys: &settings.keys,
+            source: self.request.place.unwrap_or_default(),
+            write_to: (!args.no_archives).then_some(&args.write_to[..]),
+            replaces: args.replace,
+            with_users: args.with_users,
+            names_in_doubt: (!args.keep_tokens).then_some(&settings.names_in_doubt),
+            with_keys: args.with_keys,
+            is_dry_run: args.dry_run,
+            is_verbose: args.verbose,
+        };
+        Changes::begin(&self.api, &self.client, &settings.archived, request).await
+    }
+
+    /// Returns the databases that are back. Fails if the restore cannot go on.
+    async fn restore_databases<'s>(
+        &self,
+        steps: &[&'s Saved],
+        report: &mut Report<'_>,
+    ) -> Result<Vec<&'s Saved>> {
+        let is_listed = steps.len() <= LISTED_MAX || self.request.args.verbose;
+        let progress = progress_bar(steps.len());
+        let mut restored = Vec::new();
+        let mut end = None;
+
+        // The gated database waits for all others.
+        let is_gated = |it: &&Saved| self.running.gated.as_deref() == Some(it.name.as_str());
+        for group in steps.chunk_by(|a, b| is_gated(a) == is_gated(b)) {
+            let restore = async |saved: &'s Saved| (saved, self.restore_database(saved).await);
+            let mut results = stream::iter(group.iter().copied()).map(restore).buffered(AT_ONCE);
+            while let Some((saved, result)) = results.next().await {
+                progress.inc(1);
+                match result {
+                    Ok(None) => {}
+                    Ok(Some(outcome)) => {
+                        if is_listed {
+                            progress.suspend(|| say(&outcome.line));
+                        }
+                        report.add_restored(outcome.time_ms);
+                        for doubt in outcome.doubts {
+                            report.add(doubt);
+                        }
+                        restored.push(saved);
+                    }
+                    Err(error) if self.request.is_one() => return Err(error),
+                    Err(error) => {
+                        let failure = Doubt::about(&saved.name, Kind::Lacking, show(&error));
+                        if end.is_none() && self.is_final(&error).await {
+                            self.is_over.set(true);
+                            end = Some(failure);
+                        } else if end.is_some() {
+                            // Such an error may name a file with erasures that are still due.
+                            if error.is::<UnknownOutcome>() || error.is::<Unrepeated>() {
+                                note(format_args!("error: {failure}"));
+                            }
+                        } else {
+                            report.add(failure);
+                        }
+                    }
+                }
+            }
+        }
+
+        progress.finish_and_clear();
+        let Some(failure) = end else { return Ok(restored) };
+        let done = format!("{} of {} databases are done", restored.len(), steps.len());
+        Err(anyhow!("{failure}; {done}: run the command again"))
+    }
+
+    /// True if each further database would fail too, many only after their time limit.
+    async fn is_final(&self, error: &anyhow::Error) -> bool {
+        if is_interruption(error) {
+            return true;
+        }
+        let answer = unless_interrupted(self.api.get("/db?limit=1")).await;
+        answer.is_err_and(|error| error.is::<Unanswered>() || is_interruption(&error))
+    }
+
+    /// Lets a later restore know that this cluster has taken the place of the saved one.
+    async fn note_predecessors(&self, report: &mut Report<'_>) -> Result<()> {
+        let args = self.request.args;
+        let identity = &self.running.identity;
+        let is_trial = args.dry_run || args.no_archives;
+        let records_them = identity.restored_from.is_some();
+        let is_own = |it: &&Predecessor| identity.continues(&it.cluster);
+        let all: Vec<_> = self.source.predecessors.iter().filter(|it| !is_own(it)).collect();
+        if is_trial || !records_them || all.is_empty() || identity.continues(&self.source.cluster) {
+            return Ok(());
+        }
+
+        let body = json!({ "predecessors": all });
+        if let Err(error) = self.api.call(Method::PUT, "/cluster/predecessors", body).await {
+            let text = format!(
+                "this cluster cannot note what it was restored from, so a later restore will ask \
+                 which cluster is meant: {error:#}"
+            );
+            report.add(Doubt::new(Kind::Surprise, text));
+        }
+        Ok(())
+    }
+
+    async fn restore_settings(
+        &self,
+        changes: Result<Changes<'_>>,
+        back: &[&Saved],
+        report: &mut Report<'_>,
+    ) -> Result<()> {
+        let with_id = |saved: &&Saved| Some((saved.name.clone(), saved.id?));
+        let restored: Vec<_> = back.iter().filter_map(with_id).collect();
+        let ids: BTreeSet<_> = restored.iter().map(|(_, id)| *id).collect();
+
+        let saved = self.source.saved.iter().map(|it| (it.name.as_str(), it.id));
+        let unsaved = self.source.unsaved.iter().map(|it| (it.doubt.about.as_str(), it.id));
+        let mut failed: Vec<_> =
+            saved.chain(unsaved).filter_map(|(name, id)| Some((name, id?))).collect();
+        failed.retain(|(_, id)| !ids.contains(id));
+
+        match unless_interrupted(async { changes?.finish(&restored, &failed).await }).await {
+            Ok(failures) => {
+                for (what, why) in failures {
+                    report.add(Doubt::about(what, Kind::Lacking, why));
+                }
+            }
+            Err(error) if is_interruption(&error) => return Err(error.context(SETTINGS)),
+            Err(error) => report.add(Doubt::about(SETTINGS, Kind::Lacking, show(&error))),
+        }
+        Ok(())
+    }
+
+    /// Names the databases of a set that stay as they are.
+    fn note_unrestored(&self, back: &[&Saved], report: &mut Report<'_>) {
+        let Some(set) = self.request.set() else { return };
+        let back: BTreeSet<&str> = back.iter().map(|it| it.name.as_str()).collect();
+        let mut names: Vec<String> = self.running.databases.keys().cloned().collect();
+        names.retain(|name| set.contains(name) && !back.contains(name.as_str()));
+        if names.is_empty() {
+            return;
+        }
+
+        let verb = if self.request.args.dry_run { "would be restored" } else { "restored" };
+        let left = format!("{} left as they are: {}", names.len(), some_of(&names));
+        report.add(Doubt::new(Kind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
+    }
+}
+
+/// Of several databases, others may have been changed.
+fn show(error: &anyhow::Error) -> String {
+    format!("{:#}", cause_of(error))
+}

@@ -1,0 +1,267 @@
+//! Restores one database of a plan.
+//!
+//! *Invariant*: a version of an archive reaches the cluster only after it was rebuilt whole, and
+//! has matched its digest. The leader checks the digest of each database before it gets its name.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use bytes::Bytes;
+use hyper::Method;
+use serde_json::Value as Json;
+
+use quire_backup::history::Rebuilt;
+use quire_backup::{BackupReader, Header};
+use quire_client::side_files::check_none_beside;
+use quire_client::wire::code;
+use quire_client::{DriverError, ImportTarget};
+use quire_disk::directory_of;
+
+use super::super::doubts::{Doubt, Kind};
+use super::super::source::{Files, Saved};
+use super::Applier;
+use crate::backup::history::past::{self, describe};
+use crate::backup::keys::persist;
+use crate::data::settings::Settings;
+use crate::data::upload::{Restored, is_interruption, upload};
+use crate::events::erasures::Erasures;
+use crate::process::unless_interrupted;
+use crate::scratch;
+
+/// Bytes that are sent at a time. Each page size divides it.
+const PIECE_BYTES: u64 = 4 << 20;
+
+pub(super) struct Outcome {
+    /// Says what was done.
+    pub line: String,
+    pub time_ms: u64,
+    pub doubts: Vec<Doubt>,
+}
+
+/// The pages of the saved version.
+enum Content {
+    Backup(Box<BackupReader>),
+    Rebuilt(Rebuilt, File),
+}
+
+impl Content {
+    async fn next(&mut self) -> Result<Option<Bytes>> {
+        match self {
+            Content::Backup(reader) => reader.next().await,
+            Content::Rebuilt(_, file) => {
+                let mut pages = Vec::new();
+                Ok((file.take(PIECE_BYTES).read_to_end(&mut pages)? > 0).then(|| pages.into()))
+            }
+        }
+    }
+
+    /// Returns the size of a page, their number, and their digest.
+    fn shape(&self) -> (u32, u32, u128) {
+        match self {
+            Content::Backup(reader) => {
+                let Header { page_size, pages, digest, .. } = *reader.header();
+                (page_size, pages, digest)
+            }
+            Content::Rebuilt(it, _) => (it.page_size, it.pages, it.digest),
+        }
+    }
+
+    fn describe(&self) -> String {
+        match self {
+            Content::Backup(reader) => {
+                let Header { version, taken, digest, .. } = reader.header();
+                format!("version {version} of {taken}, digest {digest:032x}")
+            }
+            Content::Rebuilt(rebuilt, _) => describe(rebuilt),
+        }
+    }
+}
+
+impl Applier<'_> {
+    /// Returns `None` if the restore has ended before this database began.
+    pub(super) async fn restore_database(&self, saved: &Saved) -> Result<Option<Outcome>> {
+        let args = self.request.args;
+        let _room = self.room.wait_for(saved.bytes()).await?;
+        if self.is_over.get() {
+            return Ok(None);
+        }
+        let (content, mut outcome) = unless_interrupted(self.open(saved)).await?;
+
+        let name = &saved.name;
+        outcome.line = match &args.file {
+            _ if args.dry_run => unless_interrupted(self.preview(saved, content)).await?,
+            Some(path) => save(content, path)?,
+            None => {
+                let _upload = self.uploads.acquire().await?;
+                if self.is_over.get() {
+                    return Ok(None);
+                }
+                let what = content.describe();
+                outcome.doubts.extend(self.import(saved, content).await?);
+                format!("{name}: restored {what}")
+            }
+        };
+        Ok(Some(outcome))
+    }
+
+    async fn open(&self, saved: &Saved) -> Result<(Content, Outcome)> {
+        let outcome = |time_ms, doubts| Outcome { line: String::new(), time_ms, doubts };
+        match &saved.files {
+            Files::Backup { file, taken_ms, .. } => {
+                let reader = BackupReader::open_with(file, self.keys).await?;
+                Ok((Content::Backup(Box::new(reader)), outcome(*taken_ms, Vec::new())))
+            }
+            Files::Line { line, earlier } => {
+                let temporary = scratch::directory();
+                let directory = self.request.args.file.as_deref().map_or(&*temporary, directory_of);
+                let rebuilt = past::rebuild(line, saved.version, self.keys, directory).await;
+                let rebuilt = rebuilt.map_err(|it| past::offer_earlier(it, earlier.as_deref()))?;
+
+                let doubts = past::faults(&rebuilt).map(|it| Doubt::new(Kind::Damaged, it));
+                let outcome = outcome(rebuilt.time_ms, doubts.collect());
+                let file = rebuilt.file.reopen()?;
+                Ok((Content::Rebuilt(rebuilt, file), outcome))
+            }
+        }
+    }
+
+    /// For a dry run: checks all that the import would read, and says what it would do.
+    async fn preview(&self, saved: &Saved, content: Content) -> Result<String> {
+        let args = self.request.args;
+        let (_, pages, _) = content.shape();
+        let from = match &saved.files {
+            Files::Backup { file, .. } => file.to_string(),
+            Files::Line { line, .. } => format!("line {} ({})", line.name, line.describe()),
+        };
+        let what = format!("{}, {pages} pages, from {from}", content.describe());
+        if let Content::Backup(reader) = content {
+            reader.verify().await?;
+        }
+        if let Some(path) = &args.file {
+            return Ok(format!("{}: would be written with {what}", path.display()));
+        }
+
+        let name = saved.name.as_str();
+        Erasures::save(&args.cluster, name, &args.repeat, args.replace).await?.discard();
+        Ok(match self.running.databases.get(name) {
+            Some(present) => format!(
+                "{name}: would replace its version {} ({} pages) with {what}",
+                present.version, present.pages
+            ),
+            None => format!("{name}: would be made from {what}"),
+        })
+    }
+
+    /// Returns what else there is to say of the database.
+    async fn import(&self, saved: &Saved, mut content: Content) -> Result<Vec<Doubt>> {
+        let args = self.request.args;
+        let name = saved.name.as_str();
+        let settings_before = self.read_replaced_settings(name).await;
+        // Also where nothing is replaced, the restored state may precede an erasure.
+        let erasures = Erasures::save(&args.cluster, name, &args.repeat, true).await?;
+
+        let (page_size, pages, digest) = content.shape();
+        let check = !args.no_check;
+        let target =
+            ImportTarget { name: name.into(), page_size, pages, replace: args.replace, check };
+        let mark = self.mark_of(saved);
+        let restored = Restored { digest, mark: &mark, shows_progress: self.request.is_one() };
+        // The check comes after the last page, just before the database is replaced.
+        let next = async || {
+            let pages = content.next().await?;
+            if pages.is_none() {
+                self.check_holder(name).await?;
+            }
+            Ok(pages)
+        };
+        let uploaded = upload(&self.client, target, Some(restored), next).await;
+        uploaded.map_err(|error| erasures.abandon(error))?;
+
+        let mut doubts = Vec::new();
+        if let Err(error) = erasures.repeat().await {
+            if is_interruption(&error) {
+                return Err(error);
+            }
+            let about = format!("the erasures of {name}");
+            doubts.push(Doubt::about(about, Kind::Lacking, format!("{error:#}")));
+        }
+        if args.with_tokens {
+            doubts.extend(self.bring_grants_back(name).await);
+        }
+        if let Some(before) = settings_before {
+            doubts.extend(self.name_changed_settings(name, &before).await);
+        }
+        Ok(doubts)
+    }
+
+    /// Returns what tells the leader which database the import continues.
+    fn mark_of(&self, saved: &Saved) -> String {
+        if self.running.identity.restored_from.is_none() {
+            return String::new();
+        }
+        format!("?restore={},{}", saved.mark, saved.lineage.as_deref().unwrap_or_default())
+    }
+
+    /// The restore of a set can take long, and its plan holds only for the databases of its start.
+    /// Fails if `name` has passed to another one since, or to none.
+    async fn check_holder(&self, name: &str) -> Result<()> {
+        if self.request.set().is_none() {
+            return Ok(());
+        }
+        let present = match self.client.digest(name, false).await {
+            Ok(digest) => Some(digest.database),
+            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => None,
+            // A database may be too damaged to tell its digest, and needs its restore all the more.
+            Err(DriverError::Sqlite { .. }) => return Ok(()),
+            Err(error) => return Err(error.into()),
+        };
+        ensure!(
+            present == self.running.databases.get(name).map(|it| it.id),
+            "it was dropped, created or renamed during the restore, and may be another customer's now"
+        );
+        Ok(())
+    }
+
+    async fn bring_grants_back(&self, name: &str) -> Option<Doubt> {
+        let path = format!("/db/{name}/dropped-grants");
+        match unless_interrupted(self.api.call(Method::POST, &path, Json::Null)).await {
+            Ok(answer) if answer["count"] == 0 && self.request.is_one() => Some(Doubt::new(
+                Kind::Surprise,
+                format!("this cluster has kept no roles or tokens from a drop of {name}"),
+            )),
+            Ok(_) => None,
+            Err(error) => {
+                let about = format!("the tokens and roles of {name}");
+                Some(Doubt::about(about, Kind::Lacking, format!("{error:#}")))
+            }
+        }
+    }
+
+    /// The result only goes into notes, so a cluster that does not tell is no failure.
+    async fn read_replaced_settings(&self, name: &str) -> Option<Settings> {
+        self.running.databases.get(name)?;
+        unless_interrupted(Settings::read(&self.api, name)).await.ok()
+    }
+
+    async fn name_changed_settings(&self, name: &str, before: &Settings) -> Vec<Doubt> {
+        let Some(now) = self.read_replaced_settings(name).await else { return Vec::new() };
+        let describe = |(setting, old, new)| {
+            let text = format!(
+                "the restore has changed the setting `{setting}` of {name} to {new}: \
+                 `quire {setting} {old} {name}` sets it back"
+            );
+            Doubt::new(Kind::SettingChanged(setting), text)
+        };
+        now.changes_since(before).into_iter().map(describe).collect()
+    }
+}
+
+fn save(content: Content, path: &Path) -> Result<String> {
+    let what = content.describe();
+    let Content::Rebuilt(rebuilt, _) = content else { anyhow::bail!("--file needs --as-of") };
+    check_none_beside(path)?;
+    persist(rebuilt.file, path).with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(format!("{}: restored {what}", path.display()))
+}

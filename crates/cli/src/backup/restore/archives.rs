@@ -1,0 +1,366 @@
+//! The survey of continuous archives. `quire_backup::history` finds the versions that `--as-of`
+//! means, and this turns its findings into a [`Source`].
+//!
+//! *Invariant*: it fails while the cluster or a fork is unclear. Any doubt about one of several
+//! databases is only noted.
+
+mod missing;
+mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow, ensure};
+use hyper::Method;
+use serde_json::Value as Json;
+
+use quire_backup::Place;
+use quire_backup::encryption::Identities;
+use quire_backup::history::{self, AsOf, Choice, Line, Plan, Scope, Survey, Unclear, show_time};
+use quire_base::DatabaseName;
+
+use super::doubts::{Doubt, Kind};
+use super::running::read_identity;
+use super::source::{End, Files, Saved, Source};
+use super::{Request, later};
+use crate::api::{Api, unless_refused};
+use crate::backup::history::past::{self, list_readings};
+use crate::backup::history::settings::{Archived, is_among};
+use crate::backup::statuses::{Archives, SYSTEM, show_keep};
+
+/// Archives that are completed one by one.
+const COMPLETED_ALONE_MAX: usize = 20;
+
+const UNSEPARATED: &str = "this place fits several histories, and does not show all that each copy \
+    of the cluster has written or dropped: check each database with `quire history`";
+
+pub(super) async fn one(
+    request: &Request<'_>,
+    name: &DatabaseName,
+    as_of: AsOf,
+    keys: &Identities,
+) -> Result<Source> {
+    let args = request.args;
+    let wanted = past::Request {
+        database: name,
+        place: request.place,
+        as_of,
+        from_cluster: args.from_cluster.as_deref(),
+        lines: &args.past.line,
+        // A new cluster's own last version is seldom what an operator wants back.
+        is_own_meant: request.place.is_none() && as_of != AsOf::Latest,
+        accepts_off: true,
+        keys,
+    };
+    let past::Chosen { line, version, earlier, notes } = wanted.choose(&args.cluster.api()).await?;
+
+    let mut doubts: Vec<_> = notes.into_iter().map(|it| Doubt::new(Kind::Remark, it)).collect();
+    if let (Some(place), AsOf::Latest) = (request.place, as_of) {
+        let later = later::than_line(&Place::parse(place).await?, name, &line).await;
+        doubts.extend(later.map(|why| Doubt::new(Kind::LaterBackup, why)));
+        if !line.has_facts() {
+            let text = format!(
+                "this place has no list of that cluster's databases, so nothing shows whether it \
+                 has lost later files of {name}"
+            );
+            doubts.push(Doubt::new(Kind::NoList, text));
+        }
+    }
+
+    let mut saved = saved_of(name, &line, version, as_of == AsOf::Latest, earlier);
+    if request.target_of(name) != *name {
+        saved.name = request.target_of(name);
+        saved.lineage = None;
+    }
+    Ok(Source {
+        cluster: line.cluster().to_owned(),
+        cluster_name: line.cluster_name().map(str::to_owned),
+        saved: vec![saved],
+        doubts,
+        is_chosen: !args.past.line.is_empty(),
+        ..Source::default()
+    })
+}
+
+/// `is_end` is true if the version is the wanted one only because the archive has no later one.
+fn saved_of(
+    name: &DatabaseName,
+    line: &Line,
+    version: u64,
+    is_end: bool,
+    earlier: Option<String>,
+) -> Saved {
+    let renamed = past::why_renamed(name.as_str(), line).map(|it| Doubt::new(Kind::Renamed, it));
+    let emptied = past::why_emptied(line).map(|it| Doubt::new(Kind::BeganEmpty, it));
+    let stale = line.why_stale().filter(|_| is_end).map(|why| {
+        Doubt::new(Kind::Ended, format!("{} may be outdated, because {why}", line.database()))
+    });
+    let end = if line.is_dropped() {
+        End::Dropped
+    } else if line.is_off() {
+        End::Off
+    } else {
+        End::Open
+    };
+
+    Saved {
+        name: name.clone(),
+        cluster: Some(line.cluster().to_owned()),
+        id: Some(line.id()),
+        lineage: Some(line.lineage()),
+        version,
+        digest: line.digest_of(version),
+        mark: format!("{}@{version}", line.name),
+        is_encrypted: line.is_encrypted(),
+        end: is_end.then_some(end),
+        doubts: [renamed, emptied, stale].into_iter().flatten().collect(),
+        files: Files::Line { line: Box::new(line.clone()), earlier },
+    }
+}
+
+/// The survey of a set or of a whole cluster.
+struct Several<'a> {
+    request: &'a Request<'a>,
+    keys: &'a Identities,
+    as_of: AsOf,
+    /// With `--only-missing`: the databases that exist.
+    existing: BTreeSet<String>,
+    place: Place,
+    /// After a fork, only the files of the chosen copy.
+    survey: &'a Survey,
+    plan: &'a Plan<'a>,
+    /// False if the last leader has kept no list of the databases.
+    has_current_facts: bool,
+    /// The lines of the chosen cluster, by their databases.
+    lines: BTreeMap<u64, Vec<&'a Line>>,
+}
+
+pub(super) async fn several(
+    request: &Request<'_>,
+    as_of: AsOf,
+    keys: &Identities,
+) -> Result<Source> {
+    ensure!(
+        !matches!(as_of, AsOf::Version(_)),
+        "each database has its own versions: name a time, or latest"
+    );
+    let args = request.args;
+    let api = args.cluster.api();
+    let place = Place::parse(request.place.unwrap_or_default()).await?;
+    let own = read_identity(&api).await?;
+    let mut existing = BTreeSet::new();
+    if args.only_missing {
+        existing.extend(args.cluster.client()?.databases().await?);
+    }
+    let scope = Scope {
+        as_of,
+        from_cluster: args.from_cluster.as_deref(),
+        own: Some(&own.cluster),
+        lines: &args.past.line,
+        allows_stale: args.allow_stale,
+        may_continue: request.is_all() && !args.replace,
+    };
+    let explain = |error: anyhow::Error| {
+        let error = if error.is::<Unclear>() { list_readings(error) } else { error };
+        anyhow!("{place}: {error:#}")
+    };
+
+    let is_completed = complete_archives(&api, request).await?;
+    let whole = Survey::read(&place, None).await?;
+    let copy = whole.copy_for(&scope).map_err(explain)?;
+    let of_copy = match &copy {
+        Some(copy) => Some(whole.read_copy(&place, copy).await?),
+        None => None,
+    };
+    let survey = of_copy.as_ref().unwrap_or(&whole);
+    let is_needed =
+        |name: &str| name == SYSTEM || (request.covers(name) && !existing.contains(name));
+    let plan = history::plan_some(survey, &scope, keys, is_needed).await.map_err(explain)?;
+
+    let mut source = Source {
+        cluster: plan.cluster.clone(),
+        cluster_name: survey.facts.get(&plan.cluster).and_then(|it| it.name.clone()),
+        predecessors: whole.predecessors(&plan.cluster),
+        // After a fork, the running cluster may be the other copy.
+        is_completed: is_completed && own.cluster == plan.cluster && copy.is_none(),
+        is_chosen: copy.is_some(),
+        ..Source::default()
+    };
+    if let Some(copy) = &copy {
+        for other in whole.copies.get(&copy.cluster).into_iter().flatten() {
+            let verb = if Arc::ptr_eq(other, copy) { "took" } else { "passed over" };
+            let text =
+                format!("{verb} --line {}: {}", other.copy_name(), whole.describe_copy(other));
+            source.doubts.push(Doubt::new(Kind::Remark, text));
+        }
+    }
+
+    let mut lines: BTreeMap<u64, Vec<&Line>> = BTreeMap::new();
+    for line in survey.lines.iter().filter(|it| it.cluster() == plan.cluster) {
+        lines.entry(line.id()).or_default().push(line);
+    }
+    let has_current_facts = survey.has_current_facts(&plan.cluster);
+    let plan = &plan;
+    let several =
+        Several { request, keys, as_of, existing, place, survey, plan, has_current_facts, lines };
+    several.fill(&mut source).await?;
+    Ok(source)
+}
+
+/// If the running cluster archives here, it first completes its archives. They may lack the last
+/// second, and an idle one does not show that a copy of the cluster has forked it. Returns true if
+/// it has done that.
+async fn complete_archives(api: &Api, request: &Request<'_>) -> Result<bool> {
+    let Some(listed) = unless_refused(Archives::get(api, None).await)? else { return Ok(false) };
+    let place = [request.place.unwrap_or_default().to_owned()];
+    let mut here = BTreeSet::new();
+    let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination));
+    for destination in &destinations {
+        if is_among(destination, &place).await {
+            here.insert(*destination);
+        }
+    }
+
+    // A database outside of the set may have been in it at the wanted time.
+    let mut live = Vec::from_iter(&listed.archives);
+    live.retain(|it| !it.is_dropped && here.contains(&it.destination));
+    let is_sound = !live.is_empty() && live.iter().all(|it| it.error.is_none());
+    live.retain(|it| it.error.is_none());
+
+    // One request is much faster for many, but it would also wait for other places.
+    if live.len() > COMPLETED_ALONE_MAX
+        && here.len() == destinations.len()
+        && api.call(Method::POST, "/archives", Json::Null).await.is_ok()
+    {
+        return Ok(is_sound);
+    }
+    for status in live {
+        let name = DatabaseName::stored(&status.database)?;
+        // A leader of 0.15 refuses the name of the users and settings.
+        if !past::complete(api, &name).await && !name.is_hidden() {
+            return Ok(false);
+        }
+    }
+    Ok(is_sound)
+}
+
+impl Several<'_> {
+    fn wants(&self, name: &str) -> bool {
+        self.request.covers(name) && !self.existing.contains(name)
+    }
+
+    fn targets(&self) -> impl Iterator<Item = (&str, &Choice<'_>)> {
+        self.plan.targets.iter().filter(|(name, _)| self.wants(name)).map(|(name, it)| (*name, it))
+    }
+
+    fn lines_of(&self, id: u64) -> &[&Line] {
+        self.lines.get(&id).map_or(&[], Vec::as_slice)
+    }
+
+    async fn fill(&self, source: &mut Source) -> Result<()> {
+        self.note_unused(&mut source.doubts);
+        let archived = self.read_settings(source).await;
+        for (name, choice) in self.targets() {
+            let Choice { line, version, .. } = *choice;
+            let earlier = past::earlier_flags(line, self.lines_of(line.id()).iter().copied());
+            let name = DatabaseName::new(name)?;
+            let mut saved = saved_of(&name, line, version, choice.is_open_end(), earlier);
+            saved.doubts.extend(self.doubt_if_off(&name, choice, archived.as_ref()));
+            source.saved.push(saved);
+        }
+
+        self.add_missing(source, archived.as_ref()).await;
+        self.add_later_backups(source).await;
+        self.note_ends(source, archived.as_ref());
+        source.known_ids = self.known_ids();
+        let system = self.plan.targets.get(SYSTEM);
+        if !source.is_chosen && system.is_some_and(|it| it.line.is_fork()) {
+            let about = "the chosen side of the fork";
+            source.doubts.push(Doubt::about(about, Kind::Lacking, UNSEPARATED));
+        }
+        if let Some(archived) = archived.filter(|_| self.request.is_all()) {
+            self.add_settings(source, archived).await;
+        }
+        Ok(())
+    }
+
+    /// Names the clusters and the lines that the restore does not use.
+    fn note_unused(&self, doubts: &mut Vec<Doubt>) {
+        let Several { survey, plan, .. } = self;
+        doubts.push(Doubt::new(Kind::Remark, format!("taking the archives of {}", plan.title)));
+        let mut clusters: Vec<&str> = survey.lines.iter().map(Line::cluster).collect();
+        clusters.dedup();
+        for cluster in clusters.into_iter().filter(|it| *it != plan.cluster) {
+            let text = format!(
+                "passed over --from-cluster {cluster}: {}",
+                survey.describe_cluster(cluster)
+            );
+            doubts.push(Doubt::new(Kind::PassedCluster, text));
+        }
+
+        // The newest is most likely the one that an operator misses.
+        for (line, why) in plan.absent.iter().rev() {
+            let what = line.describe();
+            let text =
+                format!("--line {} is left out, because that database {why}: {what}", line.name);
+            doubts.push(Doubt::new(Kind::LeftOut, text));
+        }
+        for (_, choice) in self.targets() {
+            let others = self.lines_of(choice.line.id()).iter();
+            for line in others.filter(|it| it.name != choice.line.name) {
+                doubts.push(Doubt::new(Kind::PassedLine, past::passed_over(line)));
+            }
+        }
+    }
+
+    /// Says where the archives end, if later commits may be missing.
+    fn note_ends(&self, source: &mut Source, archived: Option<&Archived>) {
+        let is_open = |line: &&Line| !line.is_dropped() && line.why_stale().is_none();
+        let ends = self.targets().filter(|(_, it)| it.is_open_end()).map(|(_, it)| it.line);
+        let last = ends.filter(is_open).max_by_key(|line| line.end_ms());
+        let Some(last) = last.filter(|_| !source.is_completed) else { return };
+
+        let end_ms = self.lines.values().flatten().map(|it| it.end_ms()).max().unwrap_or(0);
+        let interval = self.targets().filter_map(|(name, _)| archived?.interval_of(name)).max();
+        let text = match interval.filter(|seconds| *seconds > 1) {
+            _ if source.saved.len() == 1 => past::open_end(last),
+            Some(seconds) => format!(
+                "the archives end at {}, and a commit has waited up to {} for its file. No running \
+                 cluster has confirmed them, so commits after {} may be missing",
+                show_time(end_ms),
+                show_keep(seconds),
+                show_time(end_ms.saturating_sub(seconds.saturating_mul(1000)))
+            ),
+            None => format!(
+                "the archives end at {}. No running cluster has confirmed that, so later commits \
+                 may be missing",
+                show_time(end_ms)
+            ),
+        };
+        source.doubts.push(Doubt::new(Kind::Remark, text));
+    }
+
+    async fn add_later_backups(&self, source: &mut Source) {
+        // A cluster that still runs goes on making backups, and so does the other side of a fork.
+        let are_expected = source.is_completed || source.is_chosen;
+        if self.as_of != AsOf::Latest || self.request.args.allow_stale || are_expected {
+            return;
+        }
+        let later = later::than_plan(&self.place, self.survey, self.plan, |it| self.wants(it));
+        for (name, why) in later.await {
+            let text =
+                format!("{why}: restore it with --into, and compare (or give --allow-stale)");
+            let about = format!("the last commits of {name}");
+            source.doubts.push(Doubt::about(about, Kind::LaterBackup, text));
+        }
+    }
+
+    /// A database that the list lacks was made after the list was written.
+    fn known_ids(&self) -> Option<BTreeSet<u64>> {
+        let facts = self.survey.facts.get(&self.plan.cluster)?;
+        if matches!(self.as_of, AsOf::Time(ms) if ms <= facts.written_ms) {
+            return None;
+        }
+        Some(facts.databases.iter().map(|it| it.id).chain(self.plan.ids()).collect())
+    }
+}

@@ -1,0 +1,182 @@
+//! Finds the databases that existed, and have no version in the place, and why.
+
+use std::collections::BTreeSet;
+
+use quire_backup::history::{Choice, Facts, Lack};
+use quire_base::{DatabaseId, DatabaseName};
+
+use super::super::doubts::{Doubt, Kind};
+use super::super::source::{Source, Unsaved};
+use super::Several;
+use crate::backup::history::settings::{Archived, is_among};
+use crate::backup::statuses::SYSTEM;
+use crate::process::shell_word;
+
+const LIST: &str = "the list of databases";
+
+const LIST_IS_LOST: &str = "its file `_archive/*-facts.json` is missing, so databases and commits \
+    may be missing too (--allow-stale accepts that)";
+
+const NO_FILE: &str = "this place has no file of it";
+
+/// A database without a version.
+struct Absent<'a> {
+    id: DatabaseId,
+    name: &'a str,
+    why: &'a str,
+    lack: &'a Lack,
+}
+
+impl Several<'_> {
+    /// Returns the list of databases, unless a later leader has kept none.
+    fn current_facts(&self) -> Option<&Facts> {
+        self.survey.facts.get(&self.plan.cluster).filter(|_| self.has_current_facts).map(|it| &**it)
+    }
+
+    /// The facts lack what 0.15 has done. Only the settings then know which archive was off.
+    pub(super) fn doubt_if_off(
+        &self,
+        name: &DatabaseName,
+        choice: &Choice<'_>,
+        archived: Option<&Archived>,
+    ) -> Option<Doubt> {
+        let id = choice.line.id();
+        let is_in_facts = self.current_facts().is_some_and(|it| it.database(id).is_some());
+        let was_off =
+            choice.is_open_end() && !is_in_facts && archived?.archive_of(name, id).is_none();
+        let text = "its archive was off (--allow-stale restores its last version)";
+        was_off.then(|| Doubt::about(name, Kind::Outdated, text))
+    }
+
+    pub(super) async fn add_missing(&self, source: &mut Source, archived: Option<&Archived>) {
+        source.doubts.extend(self.check_list(archived));
+        let mut elsewhere = BTreeSet::new();
+        let place = [self.request.place.unwrap_or_default().to_owned()];
+        let destinations = archived.map(Archived::archive_destinations).unwrap_or_default();
+        for destination in destinations {
+            if !is_among(destination, &place).await {
+                elsewhere.insert(destination);
+            }
+        }
+
+        for absent in self.find_absent(archived) {
+            if self.may_be_wanted(&absent) {
+                source.unsaved.push(self.explain(&absent, archived, &elsewhere));
+            }
+        }
+
+        let stays = |name: &str| self.existing.contains(name) && self.request.covers(name);
+        if let Some(set) = self.request.set()
+            && source.saved.is_empty()
+            && source.unsaved.is_empty()
+            && !self.survey.lines.iter().any(|it| stays(it.database()))
+        {
+            let text = "this place has no database that had such a name at that time";
+            source.doubts.push(Doubt::about(set, Kind::Lacking, text));
+        }
+    }
+
+    fn check_list(&self, archived: Option<&Archived>) -> Vec<Doubt> {
+        let cluster = &self.plan.cluster;
+        let mut doubts = Vec::new();
+        // The file that cannot be read may be the newest, or that of another copy of the cluster.
+        if let Some(error) = self.survey.unread_facts.get(cluster) {
+            doubts.push(Doubt::about(LIST, Kind::Lacking, format!("{error:#}")));
+        } else if self.current_facts().is_none() {
+            let text = "the place has no list of this cluster's databases from its last leader, so \
+                        those without an archive cannot be named";
+            doubts.push(Doubt::new(Kind::Surprise, text));
+        }
+
+        if let Some((archived, system)) = archived.zip(self.plan.targets.get(SYSTEM))
+            && archived.implies_facts(system.line)
+            && !self.survey.has_file_of_facts(cluster)
+        {
+            doubts.push(Doubt::about(LIST, Kind::NoList, LIST_IS_LOST));
+        }
+        doubts
+    }
+
+    fn find_absent<'a>(&'a self, archived: Option<&'a Archived>) -> Vec<Absent<'a>> {
+        let plan = self.plan;
+        let mut all = Vec::new();
+        for missing in &plan.missing {
+            let (name, why) = (&missing.database, &missing.why);
+            all.push(Absent { id: missing.id, name, why, lack: &missing.lack });
+        }
+
+        // The list of databases may be missing, or older than the settings, as in a copy of a place
+        // that was in use. The settings still know the databases that had an archive.
+        let planned = plan.ids();
+        for archive in archived.into_iter().flat_map(|it| &it.archives) {
+            let id = archive.id;
+            let is_listed = self.current_facts().is_some_and(|facts| facts.database(id).is_some());
+            let name = archive.database.as_str();
+            if !is_listed && !planned.contains(&id) && !plan.targets.contains_key(name) {
+                all.push(Absent { id, name, why: NO_FILE, lack: &Lack::Files });
+            }
+        }
+        all
+    }
+
+    /// It may have had one of its other names at the wanted time.
+    fn may_be_wanted(&self, absent: &Absent<'_>) -> bool {
+        let facts = self.survey.facts.get(&self.plan.cluster);
+        let known = facts.and_then(|facts| facts.database(absent.id));
+        let earlier = known.into_iter().flat_map(|it| &it.earlier_names).map(String::as_str);
+        let in_files = self.lines_of(absent.id).iter().flat_map(|it| it.names());
+        absent.name != SYSTEM
+            && in_files.chain(earlier).chain([absent.name]).any(|it| self.wants(it))
+    }
+
+    /// `elsewhere` has the archived cluster's other destinations.
+    fn explain(
+        &self,
+        absent: &Absent<'_>,
+        archived: Option<&Archived>,
+        elsewhere: &BTreeSet<&str>,
+    ) -> Unsaved {
+        let Absent { id, name, why, lack } = *absent;
+        let unsaved = |doubt| Unsaved { id: Some(id), doubt, may_stay: false };
+        let not_kept = |why: &str| {
+            let text = format!("it is not restored, because {why}");
+            Unsaved { id: None, ..unsaved(Doubt::about(name, Kind::NotKept, text)) }
+        };
+        let lacking = || unsaved(Doubt::about(name, Kind::Lacking, why));
+
+        let known = self.current_facts().and_then(|facts| facts.database(id));
+        if matches!(lack, Lack::Files) && known.is_some_and(|it| it.is_empty) {
+            return not_kept("it was never written");
+        }
+        if let Lack::Choice(options) = lack {
+            return unsaved(Doubt { options: options.clone(), ..lacking().doubt });
+        }
+        let Some(archived) = archived else { return lacking() };
+
+        let has_several_places = archived.archive_destinations().len() > 1;
+        match (archived.archive_by_id(id), lack) {
+            (None, Lack::Files | Lack::Off) if archived.is_left_out(name) => {
+                not_kept("it was left without an archive")
+            }
+            (None, Lack::Files) => {
+                let text =
+                    format!("{why}, because it had no archive (--allow-unarchived accepts that)");
+                unsaved(Doubt::about(name, Kind::Unarchived, text))
+            }
+            (Some(archive), Lack::Files | Lack::Off)
+                if elsewhere.contains(archive.destination.as_str())
+                    && (has_several_places || matches!(lack, Lack::Files)) =>
+            {
+                let place = shell_word(&archive.destination);
+                let text = format!(
+                    "{why}. It was archived to {place}: see `quire history {name} {place}`, unless \
+                     you have restored it from there"
+                );
+                // A cluster with several places needs a restore from each.
+                let may_stay = has_several_places && !self.request.args.replace;
+                Unsaved { may_stay, ..unsaved(Doubt::about(name, Kind::Lacking, text)) }
+            }
+            _ => lacking(),
+        }
+    }
+}

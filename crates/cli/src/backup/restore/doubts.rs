@@ -1,0 +1,136 @@
+//! All that a restore may have to say, and the one table of what each leads to.
+
+use quire_backup::history::Alternative;
+
+use super::Request;
+
+/// Of several doubts that stop a restore, the first in this order is named.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    /// A database has the name, and may not be replaced.
+    Exists,
+    /// `limits.databases` would stop the restore half way.
+    NoRoom,
+    /// The data is of another cluster than the named one whose databases it would replace.
+    OtherCluster,
+    /// `--write-to` names a place that the archived cluster did not use.
+    UnknownPlace,
+    /// The tokens and roles of a name may be another customer's than the restored rows.
+    GrantsOfOthers,
+    /// Tokens or roles exist for a name without a database.
+    GrantsOnFreeName,
+    /// The cluster would write encrypted data out without encryption.
+    PlainCopies,
+
+    /// The database has had later commits than the place, or may have had.
+    Outdated,
+    /// The last version is wanted of an archive that was turned off, and would replace a database.
+    ReplacesWithEnded,
+    /// A backup beside the archive has later data.
+    LaterBackup,
+    /// The place lacks its list of databases, which would show the loss of other files.
+    NoList,
+    /// A database existed, and has neither an archive nor a backup.
+    Unarchived,
+    /// A database or a setting was meant to be kept, and cannot be restored.
+    Lacking,
+
+    /// A database is not in the place, but the running cluster still has it.
+    Stays,
+    /// An earlier restore has brought a database back, and it was written since.
+    WrittenSince,
+    /// The end of an archive was taken, although the database may have gone on.
+    Ended,
+    /// A database began empty after another of its name was dropped.
+    BeganEmpty,
+    /// Other files have taken the place of a damaged one.
+    Damaged,
+    /// A single fact that the operator may not expect.
+    Surprise,
+
+    /// A database was left without an archive on purpose, or was never written.
+    NotKept,
+    /// A database did not exist at the wanted time.
+    LeftOut,
+    /// A cluster, a line or a backup was passed over.
+    PassedCluster,
+    PassedLine,
+    /// A database has had another name since.
+    Renamed,
+    /// The restore has changed this setting of a database.
+    SettingChanged(&'static str),
+    /// A single fact about what was chosen.
+    Remark,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Consequence {
+    None,
+    Note,
+    Warn,
+    /// The database or setting stays away, the others come back, and the exit code is 1.
+    Fail,
+    /// Nothing is changed.
+    Stop,
+}
+
+impl Kind {
+    pub(super) fn consequence(self, request: &Request<'_>) -> Consequence {
+        use Consequence::{Fail, None, Note, Stop, Warn};
+        use Kind::*;
+
+        let args = request.args;
+        let is_from_archives = args.past.as_of.is_some();
+        match self {
+            Exists | NoRoom | OtherCluster | UnknownPlace => Stop,
+
+            GrantsOfOthers | GrantsOnFreeName if args.keep_tokens => None,
+            GrantsOfOthers if request.set().is_some() => Stop,
+            GrantsOfOthers => Warn,
+            GrantsOnFreeName => Note,
+
+            // Only a restore of a whole cluster sets keys, and others may lack them on purpose.
+            PlainCopies if is_from_archives && !request.is_one() => Stop,
+            PlainCopies => Warn,
+
+            Outdated | LaterBackup | NoList if args.allow_stale => None,
+            LaterBackup | NoList if request.is_one() => Warn,
+            Unarchived if args.allow_unarchived => Note,
+            Outdated | ReplacesWithEnded | Lacking if request.is_one() => Stop,
+            Outdated | ReplacesWithEnded | Lacking | LaterBackup | NoList | Unarchived => Fail,
+
+            Stays | WrittenSince | Ended | BeganEmpty | Damaged | Surprise => Warn,
+            NotKept | LeftOut | PassedCluster | PassedLine | Renamed | SettingChanged(_)
+            | Remark => Note,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Doubt {
+    pub kind: Kind,
+    /// What is not back if the doubt is a failure. Empty if `text` is a whole sentence.
+    pub about: String,
+    pub text: String,
+    /// The flags with which the operator can settle it.
+    pub options: Vec<Alternative>,
+}
+
+impl Doubt {
+    pub(super) fn new(kind: Kind, text: impl ToString) -> Doubt {
+        Doubt::about("", kind, text)
+    }
+
+    pub(super) fn about(about: impl ToString, kind: Kind, text: impl ToString) -> Doubt {
+        Doubt { kind, about: about.to_string(), text: text.to_string(), options: Vec::new() }
+    }
+}
+
+impl std::fmt::Display for Doubt {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if !self.about.is_empty() {
+            write!(f, "{}: ", self.about)?;
+        }
+        f.write_str(&self.text)
+    }
+}

@@ -1,0 +1,143 @@
+//! Judges the end of an archive by the running cluster that has written it, or has gone on from it.
+//!
+//! *Invariant*: no database is set back to the end of its own archive while it has later commits.
+//! That end is older than the operator has asked for, as after an outage, or in a copy of the place.
+
+use super::super::Extent;
+use super::super::doubts::{Doubt, Kind};
+use super::super::running::{Present, Relation};
+use super::super::source::{End, Saved};
+use super::Planner;
+
+pub(super) const NEWER: &str = "it is newer than all that this place knows of its cluster";
+
+impl Planner<'_, '_> {
+    pub(super) fn judge_end(&self, saved: &Saved) -> Option<Doubt> {
+        let end = saved.end.filter(|_| !self.source.is_chosen)?;
+        let name = &saved.name;
+        let present = self.present(name.as_str());
+
+        if present.is_some_and(|it| self.is_newer_than_place(it)) {
+            return Some(self.outdated(saved, NEWER));
+        }
+        if end == End::Dropped {
+            return self.judge_drop(saved, present?);
+        }
+        if let Some(since) = self.what_followed(saved) {
+            let last = saved.version;
+            let why = format!(
+                "this archive lacks the last commits: it ends with version {last}, but {since}"
+            );
+            return Some(self.outdated(saved, &why));
+        }
+
+        if end == End::Off && self.request.is_one() && present.is_some() {
+            let why = format!("this is an outdated state of {name}, because its archive is off");
+            return Some(Doubt { kind: Kind::ReplacesWithEnded, ..self.outdated(saved, &why) });
+        }
+        let is_successor =
+            matches!(self.running.relation, Relation::Recovered | Relation::Namesake);
+        (is_successor && !self.takes_own_place(saved) && self.request.place.is_some()).then(|| {
+            // An operator may want just the old data, or the successor may not have got any yet.
+            let text = "the running cluster has taken the place of the archived one. What it has \
+                        written since is not in this line";
+            Doubt::new(Kind::Surprise, text)
+        })
+    }
+
+    fn outdated(&self, saved: &Saved, why: &str) -> Doubt {
+        if !self.request.is_one() {
+            let text = format!("{why} (--allow-stale restores its last version)");
+            return Doubt::about(&saved.name, Kind::Outdated, text);
+        }
+        let line = saved.line().map(|it| format!("--line {} ", it.name)).unwrap_or_default();
+        let text = format!("{why}. To go back all the same, give {line}--as-of {}", saved.version);
+        Doubt::new(Kind::Outdated, text)
+    }
+
+    /// A command that has brought a dropped database back must not replace it when it is repeated.
+    fn judge_drop(&self, saved: &Saved, present: &Present) -> Option<Doubt> {
+        let is_related = self.request.is_one() && self.running.relation != Relation::Stranger;
+        let has_other_data = !self.awaits_data(saved, present) && present.digest != saved.digest;
+        (is_related && self.has_own_name(saved) && has_other_data).then(|| {
+            let name = &saved.name;
+            let why = format!(
+                "this archive ends with a drop, and the running cluster has a later {name}"
+            );
+            self.outdated(saved, &why)
+        })
+    }
+
+    /// Says what shows that the database has had, or may have had, commits after the saved version.
+    fn what_followed(&self, saved: &Saved) -> Option<String> {
+        let running = self.running;
+        let name = saved.name.as_str();
+        let takes_own_place = self.takes_own_place(saved);
+        // The archive was complete when it was read, and its writers have gone on since.
+        let is_current = |name: &str| running.archived_here.contains(name);
+
+        match running.relation {
+            Relation::Stranger => None,
+            Relation::Same => {
+                // Its archive would have ended with a last file.
+                let Some((live_name, live)) = running.by_id(saved.id?) else {
+                    return Some("that database was dropped or replaced since".to_owned());
+                };
+                if takes_own_place && live_name != name {
+                    return Some(format!("that database has been renamed to {live_name} since"));
+                }
+                let is_harmless = !takes_own_place && is_current(live_name);
+                (live.version > saved.version && !is_harmless)
+                    .then(|| format!("{live_name} has version {}", live.version))
+            }
+            // Versions prove nothing here. A recovery can lose some, and then use them again.
+            Relation::Recovered | Relation::Namesake => {
+                let awaits_data = running.relation == Relation::Namesake
+                    && self.present(name).is_some_and(|it| self.awaits_data(saved, it));
+                let has_gone_on = takes_own_place && running.knows(name) && !awaits_data;
+                (has_gone_on && !is_current(name)).then(|| {
+                    format!(
+                        "{name} has gone on in the running cluster, which does not archive it here"
+                    )
+                })
+            }
+        }
+    }
+
+    fn has_own_name(&self, saved: &Saved) -> bool {
+        !matches!(&self.request.extent, Extent::One(name) if *name != saved.name)
+    }
+
+    /// False if the saved database comes back beside the running cluster's, as a scratch copy does.
+    fn takes_own_place(&self, saved: &Saved) -> bool {
+        let name = saved.name.as_str();
+        let is_renamed_original = self.present(name).is_some_and(|it| Some(it.id) == saved.id)
+            && self.running.identity.continues(&self.source.cluster);
+        !self.request.is_one()
+            || (self.has_own_name(saved) && self.running.knows(name))
+            || is_renamed_original
+    }
+
+    /// True for the database of a new cluster. An import may have brought newer data than `saved`
+    /// has. An earlier release remembers an import only for a while, so an archive counts as one too.
+    fn awaits_data(&self, saved: &Saved, present: &Present) -> bool {
+        let is_archived = self.running.archived.contains(saved.name.as_str());
+        let has_other_data = present.is_imported && present.digest != saved.digest;
+        present.version == 0 || !(present.was_written() || is_archived || has_other_data)
+    }
+
+    pub(super) fn is_newer_than_place(&self, present: &Present) -> bool {
+        let is_unknown = self.source.known_ids.as_ref().is_some_and(|it| !it.contains(&present.id));
+        is_unknown && self.running.relation == Relation::Same && !self.source.is_chosen
+    }
+
+    /// True when the running cluster may have a later state of the archived one.
+    pub(super) fn may_have_later_state(&self) -> bool {
+        match self.running.relation {
+            _ if self.source.is_chosen => false,
+            Relation::Stranger => false,
+            Relation::Same | Relation::Recovered => true,
+            Relation::Namesake => self.running.databases.values().any(Present::was_written),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Says what became of a restore: the exceptions, a summary, and the error.
+//!
+//! *Invariant*: the command fails if any doubt is a failure, however few lines it prints.
+
+use anyhow::{Result, anyhow, bail};
+
+use quire_backup::history::{Unclear, show_time};
+
+use super::Request;
+use super::doubts::{Consequence, Doubt, Kind};
+use crate::backup::brief::Brief;
+use crate::data::sets::{self, some_of};
+use crate::data::upload::Unchanged;
+use crate::process::{note, say};
+
+/// Failures that get a line each.
+const FAILURES_MAX: usize = 8;
+
+pub(super) struct Report<'a> {
+    request: &'a Request<'a>,
+    /// Single facts have no topic, and are never left out.
+    remarks: Vec<String>,
+    exceptions: Brief<Kind>,
+    failures: Vec<Doubt>,
+    /// The time of each restored version.
+    times_ms: Vec<u64>,
+    /// Databases that an earlier run has restored.
+    earlier: usize,
+}
+
+impl<'a> Report<'a> {
+    /// Prints the notes and warnings of a plan. Fails if one of its doubts stops the restore.
+    pub(super) fn begin(
+        request: &'a Request<'a>,
+        doubts: Vec<Doubt>,
+        earlier: usize,
+    ) -> Result<Report<'a>> {
+        let stops = doubts.iter().filter(|it| it.kind.consequence(request) == Consequence::Stop);
+        if let Some(stop) = stops.min_by_key(|it| it.kind) {
+            return Err(Unchanged(anyhow!("{}", stop.text)).into());
+        }
+
+        let mut report = Report {
+            request,
+            remarks: Vec::new(),
+            exceptions: Brief::new(request.args.verbose),
+            failures: Vec::new(),
+            times_ms: Vec::new(),
+            earlier,
+        };
+        for doubt in doubts {
+            report.add(doubt);
+        }
+        report.print_exceptions();
+        Ok(report)
+    }
+
+    pub(super) fn add(&mut self, doubt: Doubt) {
+        let level = match doubt.kind.consequence(self.request) {
+            Consequence::None => return,
+            Consequence::Note => "note",
+            Consequence::Warn => "warning",
+            Consequence::Fail | Consequence::Stop => return self.failures.push(doubt),
+        };
+        let line = format!("{level}: {doubt}");
+        match doubt.kind {
+            Kind::Remark | Kind::Surprise => self.remarks.push(line),
+            kind => self.exceptions.add(kind, line),
+        }
+    }
+
+    pub(super) fn add_restored(&mut self, time_ms: u64) {
+        self.times_ms.push(time_ms);
+    }
+
+    pub(super) fn print_exceptions(&mut self) {
+        for line in self.remarks.drain(..).chain(self.exceptions.take()) {
+            note(line);
+        }
+    }
+
+    pub(super) fn restored(&self) -> usize {
+        self.times_ms.len() + self.earlier
+    }
+
+    fn summary(&self) -> String {
+        let verb = if self.request.args.dry_run { "would restore" } else { "restored" };
+        let mut summary = format!("{verb} {}", sets::count(self.times_ms.len()));
+        if let Some((first, last)) = self.times_ms.iter().min().zip(self.times_ms.iter().max()) {
+            summary += &format!(", with versions of {}", show_time(*first));
+            if first < last {
+                summary += &format!(" to {}", show_time(*last));
+            }
+        }
+        if self.earlier > 0 {
+            summary += &format!("; an earlier run has restored {} more", self.earlier);
+        }
+        summary
+    }
+
+    pub(super) fn finish(mut self) -> Result<()> {
+        self.print_exceptions();
+        let Request { args, .. } = self.request;
+        if !self.request.is_one() {
+            say(self.summary());
+        }
+        let Some(first) = self.failures.first() else { return Ok(()) };
+        if self.request.is_one() {
+            bail!("{first}");
+        }
+
+        let has_several = self.failures.len() > 1;
+        let shown_max = if args.verbose { usize::MAX } else { FAILURES_MAX };
+        for failure in self.failures.iter().take(shown_max) {
+            if has_several {
+                note(format_args!("error: {}", with_options(failure)));
+            }
+            for option in &failure.options {
+                note(format_args!("{}: {}", option.flags, option.description));
+            }
+        }
+
+        let verb = if args.dry_run { "would be" } else { "are" };
+        let count = format!("{} databases {verb} restored", self.restored());
+        if !has_several {
+            bail!("{}; {count}", with_options(first));
+        }
+        let names: Vec<String> = self.failures.iter().map(|it| it.about.clone()).collect();
+        let see = if names.len() > shown_max { "--verbose names each cause" } else { "see above" };
+        bail!("{count}, but not {} ({see}). {first}", some_of(&names))
+    }
+}
+
+fn with_options(failure: &Doubt) -> String {
+    if failure.options.is_empty() {
+        return failure.to_string();
+    }
+    Unclear { why: failure.to_string(), options: failure.options.clone() }.summary()
+}

@@ -1,0 +1,243 @@
+//! The survey of the cluster that gets the databases.
+//!
+//! *Invariant*: a cluster that does not answer is an error. One that refuses a question, as an
+//! earlier release does, counts as having nothing to tell.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, anyhow};
+use futures::{StreamExt as _, stream};
+use serde::Deserialize as _;
+use serde_json::Value as Json;
+
+use quire_base::{DatabaseId, DatabaseSet};
+use quire_client::{Client, DriverError};
+
+use super::Request;
+use super::source::Source;
+use crate::api::answers::{DatabasePage, Listed, Users};
+use crate::api::{Api, unless_refused};
+use crate::backup::history::settings::is_among;
+use crate::backup::identity::Identity;
+use crate::backup::statuses::Archives;
+use crate::data::database::list_one_by_one;
+use crate::data::sets::{self, SetRoles};
+use crate::data::upload::Unchanged;
+
+/// Questions about single databases that are asked at the same time.
+const QUESTIONS_MAX: usize = 8;
+
+/// What the running cluster is to the saved one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Relation {
+    #[default]
+    Stranger,
+    Same,
+    Recovered,
+    /// It has the name of the saved cluster. It may have got that name before its first restore.
+    Namesake,
+}
+
+#[derive(Default)]
+pub(super) struct Running {
+    pub identity: Identity,
+    pub relation: Relation,
+    pub databases: BTreeMap<String, Present>,
+    /// Number of further databases that it allows.
+    pub room: Option<usize>,
+    /// The database with the schema gate.
+    pub gated: Option<String>,
+
+    pub has_access_control: bool,
+    /// The names that have tokens or roles of their own.
+    pub granted: BTreeSet<String>,
+    pub set_roles: SetRoles,
+
+    /// The names that have an archive, also those of dropped databases.
+    pub archived: BTreeSet<String>,
+    /// The names whose archives are at the restore's place, and work.
+    pub archived_here: BTreeSet<String>,
+    /// True when it has archives or schedules, and no keys. Asked only before encrypted data.
+    pub writes_plain_copies: bool,
+}
+
+/// A database of the running cluster.
+#[derive(Default)]
+pub(super) struct Present {
+    pub id: DatabaseId,
+    pub version: u64,
+    pub pages: u64,
+    /// Asked only if the restore wants its name. A damaged database may not tell it.
+    pub digest: Option<u128>,
+    pub is_imported: bool,
+    /// If a restore has made it: the mark and the lineage of what was restored.
+    pub mark: Option<String>,
+    pub lineage: Option<String>,
+}
+
+impl Present {
+    fn of(listed: Listed) -> (String, Present) {
+        let Listed { name, id, version, pages, import } = listed;
+        let is_imported = import.is_some();
+        let import = import.unwrap_or_default();
+        let present = Present {
+            id,
+            version,
+            pages,
+            digest: None,
+            is_imported,
+            mark: import.source,
+            lineage: import.lineage,
+        };
+        (name, present)
+    }
+
+    /// A restore, or the first migration of an application, gives version 1.
+    pub(super) fn was_written(&self) -> bool {
+        self.version > 1
+    }
+}
+
+pub(super) async fn read_identity(api: &Api) -> Result<Identity> {
+    let identity = unless_refused(Identity::read(api).await)
+        .map_err(|error| Unchanged(anyhow!("cannot tell which cluster this is: {error:#}")))?;
+    Ok(identity.unwrap_or_default())
+}
+
+fn relation_of(own: &Identity, source: &Source) -> Relation {
+    if source.cluster.is_empty() {
+        Relation::Stranger
+    } else if own.cluster == source.cluster {
+        Relation::Same
+    } else if own.continues(&source.cluster) {
+        Relation::Recovered
+    } else if own.name.is_some() && own.name == source.cluster_name {
+        Relation::Namesake
+    } else {
+        Relation::Stranger
+    }
+}
+
+impl Running {
+    pub(super) async fn read(request: &Request<'_>, source: &Source) -> Result<Running> {
+        let api = request.args.cluster.api();
+        let client = request.args.cluster.client()?;
+        let identity = read_identity(&api).await?;
+        let relation = relation_of(&identity, source);
+        let mut running = Running { identity, relation, ..Running::default() };
+
+        running.read_databases(&api, &client).await?;
+        running.read_targets(&api, &client, source).await?;
+        running.read_grants(&api).await?;
+
+        let has_ends = source.saved.iter().any(|it| it.end.is_some());
+        if relation != Relation::Stranger && has_ends {
+            running.read_archives(&api, request).await?;
+        }
+        if source.saved.iter().any(|it| it.is_encrypted) {
+            running.writes_plain_copies =
+                unless_refused(writes_plain_copies(&api, &client).await)? == Some(true);
+        }
+        Ok(running)
+    }
+
+    pub(super) fn by_id(&self, id: DatabaseId) -> Option<(&str, &Present)> {
+        let (name, present) = self.databases.iter().find(|(_, it)| it.id == id)?;
+        Some((name, present))
+    }
+
+    /// True when it has a database with this name, or the archive of a dropped one.
+    pub(super) fn knows(&self, name: &str) -> bool {
+        self.databases.contains_key(name) || self.archived.contains(name)
+    }
+
+    async fn read_databases(&mut self, api: &Api, client: &Client) -> Result<()> {
+        let all = DatabaseSet::all();
+        let listed = match unless_refused(sets::list(api, &all).await)?.flatten() {
+            Some(listed) => listed,
+            None => list_one_by_one(client, &all).await?,
+        };
+        self.databases.extend(listed.into_iter().map(Present::of));
+
+        let page: Option<DatabasePage> = unless_refused(api.get_as("/db?limit=1").await)?;
+        self.room = page.and_then(|page| page.room);
+        let gate = client.schema().await.ok();
+        self.gated = gate.and_then(|gate| gate.database.as_str().map(str::to_owned));
+        Ok(())
+    }
+
+    /// Asks more about the databases whose names the restore wants.
+    async fn read_targets(&mut self, api: &Api, client: &Client, source: &Source) -> Result<()> {
+        let wanted: BTreeSet<&str> = source.saved.iter().map(|it| it.name.as_str()).collect();
+        let is_namesake = self.relation == Relation::Namesake;
+        let ask = async |name: &str, present: &mut Present| {
+            present.digest = match client.digest(name, false).await {
+                Ok(digest) => Some(digest.value()),
+                Err(DriverError::Sqlite { .. }) => None,
+                Err(error) => return Err(error.into()),
+            };
+            // Only the log tells of an import that a leader of 0.16 has made.
+            if is_namesake && present.version == 1 && !present.is_imported {
+                let path = format!("/cluster/name?database_id={}", present.id);
+                let answer: Option<Identity> = unless_refused(api.get_as(&path).await)?;
+                present.is_imported = answer.is_some_and(|it| it.is_imported == Some(true));
+            }
+            anyhow::Ok(())
+        };
+
+        let targets = self.databases.iter_mut().filter(|(name, _)| wanted.contains(name.as_str()));
+        let questions: Vec<_> = targets.map(|(name, present)| ask(name, present)).collect();
+        let mut answers = stream::iter(questions).buffer_unordered(QUESTIONS_MAX);
+        while let Some(answer) = answers.next().await {
+            answer?;
+        }
+        Ok(())
+    }
+
+    async fn read_grants(&mut self, api: &Api) -> Result<()> {
+        let Some(listed): Option<Json> = unless_refused(api.get("/users").await)? else {
+            return Ok(());
+        };
+        self.set_roles = SetRoles::of(&listed);
+        let Users { access, users } = Users::deserialize(listed)?;
+        self.has_access_control = access == "users";
+        for user in users {
+            self.granted.extend(user.roles.into_keys());
+            self.granted.extend(user.tokens.into_iter().filter_map(|token| token.database));
+        }
+        Ok(())
+    }
+
+    async fn read_archives(&mut self, api: &Api, request: &Request<'_>) -> Result<()> {
+        let Some(listed) = unless_refused(Archives::get(api, None).await)? else { return Ok(()) };
+        let mut here = BTreeSet::new();
+        for destination in BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination)) {
+            let is_here = match request.place {
+                Some(place) => is_among(destination, &[place.to_owned()]).await,
+                None => true,
+            };
+            here.extend(is_here.then_some(destination));
+        }
+
+        let mut failing = BTreeSet::new();
+        for status in &listed.archives {
+            self.archived.insert(status.database.clone());
+            if status.error.is_some() {
+                failing.insert(&status.database);
+            } else if here.contains(&status.destination) {
+                self.archived_here.insert(status.database.clone());
+            }
+        }
+        self.archived_here.retain(|name| !failing.contains(name));
+        Ok(())
+    }
+}
+
+async fn writes_plain_copies(api: &Api, client: &Client) -> Result<bool> {
+    if api.get("/encryption").await?["recipients"][0].is_string() {
+        return Ok(false);
+    }
+    let archives = Archives::get(api, None).await?;
+    let has_archives = !archives.archives.is_empty() || !archives.rules.is_empty();
+    Ok(has_archives || !client.schedules().await?.is_empty())
+}

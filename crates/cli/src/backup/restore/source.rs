@@ -1,0 +1,145 @@
+//! What a survey has found in a place, whether that has backups or archives.
+
+use std::collections::BTreeSet;
+use std::time::UNIX_EPOCH;
+
+use quire_backup::history::{Line, Predecessor};
+use quire_backup::{Header, Place};
+use quire_base::{DatabaseId, DatabaseName, millis};
+
+use super::doubts::Doubt;
+use crate::backup::history::settings::{Archived, Keys};
+
+/// What the command calls the users and settings, when they are not back.
+pub(super) const SETTINGS: &str = "the users and settings";
+
+#[derive(Default)]
+pub(super) struct Source {
+    /// The id of the chosen cluster, and its name. The id is empty if a backup does not tell it.
+    pub cluster: String,
+    pub cluster_name: Option<String>,
+    pub saved: Vec<Saved>,
+    pub unsaved: Vec<Unsaved>,
+    /// Those that are of no single database.
+    pub doubts: Vec<Doubt>,
+    /// Only for a whole cluster.
+    pub settings: Option<Settings>,
+    /// What the running cluster notes, if it takes the place of the chosen one.
+    pub predecessors: Vec<Predecessor>,
+    /// The ids of all databases that the place knows, if the wanted time may be after that list.
+    pub known_ids: Option<BTreeSet<DatabaseId>>,
+    /// True if the running cluster has written its archives here up to the start of the survey.
+    pub is_completed: bool,
+    /// True if the operator has chosen a line or a copy, and so wants that state whatever followed.
+    pub is_chosen: bool,
+}
+
+/// The version of a database that is to come back.
+pub(super) struct Saved {
+    /// The name that it gets.
+    pub name: DatabaseName,
+    /// An old backup has none of these.
+    pub cluster: Option<String>,
+    pub id: Option<DatabaseId>,
+    /// The first database that it continues. Under another name it is a copy, and has none.
+    pub lineage: Option<String>,
+    pub version: u64,
+    /// `None` for a version within an archive.
+    pub digest: Option<u128>,
+    /// Tells this version from any other, so that a repeated restore finds what it has done.
+    pub mark: String,
+    pub is_encrypted: bool,
+    /// Set if it is the last version of an archive, and the wanted one only if nothing followed.
+    pub end: Option<End>,
+    pub doubts: Vec<Doubt>,
+    pub files: Files,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    Open,
+    /// The archive was turned off.
+    Off,
+    Dropped,
+}
+
+pub(super) enum Files {
+    Backup {
+        file: Place,
+        bytes: u64,
+        taken_ms: u64,
+    },
+    /// `earlier` has the flags for the line before this one.
+    Line {
+        line: Box<Line>,
+        earlier: Option<String>,
+    },
+}
+
+/// A database that existed, and has no version to restore.
+pub(super) struct Unsaved {
+    pub id: Option<DatabaseId>,
+    /// It is about the database's name.
+    pub doubt: Doubt,
+    /// True if it is enough that the running cluster still has this database.
+    pub may_stay: bool,
+}
+
+pub(super) struct Settings {
+    pub archived: Archived,
+    pub keys: Keys,
+    /// True if they are the end of their archive.
+    pub is_open_end: bool,
+    /// The names whose archived tokens and roles may be those of another database.
+    pub names_in_doubt: BTreeSet<String>,
+}
+
+impl Saved {
+    /// `name` is the name that it gets.
+    pub(super) fn of_backup(
+        name: DatabaseName,
+        file: Place,
+        header: &Header,
+        is_encrypted: bool,
+    ) -> Saved {
+        let own = header.cluster.as_ref().zip(header.database_id);
+        let own = own.map(|(cluster, id)| format!("{cluster}-{id}"));
+        let taken = humantime::parse_rfc3339(&header.taken).unwrap_or(UNIX_EPOCH);
+        let taken_ms = millis(taken.duration_since(UNIX_EPOCH).unwrap_or_default());
+        Saved {
+            cluster: header.cluster.clone(),
+            id: header.database_id,
+            lineage: header.lineage.clone().or(own).filter(|_| header.database == name.as_str()),
+            name,
+            version: header.version,
+            digest: Some(header.digest),
+            mark: format!("{:032x}", header.digest),
+            is_encrypted,
+            end: None,
+            doubts: Vec::new(),
+            files: Files::Backup { file, bytes: header.bytes(), taken_ms },
+        }
+    }
+
+    /// Returns roughly how much work and room its files need.
+    pub(super) fn bytes(&self) -> u64 {
+        match &self.files {
+            Files::Backup { bytes, .. } => *bytes,
+            Files::Line { line, .. } => line.bytes(),
+        }
+    }
+
+    pub(super) fn line(&self) -> Option<&Line> {
+        match &self.files {
+            Files::Backup { .. } => None,
+            Files::Line { line, .. } => Some(line),
+        }
+    }
+}
+
+impl Unsaved {
+    /// For a database of which only the name is known.
+    pub(super) fn of(doubt: Doubt) -> Unsaved {
+        Unsaved { id: None, doubt, may_stay: false }
+    }
+}

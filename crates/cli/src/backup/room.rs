@@ -1,0 +1,25 @@
+//! Lets a command read the files of many small databases at once, and a large one alone. So it
+//! needs little more memory and temporary space than for the largest.
+
+use anyhow::Result;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// Small databases that are read at the same time.
+pub(super) const AT_ONCE: usize = 32;
+
+/// A database counts as one more for each this many bytes of its files.
+const SHARE_BYTES: u64 = 512 << 10;
+
+pub(super) struct Room(Semaphore);
+
+impl Room {
+    pub(super) fn new() -> Room {
+        Room(Semaphore::new(AT_ONCE))
+    }
+
+    /// Callers get their room in the order in which they have asked.
+    pub(super) async fn wait_for(&self, bytes: u64) -> Result<SemaphorePermit<'_>> {
+        let shares = (1 + bytes / SHARE_BYTES).min(AT_ONCE as u64);
+        Ok(self.0.acquire_many(u32::try_from(shares)?).await?)
+    }
+}

@@ -1,0 +1,99 @@
+//! The settings of databases: `quire database settings`, and what the commands that change one share.
+
+use anyhow::Result;
+use hyper::Method;
+use serde::Deserialize;
+use serde_json::Value as Json;
+
+use super::sets::{self, Round, Which};
+use crate::api::Api;
+use crate::output::table::Output;
+use quire_client::Value;
+
+/// The answer to `GET /db/NAME/settings`.
+#[derive(Deserialize)]
+pub(crate) struct Settings {
+    concurrent: bool,
+    changes: bool,
+    reads: String,
+    replicas: bool,
+}
+
+/// Each is also the command that changes it.
+const NAMES: [&str; 4] = ["concurrent", "changes", "reads", "replicas"];
+
+impl Settings {
+    pub(crate) async fn read(api: &Api, database: &str) -> Result<Settings> {
+        api.get_as(&format!("/db/{database}/settings")).await
+    }
+
+    /// Returns the values in the order of [`NAMES`], as their commands write them.
+    fn values(&self) -> [&str; 4] {
+        let switch = |is_on| if is_on { "on" } else { "off" };
+        [switch(self.concurrent), switch(self.changes), &self.reads, switch(self.replicas)]
+    }
+
+    /// Names each setting that differs from `before`, with its value before and now.
+    pub(crate) fn changes_since(&self, before: &Settings) -> Vec<(&'static str, String, String)> {
+        let values = before.values().into_iter().zip(self.values());
+        let changed = NAMES.into_iter().zip(values).filter(|(_, (old, new))| old != new);
+        changed.map(|(name, (old, new))| (name, old.to_owned(), new.to_owned())).collect()
+    }
+}
+
+pub(super) async fn show(api: &Api, which: &Which, output: &mut Output<'_>) -> Result<()> {
+    let mut rows = Vec::new();
+    let add_row = |name: &str, settings: Settings| {
+        let [concurrent, changes, reads, replicas] = settings.values();
+        rows.push([name, concurrent, changes, reads, replicas].map(Value::from));
+    };
+    let read = for_each(api, which, async |name| Settings::read(api, name).await, add_row).await;
+
+    if !rows.is_empty() {
+        let [concurrent, changes, reads, replicas] = NAMES;
+        output.table(&["database", concurrent, changes, reads, replicas], &rows)?;
+    }
+    read.map(drop)
+}
+
+/// Sends one request to `/db/NAME/route` of each database. Returns the words for those databases,
+/// and the last answer.
+pub(crate) async fn change(
+    api: &Api,
+    which: &Which,
+    (method, route): (Method, &str),
+    body: Json,
+) -> Result<(String, Json)> {
+    let send = async |name: &str| {
+        api.call(method.clone(), &format!("/db/{name}/{route}"), body.clone()).await
+    };
+    let mut last = Json::Null;
+    let databases = for_each(api, which, send, |_, answer| last = answer).await?;
+    Ok((databases, last))
+}
+
+/// Runs `work` for the databases that exist now. Returns the words for them.
+pub(crate) async fn for_each<T>(
+    api: &Api,
+    which: &Which,
+    work: impl AsyncFn(&str) -> Result<T>,
+    mut report: impl FnMut(&str, T),
+) -> Result<String> {
+    let set = match which {
+        Which::One(name) => {
+            report(name.as_str(), work(name.as_str()).await?);
+            return Ok(name.to_string());
+        }
+        Which::Set(set) => set,
+    };
+    let tenants = sets::tenants(api, set).await?;
+    let names: Vec<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
+    if names.is_empty() {
+        return Err(sets::no_match(set));
+    }
+
+    let mut round = Round::new(Some(api));
+    round.run(&names, work, report).await?;
+    round.finish(&format!("{set}: the other databases are done"))?;
+    Ok(format!("{set} ({} now)", sets::count(names.len())))
+}

@@ -1,0 +1,111 @@
+//! Keeps the roles and tokens that a drop has removed, until an operator asks for them.
+//!
+//! *Invariant*: a row here gives no right. It comes back only for a database that continues the
+//! dropped one under its name, only once, and never for a user who was removed since.
+
+use super::Access;
+use super::manage::{check_count, rows_max, statement};
+use crate::member::{Failure, read_system};
+use crate::sqlite::{BatchStatement, Value};
+
+/// The oldest rows go when there are more.
+const ROWS_MAX: i64 = 10_000;
+
+/// A row without a token is a role.
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS dropped_grants(number INTEGER PRIMARY KEY, \
+    lineage TEXT, database TEXT, user TEXT, role TEXT, token TEXT, hash BLOB, expires INTEGER)";
+
+/// The parameters of these statements are the database's name and its lineage.
+const FORGET: &str = "DELETE FROM dropped_grants WHERE database = ?1 AND lineage = ?2";
+const SET_ASIDE: &str = "INSERT INTO dropped_grants \
+    SELECT NULL, ?2, ?1, user, role, NULL, NULL, NULL FROM grants WHERE database = ?1 UNION ALL \
+    SELECT NULL, ?2, ?1, user, role, id, hash, expires FROM tokens WHERE database = ?1";
+const BRING_BACK: [&str; 3] = [
+    "INSERT OR IGNORE INTO grants SELECT user, ?1, role FROM dropped_grants WHERE database = ?1 \
+     AND lineage = ?2 AND token IS NULL AND user IN (SELECT name FROM users)",
+    "INSERT OR IGNORE INTO tokens SELECT token, hash, user, ?1, role, expires FROM dropped_grants \
+     WHERE database = ?1 AND lineage = ?2 AND token NOTNULL AND user IN (SELECT name FROM users)",
+    FORGET,
+];
+
+/// Returns the statements that keep a later user with this name from getting the rights of this one.
+pub(super) fn forget_user(name: &str) -> [BatchStatement; 2] {
+    [statement(CREATE, []), statement("DELETE FROM dropped_grants WHERE user = ?", [name.into()])]
+}
+
+impl Access {
+    /// Removes the roles and tokens of a database that is about to be dropped. So a later database
+    /// with its name belongs to no user.
+    pub(crate) async fn set_grants_aside(&self, name: &str, lineage: &str) -> Result<(), Failure> {
+        if self.rules().tables().users.is_empty() {
+            return Ok(());
+        }
+        self.change(|rules| {
+            let (roles, tokens) = rules.granted_on(name);
+            // The rows from an earlier attempt of this drop must stay.
+            if roles.is_empty() && tokens.is_empty() {
+                return Ok(Vec::new());
+            }
+            let trim = "DELETE FROM dropped_grants \
+                WHERE number <= (SELECT max(number) FROM dropped_grants) - ?";
+            Ok(vec![
+                statement(CREATE, []),
+                statement(FORGET, [name.into(), lineage.into()]),
+                statement(SET_ASIDE, [name.into(), lineage.into()]),
+                statement(trim, [Value::Integer(ROWS_MAX)]),
+                statement("DELETE FROM grants WHERE database = ?", [name.into()]),
+                statement("DELETE FROM tokens WHERE database = ?", [name.into()]),
+            ])
+        })
+        .await
+    }
+
+    /// Undoes [`Access::set_grants_aside`]. Returns the number of roles and tokens.
+    pub(crate) async fn bring_grants_back(
+        &self,
+        name: &str,
+        lineage: &str,
+    ) -> Result<usize, Failure> {
+        // Neither a name nor a lineage has quotes.
+        let find = format!(
+            "SELECT token NOTNULL FROM dropped_grants \
+             WHERE database = '{name}' AND lineage = '{lineage}'"
+        );
+        let rows = read_system(&self.member, find).await?.concat();
+        let tokens = rows.iter().filter(|it| matches!(it, Value::Integer(1))).count();
+        let roles = rows.len() - tokens;
+
+        self.change(|rules| {
+            if rows.is_empty() {
+                return Ok(Vec::new());
+            }
+            let rows_max = rows_max(&self.member);
+            check_count(rules.tables().grant_count + roles, rows_max, "roles")?;
+            check_count(rules.tables().tokens.size() + tokens, rows_max, "tokens")?;
+            Ok(BRING_BACK.map(|sql| statement(sql, [name.into(), lineage.into()])).into())
+        })
+        .await?;
+        Ok(rows.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tables;
+    use super::*;
+
+    #[test]
+    fn of_the_stored_sample_only_the_rows_of_one_lineage_come_back() {
+        let connection = rusqlite::Connection::open_in_memory().unwrap();
+        let sample = include_str!("../../cluster-tests/data/dropped-grants-1.sql");
+        let schema = tables::schema().join(";");
+        let user = "INSERT INTO users VALUES('app', NULL)";
+        connection.execute_batch(&format!("{sample}; {CREATE}; {schema}; {user}")).unwrap();
+
+        let changed = |sql| connection.execute(sql, ["t_a", "3af0bf3e3249e19a-4"]).unwrap();
+        assert_eq!(BRING_BACK.map(changed), [1, 1, 2]);
+        assert_eq!(BRING_BACK.map(changed), [0, 0, 0]);
+        let token = connection.query_row("SELECT id FROM tokens", [], |row| row.get(0));
+        assert_eq!(token, Ok("k3x9a0b1".to_owned()));
+    }
+}

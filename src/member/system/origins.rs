@@ -1,0 +1,192 @@
+//! What has made each database that began as an import: a file, a copy or a restore. The log forgets
+//! that, and a restore must still tell such a database from one that a stray client has created.
+//!
+//! *Invariant*: an import is noted before it gets its name. In doubt, a database's origin is unknown.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use crate::member::{Failure, Member};
+use crate::sqlite::Value;
+use quire_backup::history::Origin;
+use quire_backup::owner::cluster_name;
+use quire_base::DatabaseId;
+
+/// These follow the name in a request to import. A restore adds `SOURCE,LINEAGE`.
+pub(crate) const COPY: &str = "?copy";
+const RESTORE: &str = "?restore=";
+
+const MARK_BYTES_MAX: usize = 256;
+
+/// The rows of dropped databases are removed when there are this many more than of the others.
+const SURPLUS_MAX: usize = 100;
+
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS origins(database INTEGER PRIMARY KEY, \
+    is_copy INTEGER, source TEXT, lineage TEXT)";
+
+/// Rows that the table `copies` keeps, which only leaders of 0.16 write.
+const COPIES_MAX: i64 = 1000;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Import {
+    pub is_copy: bool,
+    /// For a restore: the saved version, in the words of the command that has restored it.
+    pub source: Option<String>,
+    /// For a restore: the first database that it continues, as `CLUSTER-ID`.
+    pub lineage: Option<String>,
+}
+
+impl Import {
+    /// Splits the name in a request to import. What cannot be read stays in the name, which is then
+    /// invalid.
+    pub(crate) fn parse(text: &str) -> (&str, Import) {
+        if let Some(name) = text.strip_suffix(COPY) {
+            return (name, Import { is_copy: true, ..Import::default() });
+        }
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-@,".contains(&byte);
+        if let Some((name, mark)) = text.split_once(RESTORE)
+            && mark.len() <= MARK_BYTES_MAX
+            && mark.bytes().all(is_plain)
+            && let Some((source, lineage)) = mark.split_once(',')
+        {
+            let lineage = (!lineage.is_empty()).then(|| lineage.to_owned());
+            return (name, Import { is_copy: false, source: Some(source.to_owned()), lineage });
+        }
+        (text, Import::default())
+    }
+
+    pub(crate) fn origin(&self) -> Origin {
+        if self.is_copy { Origin::Copied } else { Origin::Imported }
+    }
+}
+
+/// On the leader: notes what the import `id` is.
+pub(crate) async fn note(
+    member: &Arc<Member>,
+    id: DatabaseId,
+    import: Import,
+) -> Result<(), Failure> {
+    remove_surplus(member).await?;
+    let text = |text: Option<String>| text.map_or(Value::Null, Value::from);
+    let row = vec![
+        Value::Integer(id.cast_signed()),
+        Value::Integer(import.is_copy.into()),
+        text(import.source),
+        text(import.lineage),
+    ];
+    super::write(member, CREATE, "REPLACE INTO origins VALUES(?, ?, ?, ?)", row).await
+}
+
+async fn remove_surplus(member: &Arc<Member>) -> Result<(), Failure> {
+    let rows_max = 2 * member.catalog().count() + SURPLUS_MAX;
+    let has_surplus = format!("SELECT 1 WHERE (SELECT count(*) FROM origins) > {rows_max}");
+    if super::read(member, has_surplus).await?.is_empty() {
+        return Ok(());
+    }
+
+    let mut dropped = Vec::from_iter(from_id(member, 0).await?.into_keys());
+    dropped.retain(|id| member.catalog().by_id(*id).is_none());
+    let remove = "DELETE FROM origins WHERE database IN (SELECT value FROM json_each(?))";
+    super::write(member, CREATE, remove, vec![format!("{dropped:?}").into()]).await
+}
+
+/// Reads the imports with the id `first`, or a higher one, from this member's copy.
+pub(crate) async fn from_id(
+    member: &Member,
+    first: DatabaseId,
+) -> Result<BTreeMap<DatabaseId, Import>, Failure> {
+    let sql = format!("SELECT * FROM origins WHERE database >= {}", first.cast_signed());
+    Ok(imports_in(super::read(member, sql).await?))
+}
+
+/// Like [`from_id`], for these databases.
+pub(crate) async fn of_ids(
+    member: &Member,
+    ids: &[DatabaseId],
+) -> Result<BTreeMap<DatabaseId, Import>, Failure> {
+    let sql =
+        format!("SELECT * FROM origins WHERE database IN (SELECT value FROM json_each('{ids:?}'))");
+    Ok(imports_in(super::read(member, sql).await?))
+}
+
+fn imports_in(rows: Vec<Vec<Value>>) -> BTreeMap<DatabaseId, Import> {
+    let text = |value: &Value| match value {
+        Value::Text(text) => Some(text.to_string()),
+        _ => None,
+    };
+    let import = |row: Vec<Value>| match &row[..] {
+        [Value::Integer(id), Value::Integer(is_copy), source, lineage, ..] => {
+            let is_copy = *is_copy != 0;
+            let import = Import { is_copy, source: text(source), lineage: text(lineage) };
+            Some((id.cast_unsigned(), import))
+        }
+        _ => None,
+    };
+    rows.into_iter().filter_map(import).collect()
+}
+
+/// Returns the first database that the database `id` continues, which may be itself.
+pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, Failure> {
+    let restored = of_ids(member, &[id]).await?.remove(&id).and_then(|it| it.lineage);
+    let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+    Ok(restored.unwrap_or_else(|| format!("{cluster}-{id}")))
+}
+
+/// Returns the origin of an import that an earlier release has made, if it is still known.
+pub(crate) async fn of_unnoted_import(member: &Member, id: DatabaseId) -> Option<Origin> {
+    let rows = super::read(member, find_copy(id)).await.ok()?;
+    match rows.concat()[..] {
+        [Value::Integer(1), _] => Some(Origin::Copied),
+        [_, Value::Integer(1)] => None,
+        _ => Some(Origin::Imported),
+    }
+}
+
+/// Asks whether `id` is a copy, and whether its row could be gone.
+fn find_copy(id: DatabaseId) -> String {
+    format!(
+        "SELECT max(database = {id}), max(number) >= {COPIES_MAX} AND min(database) > {id} \
+         FROM copies"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{open_sample, rows};
+    use super::*;
+
+    #[test]
+    fn the_stored_sample_is_read() {
+        let connection = open_sample("origins-1.sql");
+        connection.execute_batch(CREATE).unwrap();
+        let (_, restore) = Import::parse("shop?restore=3af0bf3e3249e19a-9@41,3af0bf3e3249e19a-4");
+        let (_, copy) = Import::parse("shop?copy");
+        let expected = [(7, Import::default()), (12, copy), (20, restore)];
+        assert_eq!(imports_in(rows(&connection, "SELECT * FROM origins")), expected.into());
+    }
+
+    #[test]
+    fn only_a_plain_mark_is_taken_from_a_name() {
+        assert_eq!(Import::parse("a?restore=0f,").1.lineage, None);
+        let long = format!("a?restore={},", "0".repeat(MARK_BYTES_MAX));
+        for text in ["a", "a?restore=0f", "a?restore=0f,'", "a?other", &long] {
+            assert_eq!(Import::parse(text), (text, Import::default()));
+        }
+    }
+
+    #[test]
+    fn the_stored_copies_are_read_and_old_ones_are_in_doubt() {
+        let connection = open_sample("copies-1.sql");
+        let ask = |id| connection.query_row(&find_copy(id), [], |it| Ok((it.get(0)?, it.get(1)?)));
+        assert_eq!([12, 5].map(ask), [Ok((true, false)), Ok((false, false))]);
+
+        let add = "REPLACE INTO copies VALUES(?1 % ?2, ?1, 100 + 2 * (?1 - ?2))";
+        for number in COPIES_MAX..2 * COPIES_MAX {
+            connection.execute(add, [number, COPIES_MAX]).unwrap();
+        }
+        let expected = [(false, true), (true, false), (false, false)];
+        assert_eq!([12, 100, 101].map(ask), expected.map(Ok));
+    }
+}
