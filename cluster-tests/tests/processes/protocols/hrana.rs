@@ -263,7 +263,8 @@ async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()
     let mut http = secure.http(follower(&secure.cluster).await?, &secure.admin)?;
     let killed = begin(&mut http, "shop").await?;
     secure.cluster.kill(id)?;
-    assert_eq!(kinds(&pipeline(&mut http, "shop", &killed, &commit).await?.json()), "error");
+    let answer = pipeline(&mut http, "shop", &killed, &commit).await?;
+    ensure!(kinds(&answer.json()) == "error", "{}", answer.text());
     let count = wait_for("a new leader", async || {
         Ok(http.rows("shop", "SELECT count(*) FROM t").await.ok())
     })
