@@ -438,8 +438,8 @@ pub(crate) async fn note_predecessors(
             naming::PREDECESSORS_MAX
         )));
     }
-    for Predecessor { cluster, next_index, .. } in all {
-        naming::note_predecessor(member, cluster, *next_index).await?;
+    for predecessor in all {
+        naming::note_predecessor(member, predecessor).await?;
     }
     Ok(())
 }

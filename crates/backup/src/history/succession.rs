@@ -24,6 +24,10 @@ pub struct Predecessor {
     /// The index after the last entry of its log that its archives showed to the restore. It is 0
     /// after a restore of backups.
     pub next_index: u64,
+    /// The last time in those archives, on its own clock, or 0. The index of a file can stand still
+    /// for a commit, so the index alone would miss one.
+    #[serde(default)]
+    pub latest_ms: u64,
     /// Time of the restore.
     #[serde(default)]
     pub since_ms: u64,
@@ -76,6 +80,17 @@ impl Survey {
         all.map(|facts| facts.next_index).chain(ends).max().unwrap_or(0)
     }
 
+    fn latest_ms_of(&self, cluster: &str) -> u64 {
+        self.lines_in(cluster).into_iter().map(Line::latest_ms).max().unwrap_or(0)
+    }
+
+    fn has_gone_on(
+        &self,
+        Predecessor { cluster, next_index, latest_ms, .. }: &Predecessor,
+    ) -> bool {
+        self.next_index_of(cluster) > *next_index || self.latest_ms_of(cluster) > *latest_ms
+    }
+
     /// Returns what a cluster must note when it is restored from `cluster`. That restore has also
     /// settled what becomes of the clusters that `cluster` was recovered from.
     pub fn predecessors(&self, cluster: &str) -> Vec<Predecessor> {
@@ -84,6 +99,7 @@ impl Survey {
         let note = |cluster: &str| Predecessor {
             cluster: cluster.to_owned(),
             next_index: self.next_index_of(cluster),
+            latest_ms: self.latest_ms_of(cluster),
             since_ms: 0,
         };
         all.map(note).collect()
@@ -99,7 +115,7 @@ impl Survey {
                 restored_from: &facts.restored_from,
             });
         }
-        let direct = successors(&claims, |it| self.next_index_of(&it.cluster) > it.next_index);
+        let direct = successors(&claims, |it| self.has_gone_on(it));
 
         let mut successions = BTreeMap::new();
         for (predecessor, (successor, since_ms)) in &direct {
@@ -175,7 +191,8 @@ mod tests {
 
     #[test]
     fn only_the_one_heir_of_a_cluster_that_has_ended_is_its_successor() {
-        let from_a = [Predecessor { cluster: "a".to_owned(), next_index: 9, since_ms: 5 }];
+        let from_a =
+            [Predecessor { cluster: "a".to_owned(), next_index: 9, latest_ms: 4, since_ms: 5 }];
         let heir = |cluster, name| Claim { cluster, name, restored_from: &from_a };
         let successor = |mut clusters: Vec<Claim<'_>>, has_gone_on: bool| {
             clusters.push(Claim { cluster: "a", name: Some("production"), restored_from: &[] });
