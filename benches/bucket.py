@@ -15,7 +15,7 @@ DELAY_SECONDS = 0.03
 
 
 class Bucket(socketserver.ThreadingTCPServer):
-    """Sets this process's `AWS_*` variables, so that the programs that it starts use the bucket `b`."""
+    """Sets this process's `AWS_*` variables, so that the programs that it starts use the bucket `bench`."""
 
     daemon_threads = True
     request_queue_size = 256
@@ -26,7 +26,7 @@ class Bucket(socketserver.ThreadingTCPServer):
         self.counting = threading.Lock()
         [self.port] = stores.free_ports(1)
 
-        (directory / "minio/b").mkdir(parents=True)
+        (directory / "minio/bench").mkdir(parents=True)
         settings = ["MINIO_ROOT_USER=bench", "MINIO_ROOT_PASSWORD=top-secret", "MINIO_BROWSER=off", "MINIO_UPDATE=off"]
         command = [minio, "server", "--quiet", "--address", f"127.0.0.1:{self.port}", "minio"]
         running.enter_context(stores.server(directory, "env", f"HOME={directory}", *settings, *command))

@@ -169,7 +169,7 @@ def run_measured(cluster: stores.Quire, bucket: Bucket, name: str, *words: objec
 
 def measure_tenants(program: Path, tenants: int, args: argparse.Namespace, rounds: int) -> dict[str, float]:
     """`rounds` is the number of writes to each tenant whose cost is counted."""
-    place, results = "s3://b/quire", dict[str, float]()
+    place, results = "s3://bench/quire", dict[str, float]()
     with stores.scratch(args.disk) as where:
         bucket = Bucket(*where, args.minio.resolve())
         with stores.scratch(args.disk) as first:
