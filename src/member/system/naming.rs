@@ -25,7 +25,7 @@ const LEADERS_MAX: u64 = 1000;
 
 /// A recovered cluster has the rows of the one before it, so each names its cluster.
 const PREDECESSORS: &str = "CREATE TABLE IF NOT EXISTS predecessors(successor TEXT, cluster TEXT, \
-    next_index INTEGER, latest_ms INTEGER, since_ms INTEGER, PRIMARY KEY(successor, cluster))";
+    commits INTEGER, latest_ms INTEGER, since_ms INTEGER, PRIMARY KEY(successor, cluster))";
 
 /// Predecessors that count. They must fit into the header of a backup.
 pub(crate) const PREDECESSORS_MAX: usize = 16;
@@ -74,7 +74,7 @@ pub(crate) async fn predecessors(member: &Member) -> Result<Vec<Predecessor>, Fa
 
 fn find_predecessors(own: &str) -> String {
     format!(
-        "SELECT cluster, next_index, latest_ms, since_ms FROM predecessors \
+        "SELECT cluster, commits, latest_ms, since_ms FROM predecessors \
          WHERE successor = '{own}' ORDER BY rowid DESC LIMIT {PREDECESSORS_MAX}"
     )
 }
@@ -82,10 +82,10 @@ fn find_predecessors(own: &str) -> String {
 fn predecessors_in(rows: Vec<Vec<Value>>) -> Vec<Predecessor> {
     use Value::{Integer, Text};
     let predecessor = |row: Vec<Value>| match &row[..] {
-        [Text(cluster), Integer(next_index), Integer(latest_ms), Integer(since_ms)] => {
+        [Text(cluster), Integer(commits), Integer(latest_ms), Integer(since_ms)] => {
             Some(Predecessor {
                 cluster: cluster.to_string(),
-                next_index: next_index.cast_unsigned(),
+                commits: commits.cast_unsigned(),
                 latest_ms: latest_ms.cast_unsigned(),
                 since_ms: since_ms.cast_unsigned(),
             })
@@ -99,14 +99,14 @@ fn predecessors_in(rows: Vec<Vec<Value>>) -> Vec<Predecessor> {
 /// stood in that place.
 pub(crate) async fn note_predecessor(
     member: &Arc<Member>,
-    Predecessor { cluster, next_index, latest_ms, .. }: &Predecessor,
+    Predecessor { cluster, commits, latest_ms, .. }: &Predecessor,
 ) -> Result<(), Failure> {
     let put = "INSERT INTO predecessors VALUES(?1, ?2, ?3, ?4, ?5) \
-        ON CONFLICT DO UPDATE SET next_index = max(next_index, ?3), latest_ms = max(latest_ms, ?4)";
+        ON CONFLICT DO UPDATE SET commits = max(commits, ?3), latest_ms = max(latest_ms, ?4)";
     let row = vec![
         cluster_name(member.network().cluster()).unwrap_or_default().into(),
         cluster.as_str().into(),
-        Value::Integer(next_index.cast_signed()),
+        Value::Integer(commits.cast_signed()),
         Value::Integer(latest_ms.cast_signed()),
         Value::Integer(millis(member.env().clock.unix()).cast_signed()),
     ];
@@ -168,7 +168,7 @@ mod tests {
         let cluster = "3af0bf3e3249e19a".to_owned();
         let expected = Predecessor {
             cluster,
-            next_index: 812,
+            commits: 812,
             latest_ms: 1_798_376_400_000,
             since_ms: 1_798_376_700_000,
         };

@@ -2,7 +2,7 @@
 //!
 //! A restore of all databases notes its *predecessor* in the new cluster, unless it is a trial. That
 //! cluster is the *successor* if no other one has the same predecessor, if it has no other name,
-//! and if the predecessor has written nothing since. Anything else needs the operator's choice.
+//! and if the predecessor has written no database since. Anything else needs the operator's choice.
 //!
 //! *Invariant*: a successor has its own ids and versions. So a restore takes the lines of one of
 //! the two clusters, and never joins them.
@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+
+use quire_base::DatabaseName;
 
 use super::choice::AsOf;
 use super::directory::Line;
@@ -21,11 +23,9 @@ use super::survey::Survey;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Predecessor {
     pub cluster: String,
-    /// The index after the last entry of its log that its archives showed to the restore. It is 0
-    /// after a restore of backups.
-    pub next_index: u64,
-    /// The last time in those archives, on its own clock, or 0. The index of a file can stand still
-    /// for a commit, so the index alone would miss one.
+    /// The sum of the versions that its archives showed to the restore, and their last time on its
+    /// own clock. Both are 0 after a restore of backups.
+    pub commits: u64,
     #[serde(default)]
     pub latest_ms: u64,
     /// Time of the restore.
@@ -72,23 +72,36 @@ pub(super) struct Succession {
     pub since_ms: u64,
 }
 
+fn is_system(database: &str) -> bool {
+    database == DatabaseName::system().as_str()
+}
+
 impl Survey {
-    /// Returns the index after the last log entry of `cluster` that the place shows.
-    fn next_index_of(&self, cluster: &str) -> u64 {
-        let all = self.copies.get(cluster).into_iter().flatten().chain(self.facts.get(cluster));
-        let ends = self.lines_in(cluster).into_iter().filter_map(|line| Some(line.end?.index));
-        all.map(|facts| facts.next_index).chain(ends).max().unwrap_or(0)
+    /// Returns the sum of the versions of the databases that `cluster` archives here. The facts
+    /// tell those whose lines this survey has not read.
+    fn commits_of(&self, cluster: &str) -> u64 {
+        let Some(facts) = self.facts_of(cluster) else { return 0 };
+        let mut versions = facts.archived.clone();
+        for line in self.lines_in(cluster) {
+            versions.entry(line.id()).and_modify(|it| *it = line.last_version().max(*it));
+        }
+        let living = facts.databases.iter().filter(|it| it.until_ms.is_none());
+        living.filter(|it| !is_system(&it.name)).filter_map(|it| versions.get(&it.id)).sum()
     }
 
     fn latest_ms_of(&self, cluster: &str) -> u64 {
-        self.lines_in(cluster).into_iter().map(Line::latest_ms).max().unwrap_or(0)
+        let listed_ms = self.facts_of(cluster).map(|it| it.written_ms);
+        self.lines_in(cluster).into_iter().map(Line::latest_ms).chain(listed_ms).max().unwrap_or(0)
     }
 
-    fn has_gone_on(
-        &self,
-        Predecessor { cluster, next_index, latest_ms, .. }: &Predecessor,
-    ) -> bool {
-        self.next_index_of(cluster) > *next_index || self.latest_ms_of(cluster) > *latest_ms
+    /// True if a database was written or dropped since the restore. The node's own database does
+    /// not count, because a mere start of the old machine writes to it.
+    fn has_gone_on(&self, predecessor: &Predecessor) -> bool {
+        let Predecessor { cluster, commits, latest_ms, .. } = predecessor;
+        let lines = self.lines_in(cluster).into_iter().filter(|it| !is_system(it.database()));
+        let known = self.facts_of(cluster).into_iter().flat_map(|it| &it.databases);
+        let mut times = lines.map(Line::latest_ms).chain(known.filter_map(|it| it.until_ms));
+        self.commits_of(cluster) > *commits || times.any(|ms| ms > *latest_ms)
     }
 
     /// Returns what a cluster must note when it is restored from `cluster`. That restore has also
@@ -98,7 +111,7 @@ impl Survey {
         let all = ancestors.map(|it| it.cluster.as_str()).chain([cluster]);
         let note = |cluster: &str| Predecessor {
             cluster: cluster.to_owned(),
-            next_index: self.next_index_of(cluster),
+            commits: self.commits_of(cluster),
             latest_ms: self.latest_ms_of(cluster),
             since_ms: 0,
         };
@@ -192,7 +205,7 @@ mod tests {
     #[test]
     fn only_the_one_heir_of_a_cluster_that_has_ended_is_its_successor() {
         let from_a =
-            [Predecessor { cluster: "a".to_owned(), next_index: 9, latest_ms: 4, since_ms: 5 }];
+            [Predecessor { cluster: "a".to_owned(), commits: 9, latest_ms: 4, since_ms: 5 }];
         let heir = |cluster, name| Claim { cluster, name, restored_from: &from_a };
         let successor = |mut clusters: Vec<Claim<'_>>, has_gone_on: bool| {
             clusters.push(Claim { cluster: "a", name: Some("production"), restored_from: &[] });

@@ -78,8 +78,8 @@ pub struct RestoreArgs {
     /// With --as-of: write a plain SQLite file instead; with a PLACE, no cluster is needed
     #[arg(long, requires = "as_of", conflicts_with_all = ["all", "into", "replace", "erasures"])]
     file: Option<PathBuf>,
-    /// With --all and --as-of: leave archives and schedules off, as for a trial
-    #[arg(long, requires_all = ["all", "as_of"])]
+    /// With --all: make a trial, which turns on no archives or schedules and succeeds no cluster
+    #[arg(long, requires = "all")]
     no_archives: bool,
     /// With --all and --as-of: also turn on the archives and schedules that write to this place
     #[arg(long, value_name = "PLACE", requires_all = ["all", "as_of"], conflicts_with = "no_archives")]

@@ -62,6 +62,45 @@ async fn a_restored_cluster_continues_the_lost_one() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_start_of_the_old_machine_is_no_fork_until_it_writes_any_database() -> Result<()> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&first, "other", [1]).await?;
+    run(&first, &format!("archive on --all {place}"))?;
+    settle(&first).await?;
+    first.kill(1)?;
+    let second = take_over(&place, "", 2).await?;
+
+    let files = || -> Result<Vec<_>> {
+        let all = std::fs::read_dir(format!("{place}/_archive"))?;
+        Ok(all.filter_map(|it| it.ok()?.metadata().ok()?.modified().ok()).collect())
+    };
+    let before = files()?;
+    first.restart(1)?;
+    first.wait_for_leader().await?;
+    wait_for("its files", async || Ok((files()? != before).then_some(()))).await?;
+    let words = "restore shop --as-of latest --into copy";
+    run(&second, words)?;
+    assert_eq!(rows(&second, "copy").await?, [1, 2]);
+
+    run(&first, "database drop other")?;
+    let words = format!("{words} --replace --dry-run");
+    wait_for("the question", async || Ok(says(&second, &words, 1, &["--from-cluster"]).ok()))
+        .await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_trial_from_backups_succeeds_no_cluster() -> Result<()> {
+    let (_first, place, _) = lose_production().await?;
+    let staging = start_another().await?;
+    run(&staging, &format!("restore --all {place} --no-archives"))?;
+    insert(&staging, "shop", [-1]).await?;
+    run(&staging, &format!("backup --all {place}"))?;
+    says(&start_another().await?, &format!("restore --all {place}"), 1, &["--from-cluster"])?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn production_means_its_own_archive_although_staging_shares_the_place() -> Result<()> {
     let (production, place) = start_with_shop(Options::new(1), &[1]).await?;
     run(&production, "cluster name production")?;
@@ -111,7 +150,11 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
                 insert(&first, "shop", [2]).await?;
                 settle(&first).await?;
             }
-            _ => take_over(&place, &format!("--from-cluster {id}"), -2).await?.kill(1)?,
+            _ => {
+                // Staging has made a later backup under the same name.
+                let flags = format!("--from-cluster {id} --allow-stale");
+                take_over(&place, &flags, -2).await?.kill(1)?;
+            }
         }
         staging.kill(1)?;
         first.kill(1)?;

@@ -371,11 +371,13 @@ pub(crate) async fn rebuild(
     history::rebuild(&line, version, keys, directory).await
 }
 
-/// True when `own` has written the database, and its name tells it from each other cluster in
-/// `lines` that it has not gone on from, as that of production tells it from staging.
+/// True when `own` has written or restored the database, and its name tells it from each other
+/// cluster in `lines` that it has not gone on from, as production from staging.
 fn is_named_apart(own: Option<&str>, lines: &[Line]) -> bool {
-    let written = lines.iter().find(|it| Some(it.cluster()) == own && it.was_written());
-    let Some((own, name)) = written.and_then(|it| Some((it, it.cluster_name()?))) else {
+    let is_restored = |own: &Line| lines.iter().any(|it| it.succeeded_ms(own.cluster()).is_some());
+    let mut own_lines = lines.iter().filter(|it| Some(it.cluster()) == own);
+    let filled = own_lines.find(|it| it.was_written() || is_restored(it));
+    let Some((own, name)) = filled.and_then(|it| Some((it, it.cluster_name()?))) else {
         return false;
     };
     lines.iter().all(|line| {

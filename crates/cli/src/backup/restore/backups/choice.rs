@@ -317,12 +317,8 @@ pub(super) fn choose(
     if let Some(header) = newest.get(cluster.as_str()).filter(|_| cluster != UNNAMED) {
         source.cluster.clone_from(cluster);
         source.cluster_name.clone_from(&header.cluster_name);
-        source.predecessors = vec![Predecessor {
-            cluster: cluster.clone(),
-            next_index: 0,
-            latest_ms: 0,
-            since_ms: 0,
-        }];
+        source.predecessors =
+            vec![Predecessor { cluster: cluster.clone(), commits: 0, latest_ms: 0, since_ms: 0 }];
     }
     for other in newest.iter().filter(|(it, _)| !clusters.iter().any(|used| used == *it)) {
         let Alternative { flags, description } = option_for(other);
