@@ -167,7 +167,8 @@ async fn the_readmes_rolling_upgrade_works_as_written() -> Result<()> {
     };
     ensure!(paste(prepare)?.status.success());
     let _up = Up::start(dir.path(), &flags.split_whitespace().collect::<Vec<_>>())?;
-    let printed = String::from_utf8(paste(upgrade)?.stdout)?;
+    let address = format!("$(echo {} | cut -d, -f$1)", addresses.join(","));
+    let printed = String::from_utf8(paste(&upgrade.replace("127.0.0.1:900$1", &address))?.stdout)?;
     // On a slow machine, the writer remarks on its pause.
     let printed: Vec<&str> = printed.lines().filter(|line| !line.contains("waiting for")).collect();
     assert_eq!(printed, blocks(section, "text")[0].lines().collect::<Vec<_>>());
