@@ -4,6 +4,7 @@
 //! the operator asks for more. A backup that is found damaged does not count. One with later
 //! commits than the new one always stays.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
@@ -44,11 +45,13 @@ impl Retention {
 
     /// Applies the retention to the backups before `newest`. Returns the number of backups that it
     /// has left alone, because they belong to another cluster or schedule, or to an unknown one.
+    /// Those of the clusters that this one was restored from also stay, but are not counted.
     pub fn apply(self, newest: &Header, earlier: Vec<Found>) -> BoxFuture<'_, Result<usize>> {
         Box::pin(async move { self.remove_surplus(newest, earlier).await.context(NOT_REMOVED) })
     }
 
     async fn remove_surplus(self, newest: &Header, earlier: Vec<Found>) -> Result<usize> {
+        let predecessors = predecessors(newest, &earlier);
         let (mut own, mut foreign, mut unread) = (Vec::new(), 0, None);
         for Found { backup, header } in earlier {
             match header {
@@ -56,6 +59,7 @@ impl Retention {
                 Ok(header) if header.is_ahead_of(newest) => {}
                 Ok(header) if newest.owns(&header) => own.push(backup.file),
                 _ if self.of_any_cluster => own.push(backup.file),
+                Ok(header) if predecessors.contains(header.cluster_or_unnamed()) => {}
                 Err(error) if error.is::<PlaceError>() => unread = Some(error),
                 _ => foreign += 1,
             }
@@ -81,4 +85,16 @@ impl Retention {
         }
         unread.map_or(Ok(foreign), Err)
     }
+}
+
+/// Returns the clusters that the one of `newest` was restored from, and theirs in turn.
+fn predecessors(newest: &Header, earlier: &[Found]) -> BTreeSet<String> {
+    let named_by = |header: &Header| header.restored_from.clone().into_iter().map(|it| it.cluster);
+    let mut clusters: BTreeSet<String> = named_by(newest).collect();
+    for header in earlier.iter().rev().filter_map(|it| it.header.as_ref().ok()) {
+        if clusters.contains(header.cluster_or_unnamed()) {
+            clusters.extend(named_by(header));
+        }
+    }
+    clusters
 }

@@ -124,7 +124,8 @@ pub(crate) fn show_keep(seconds: u64) -> String {
 
 /// Fails if an archive fails, and with `is_strict` also if one has a warning, or none is on.
 pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
-    let listed = Archives::get(api, None).await?;
+    let mut listed = Archives::get(api, None).await?;
+    listed.archives.sort_by(|a, b| a.database.cmp(&b.database));
     let row = |it: &Status| -> [Value; 7] {
         let lag =
             if it.is_dropped { "dropped".to_owned() } else { format!("{:.1}s", it.lag_seconds) };

@@ -113,9 +113,9 @@ async fn a_doubtful_backup_is_named_and_the_others_are_restored() -> Result<()> 
 
     let new = start_another().await?;
     fails(&new, &["restore", "shop", &to], &last)?;
-    fails(&new, &["restore", "--all", &to, "--dry-run"], "1 databases would be restored")?;
+    fails(&new, &["restore", "--all", &to, "--dry-run"], "1 database would be restored")?;
     assert_eq!(new.client()?.databases().await?.len(), 0);
-    fails(&new, &["restore", "--all", &to], "1 databases are restored, but not shop, books")?;
+    fails(&new, &["restore", "--all", &to], "1 database is restored, but not shop, books")?;
     assert_eq!(integer(&new, "stock", N).await?, 7);
 
     let planned = run(&new, &["restore", "stock", &last, "--replace", "--dry-run"])?;

@@ -166,6 +166,9 @@ async fn the_newest_key_restores_an_idle_cluster() -> Result<()> {
 
     let new = Cluster::start(1).await?;
     let all = ["restore", "--all", &archive, "--as-of", "latest", "--no-archives", "--identity"];
+    let forgotten = new.quire(&all[..all.len() - 1])?;
+    let said = String::from_utf8_lossy(&forgotten.stderr);
+    ensure!(!forgotten.status.success() && said.matches("--identity").count() == 1, "{said}");
     run(&new, &[&all[..], &[&keys[1]]].concat())?;
     assert_eq!(Http::plain(new.address(1)).rows("shop", "SELECT x FROM t").await?, json!([["a"]]));
     Ok(())

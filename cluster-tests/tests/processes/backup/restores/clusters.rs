@@ -77,7 +77,7 @@ async fn a_time_outside_an_archive_is_a_failure_with_its_reason() -> Result<()> 
         &format!("error: books: the time {time} is before the start of its archive"),
         &format!("error: shop: the time {time} is in a gap of its archive"),
         "that database was made later: later of",
-        "1 databases are restored, but not",
+        "1 database is restored, but not",
     ];
     says(&new, &format!("restore --all {place} --as-of {time} --no-archives"), 1, &causes)?;
     assert_eq!(databases(&new).await?, ["idle"]);
@@ -163,8 +163,7 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
 
     let all = format!("restore --all {place} --as-of latest --from-cluster");
     let mut second = start_another().await?;
-    let advice = "`quire cluster name production`";
-    says(&second, &format!("{all} production --no-archives"), 0, &[advice])?;
+    run(&second, &format!("{all} production --no-archives"))?;
     run(&second, &format!("archive on --all {place}"))?;
     ensure!(run(&second, "cluster name")?.contains("has no name"));
     insert(&second, "shop", [2]).await?;

@@ -53,7 +53,7 @@ async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
     let causes = [
         "note: written: it is not restored",
         &format!("It was archived to {second}"),
-        "1 databases are restored",
+        "1 database is restored",
     ];
     says(&new, &format!("restore --all {place} --as-of latest"), 1, &causes)?;
     assert_eq!(databases(&new).await?, ["shop"]);
@@ -517,7 +517,7 @@ async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
     says(&new, &format!("archive verify --all {place}"), 1, &["facts.json is missing"])?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &format!("{all} --allow-stale --dry-run"), 0, &["cannot be named"])?;
-    says(&new, &all, 1, &["the list of databases: its file", "1 databases are restored"])?;
+    says(&new, &all, 1, &["the list of databases: its file", "1 database is restored"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

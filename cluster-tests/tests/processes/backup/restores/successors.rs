@@ -90,6 +90,36 @@ async fn a_start_of_the_old_machine_is_no_fork_until_it_writes_any_database() ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_from_backups_keeps_those_of_its_predecessors_without_a_warning() -> Result<()> {
+    let (_first, place, _) = lose_production().await?;
+    for (row, notes) in [(2, &["`quire cluster name production`"][..]), (3, &[])] {
+        let next = start_another().await?;
+        says(&next, &format!("restore --all {place}"), 0, notes)?;
+        insert(&next, "shop", [row]).await?;
+        let said = says(&next, &format!("backup --all {place} --keep 1"), 0, &[])?;
+        ensure!(!said.contains("warning"), "{said}");
+    }
+    assert_eq!(std::fs::read_dir(format!("{place}/shop"))?.count(), 3);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_that_was_ended_on_purpose_is_no_warning() -> Result<()> {
+    let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&cluster, "cache", [1]).await?;
+    run(&cluster, &format!("archive on --all {place} --every 1m"))?;
+    settle(&cluster).await?;
+    run(&cluster, "archive off cache")?;
+    let said = says(&cluster, "archive verify --all", 0, &[])?;
+    ensure!(!said.contains("warning"), "{said}");
+    says(&cluster, &format!("archive verify cache {place}"), 0, &["cache may be outdated"])?;
+    cluster.kill(1)?;
+
+    let all = format!("restore --all {place} --as-of latest");
+    says(&start_another().await?, &all, 0, &["every 1m, for ", ", except cache"]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_trial_from_backups_succeeds_no_cluster() -> Result<()> {
     let (_first, place, _) = lose_production().await?;
     let staging = start_another().await?;
@@ -130,7 +160,7 @@ async fn a_restore_says_how_long_the_last_commits_may_have_waited() -> Result<()
     first.kill(1)?;
 
     let words = format!("restore --all {place} --as-of latest");
-    says(&start_another().await?, &words, 0, &["a commit has waited up to 10m"])?;
+    says(&start_another().await?, &words, 0, &["and those of the 10m before"])?;
     Ok(())
 }
 

@@ -64,6 +64,14 @@ pub(crate) async fn is_among(destination: &str, places: &[String]) -> bool {
         .contains(&true)
 }
 
+/// Returns the advice for a restored cluster that has not got the name of the lost one.
+pub(crate) fn advise_name(name: &str) -> String {
+    format!(
+        "if this cluster takes the place of {name}, run `quire cluster name {name}`. That guards it \
+         against a second restore of this old data"
+    )
+}
+
 /// The changes of the running cluster. Those of the keys precede the databases, and the rest follow.
 pub(crate) struct Changes<'a> {
     api: &'a Api,
@@ -152,7 +160,7 @@ impl<'a> Changes<'a> {
             let places = if goes_back { write_to } else { &with_source };
             self.restore_schedules(places, restored).await?;
         }
-        if self.identity.name.is_none() && !is_same_cluster {
+        if self.identity.name.is_none() && !is_same_cluster && self.request.write_to.is_some() {
             self.restore_name().await;
         }
         if is_new {
@@ -253,10 +261,7 @@ impl<'a> Changes<'a> {
     async fn restore_name(&mut self) {
         let Some(name) = self.request.name else { return };
         if !self.has_taken_over {
-            return note(format_args!(
-                "note: if this cluster takes the place of {name}, run `quire cluster name {name}`. \
-                 That guards it against a second restore of this old data"
-            ));
+            return note(format_args!("note: {}", advise_name(name)));
         }
         let what = format!("the cluster's name {name}");
         self.put("name", what, "/cluster/name", json!({ "name": name })).await;
@@ -320,7 +325,7 @@ impl<'a> Changes<'a> {
         let what = format!("the archive of {name} to {destination}");
         if is_among(destination, places).await {
             self.has_taken_over = true;
-            let what = format!("{what}, for {}", show_keep(*keep_seconds));
+            let what = format!("{what}, {}", self.describe_times(name, *keep_seconds));
             let body = self.body_for(name, destination, *keep_seconds);
             self.put("archives", what, &format!("/db/{name}/archive"), body).await;
         } else {
@@ -356,8 +361,19 @@ impl<'a> Changes<'a> {
         self.has_taken_over = true;
         let mut body = self.body_for(&rule.set, destination, *keep_seconds);
         body["except"] = json!(except);
-        let what = format!("{what}, for {}", show_keep(*keep_seconds));
+        let mut what = format!("{what}, {}", self.describe_times(&rule.set, *keep_seconds));
+        if !except.is_empty() {
+            what += &format!(", except {}", Vec::from_iter(except).join(", "));
+        }
         self.put("rules", what, &route_of(&set), body).await
+    }
+
+    fn describe_times(&self, pattern: &str, keep_seconds: u64) -> String {
+        let keep = show_keep(keep_seconds);
+        match self.archived.interval_of(pattern) {
+            Some(seconds) => format!("every {}, for {keep}", show_keep(seconds)),
+            None => format!("for {keep}"),
+        }
     }
 
     /// Returns the request that gives a database or a set its archive.

@@ -13,7 +13,7 @@ use serde_json::Value as Json;
 
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
-use quire_backup::history::{self, AsOf, Line, Missing, Scope, SpanEnd, Survey, show_time};
+use quire_backup::history::{self, AsOf, Line, Missing, Scope, Span, SpanEnd, Survey, show_time};
 use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
@@ -73,7 +73,7 @@ async fn check_line(line: &mut Line, keys: &Identities) -> Result<Verdict> {
     for span in history::spans(line) {
         verdict.spans.push(format!("{how} {span}"));
         if span.end == SpanEnd::Gap {
-            let (name, version) = (&span.database, span.last_version);
+            let Span { database: name, last_version: version, .. } = &span;
             verdict.gaps.push(format!("the archive of {name} has a gap after version {version}"));
         }
     }
@@ -82,7 +82,8 @@ async fn check_line(line: &mut Line, keys: &Identities) -> Result<Verdict> {
 
 /// Some files of `line` need another key. Tells whether its last version does.
 async fn check_end(line: &Line, keys: &Identities, error: &anyhow::Error) -> Result<Verdict> {
-    let (name, version) = (line.database(), line.last_version());
+    let name = line.database();
+    let version = line.last_version();
     let mut verdict = Verdict::default();
     match history::rebuild(line, version, keys, &scratch::directory()).await {
         Ok(_) => {
@@ -139,7 +140,8 @@ impl<'a> Check<'a> {
             self.currency(line);
         }
 
-        let (room, keys) = (Room::new(), self.keys);
+        let room = Room::new();
+        let keys = self.keys;
         let check = async |line: &mut Line| {
             let _room = room.wait_for(line.bytes()).await?;
             let verdict = check_line(line, keys).await?;
@@ -363,14 +365,19 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks that the archive has not ended before its database.
+    /// Checks that the archive has not ended before its database, unless it was turned off.
     fn currency(&mut self, line: &Line) {
-        let Some(why) = line.why_stale() else { return };
-        let text = format!("{} may be outdated, because {why}", line.database());
-        if line.is_off() || line.has_gap_before_drop() {
+        let Some(text) = why_outdated(line) else { return };
+        if line.has_gap_before_drop() {
             self.warn("ends", &text);
-        } else {
+        } else if !line.is_off() {
             self.fault(text);
+        }
+    }
+
+    fn warn_if_off(&mut self, line: &Line) {
+        if let Some(text) = why_outdated(line).filter(|_| line.is_off() && !line.is_dropped()) {
+            self.warn("ends", &text);
         }
     }
 
@@ -378,8 +385,8 @@ impl<'a> Check<'a> {
     async fn backups(&mut self, place: &Place) -> Result<()> {
         let mut databases = listing::databases(place).await?;
         databases.retain(|it| self.wants(it.as_str()));
-        let (room, keys) = (Room::new(), self.keys);
-        let checks = databases.iter().map(|name| check_backups(place, name, keys, &room));
+        let room = Room::new();
+        let checks = databases.iter().map(|name| check_backups(place, name, self.keys, &room));
         let checked: Vec<_> = stream::iter(checks).buffered(AT_ONCE).collect().await;
         for errors in checked {
             for (file, error) in errors? {
@@ -401,6 +408,10 @@ impl<'a> Check<'a> {
         ensure!(!self.lacks_key, "the archive is encrypted: give --identity to check its content");
         Ok(())
     }
+}
+
+fn why_outdated(line: &Line) -> Option<String> {
+    Some(format!("{} may be outdated, because {}", line.database(), line.why_stale()?))
 }
 
 /// Returns the backups of one database that cannot be read, with the errors.
@@ -486,6 +497,9 @@ pub(super) async fn one(
     ensure!(!found.is_empty(), "{} has no archive of {database}", places.join(" or "));
 
     check.last_holder(name, &Vec::from_iter(&found));
+    for line in &found {
+        check.warn_if_off(line);
+    }
     check.lines(found.iter_mut().collect()).await?;
     if let Some(line) = found.last().filter(|line| !(is_complete && is_own(line))) {
         note(format_args!("note: {}", past::open_end(line)));
@@ -578,7 +592,16 @@ async fn check_place(
         }
         let settings = check.cluster(&survey, cluster, &lines, text).await;
         // A cluster that has a successor has ended, and what it lacked is past.
-        if Some(cluster) == confirmed || lines.iter().any(|it| it.count_successors() > 0) {
+        if lines.iter().any(|it| it.count_successors() > 0) {
+            continue;
+        }
+        let is_left_out = |name: &str| settings.as_ref().is_some_and(|it| it.is_left_out(name));
+        for line in &lines {
+            if check.wants(line.database()) && !is_left_out(line.database()) {
+                check.warn_if_off(line);
+            }
+        }
+        if Some(cluster) == confirmed {
             continue;
         }
 
@@ -587,9 +610,7 @@ async fn check_place(
         let lacking = listed.filter(|it| it.until_ms.is_none() && !with_files.contains(&it.id));
         let mut names =
             Vec::from_iter(lacking.filter(|it| !it.is_empty).map(|it| it.name.as_str()));
-        names.retain(|it| {
-            check.wants(it) && !settings.as_ref().is_some_and(|all| all.is_left_out(it))
-        });
+        names.retain(|it| check.wants(it) && !is_left_out(it));
         warn_of_unarchived(&names, text);
         if let Some(line) = lines.iter().max_by_key(|line| line.latest_ms()) {
             note(format_args!("note: {}", past::open_end(line)));

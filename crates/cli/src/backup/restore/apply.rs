@@ -30,7 +30,7 @@ use crate::backup::brief::LISTED_MAX;
 use crate::backup::history::settings::{self, Changes};
 use crate::backup::room::{AT_ONCE, Room};
 use crate::data::sets::{progress_bar, some_of};
-use crate::data::upload::{Unchanged, UnknownOutcome, cause_of, is_interruption};
+use crate::data::upload::{Unchanged, UnknownOutcome, is_interruption};
 use crate::events::erasures::Unrepeated;
 use crate::process::{note, say, unless_interrupted};
 
@@ -147,7 +147,7 @@ impl<'a> Applier<'a> {
                     }
                     Err(error) if self.request.is_one() => return Err(error),
                     Err(error) => {
-                        let failure = Doubt::about(&saved.name, Kind::Lacking, show(&error));
+                        let failure = Doubt::of_error(&saved.name, &error);
                         if end.is_none() && self.is_final(&error).await {
                             self.is_over.set(true);
                             end = Some(failure);
@@ -191,6 +191,12 @@ impl<'a> Applier<'a> {
             return Ok(());
         }
 
+        // Backups have no settings, so nothing shows that this cluster goes on where that one did.
+        let lacks_name = identity.name.is_none() && self.source.settings.is_none();
+        if let Some(name) = self.source.cluster_name.as_deref().filter(|_| lacks_name) {
+            report.add(Doubt::new(Kind::Remark, settings::advise_name(name)));
+        }
+
         let body = json!({ "predecessors": all });
         if let Err(error) = self.api.call(Method::PUT, "/cluster/predecessors", body).await {
             let text = format!(
@@ -225,7 +231,7 @@ impl<'a> Applier<'a> {
                 }
             }
             Err(error) if is_interruption(&error) => return Err(error.context(SETTINGS)),
-            Err(error) => report.add(Doubt::about(SETTINGS, Kind::Lacking, show(&error))),
+            Err(error) => report.add(Doubt::of_error(SETTINGS, &error)),
         }
         Ok(())
     }
@@ -244,9 +250,4 @@ impl<'a> Applier<'a> {
         let left = format!("{} left as they are: {}", names.len(), some_of(&names));
         report.add(Doubt::new(Kind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
     }
-}
-
-/// Of several databases, others may have been changed.
-fn show(error: &anyhow::Error) -> String {
-    format!("{:#}", cause_of(error))
 }

@@ -325,11 +325,10 @@ impl Several<'_> {
         let text = match interval.filter(|seconds| *seconds > 1) {
             _ if source.saved.len() == 1 => past::open_end(last),
             Some(seconds) => format!(
-                "the archives end at {}, and a commit has waited up to {} for its file. No running \
-                 cluster has confirmed them, so commits after {} may be missing",
+                "the archives end at {}. No running cluster has confirmed that, so later commits \
+                 may be missing, and those of the {} before",
                 show_time(end_ms),
-                show_keep(seconds),
-                show_time(end_ms.saturating_sub(seconds.saturating_mul(1000)))
+                show_keep(seconds)
             ),
             None => format!(
                 "the archives end at {}. No running cluster has confirmed that, so later commits \

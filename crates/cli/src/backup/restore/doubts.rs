@@ -1,8 +1,10 @@
 //! All that a restore may have to say, and the one table of what each leads to.
 
+use quire_backup::encryption::KeyError;
 use quire_backup::history::Alternative;
 
 use super::Request;
+use crate::data::upload::cause_of;
 
 /// Of several doubts that stop a restore, the first in this order is named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +36,8 @@ pub(super) enum Kind {
     Unarchived,
     /// A database or a setting was meant to be kept, and cannot be restored.
     Lacking,
+    /// Its files are encrypted for another key than was given.
+    NoKey,
 
     /// A database is not in the place, but the running cluster still has it.
     Stays,
@@ -96,8 +100,9 @@ impl Kind {
             Outdated | LaterBackup | NoList if args.allow_stale => None,
             LaterBackup | NoList if request.is_one() => Warn,
             Unarchived if args.allow_unarchived => Note,
-            Outdated | ReplacesWithEnded | Lacking if request.is_one() => Stop,
-            Outdated | ReplacesWithEnded | Lacking | LaterBackup | NoList | Unarchived => Fail,
+            Outdated | ReplacesWithEnded | Lacking | NoKey if request.is_one() => Stop,
+            Outdated | ReplacesWithEnded | Lacking | NoKey => Fail,
+            LaterBackup | NoList | Unarchived => Fail,
 
             Stays | WrittenSince | Ended | BeganEmpty | Damaged | Surprise => Warn,
             NotKept | LeftOut | PassedCluster | PassedLine | Renamed | SettingChanged(_)
@@ -123,6 +128,13 @@ impl Doubt {
 
     pub(super) fn about(about: impl ToString, kind: Kind, text: impl ToString) -> Doubt {
         Doubt { kind, about: about.to_string(), text: text.to_string(), options: Vec::new() }
+    }
+
+    pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Doubt {
+        // Of several databases, others may have been changed.
+        let cause = cause_of(error);
+        let kind = if cause.is::<KeyError>() { Kind::NoKey } else { Kind::Lacking };
+        Doubt::about(about, kind, format!("{cause:#}"))
     }
 }
 

@@ -111,8 +111,10 @@ impl<'a> Report<'a> {
 
         let has_several = self.failures.len() > 1;
         let shown_max = if args.verbose { usize::MAX } else { FAILURES_MAX };
+        // A forgotten key is one cause, however many databases it keeps away.
+        let is_one_cause = !args.verbose && self.failures.iter().all(|it| it.kind == Kind::NoKey);
         for failure in self.failures.iter().take(shown_max) {
-            if has_several {
+            if has_several && !is_one_cause {
                 note(format_args!("error: {}", with_options(failure)));
             }
             for option in &failure.options {
@@ -120,13 +122,18 @@ impl<'a> Report<'a> {
             }
         }
 
-        let verb = if args.dry_run { "would be" } else { "are" };
-        let count = format!("{} databases {verb} restored", self.restored());
+        let verb = match self.restored() {
+            _ if args.dry_run => "would be",
+            1 => "is",
+            _ => "are",
+        };
+        let count = format!("{} {verb} restored", sets::count(self.restored()));
         if !has_several {
             bail!("{}; {count}", with_options(first));
         }
         let names: Vec<String> = self.failures.iter().map(|it| it.about.clone()).collect();
-        let see = if names.len() > shown_max { "--verbose names each cause" } else { "see above" };
+        let is_cut = is_one_cause || names.len() > shown_max;
+        let see = if is_cut { "--verbose names each cause" } else { "see above" };
         bail!("{count}, but not {} ({see}). {first}", some_of(&names))
     }
 }

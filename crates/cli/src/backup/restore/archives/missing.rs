@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quire_backup::history::{Choice, Facts, Lack};
+use quire_backup::history::{Choice, Facts, Lack, Missing};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::super::doubts::{Doubt, Kind};
@@ -100,9 +100,8 @@ impl Several<'_> {
     fn find_absent<'a>(&'a self, archived: Option<&'a Archived>) -> Vec<Absent<'a>> {
         let plan = self.plan;
         let mut all = Vec::new();
-        for missing in &plan.missing {
-            let (name, why) = (&missing.database, &missing.why);
-            all.push(Absent { id: missing.id, name, why, lack: &missing.lack });
+        for Missing { id, database, why, lack, .. } in &plan.missing {
+            all.push(Absent { id: *id, name: database, why, lack });
         }
 
         // The list of databases may be missing, or older than the settings, as in a copy of a place

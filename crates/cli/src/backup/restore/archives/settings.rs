@@ -34,7 +34,7 @@ impl Several<'_> {
         if let Err(error) = &read
             && (self.request.is_all() || !self.has_current_facts)
         {
-            source.doubts.push(Doubt::about(SETTINGS, Kind::Lacking, format!("{error:#}")));
+            source.doubts.push(Doubt::of_error(SETTINGS, error));
         }
         read.ok()
     }

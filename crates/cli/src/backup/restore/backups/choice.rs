@@ -160,15 +160,13 @@ fn check_namesakes(
     let (namesakes, mut own): (Vec<&Candidate>, Vec<&Candidate>) =
         earlier.iter().partition(|it| it.is_namesake_of(last));
     let Some(namesake) = namesakes.last().copied().or(of_predecessor) else { return Ok(None) };
-    let both = format!("{} or {}", last.describe(), namesake.describe());
+    let taking = format!("taking {}, and not {}", last.describe(), namesake.describe());
     own.push(last);
 
     // An import has replaced the earlier database on purpose. A leader of 0.16 told that only to the
     // backups that were made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
-        let text = format!(
-            "an import or a restore has replaced this database: taking the first of {both}"
-        );
+        let text = format!("an import or a restore has replaced this database: {taking}");
         return Ok(Some(Doubt::new(Kind::PassedLine, text)));
     }
 
@@ -177,12 +175,12 @@ fn check_namesakes(
     if namesake.header.database_id.is_some() {
         bail!(
             "two databases have had this name, and the earlier one may have been dropped by \
-             mistake: name the file {both}"
+             mistake: name the file {} or {}",
+            last.describe(),
+            namesake.describe()
         );
     }
-    let text = format!(
-        "two databases seem to have had this name, or a clock was wrong: taking the first of {both}"
-    );
+    let text = format!("two databases seem to have had this name, or a clock was wrong: {taking}");
     Ok(Some(Doubt::new(Kind::BeganEmpty, text)))
 }
 
