@@ -293,6 +293,7 @@ async fn an_interrupted_restore_continues() -> Result<()> {
     let restore = ["restore", "--all", place, "--as-of=latest", "--verbose"];
     let (code, said) = after_first_line(&new, &restore, async |send| send("-INT")).await?;
     ensure!(code == Some(1) && said.contains("run the command again"), "{said}");
+    ensure!(!said.contains("erased keys"), "{said}");
     let first = sorted_names(&new).await?.remove(0);
     on_each(&new.client()?, &[&first], CHANGE).await?;
 

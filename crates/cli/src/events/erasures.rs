@@ -22,7 +22,7 @@ use quire_events::erasure;
 
 use crate::data::database::{ClusterArgs, explain};
 use crate::data::sets;
-use crate::data::upload::{UNCHANGED, UnknownOutcome};
+use crate::data::upload::{UNCHANGED, UnknownOutcome, is_interruption};
 use crate::process::{note, say, shell_word, unless_interrupted};
 use crate::scratch;
 use known::KnownSubjects;
@@ -32,8 +32,9 @@ use lists::{lines, read_file, write_file};
 const DAMAGED: [&str; 4] =
     ["is damaged", "image is malformed", "malformed database schema", "is not a database"];
 
-/// Time limit for the read that only decides about a warning.
+/// Time limit for the read that only decides about a warning, and the same after a signal.
 const PROBE_MAX: Duration = Duration::from_secs(10);
+const LAST_PROBE_MAX: Duration = Duration::from_secs(1);
 
 /// Longest wait for a schema gate to open, and the pause between two looks at it.
 const GATE_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -268,7 +269,7 @@ impl Erasures {
                  `quire erasures repeat`"
             ));
         } else if let Some(Unread::Lost(why)) = &self.unread
-            && unless_interrupted(self.may_have_keys()).await.unwrap_or(true)
+            && self.may_have_keys().await
         {
             note(format_args!(
                 "warning: the erasures of the earlier {name} are unknown ({why}), so erased \
@@ -295,12 +296,15 @@ impl Erasures {
     }
 
     async fn warn_of_unknown_subjects(&self) {
+        let Some(known) = &self.known else { return };
         let name = &self.name;
-        let why = match unless_interrupted(self.count_unknown_subjects()).await {
+        let db = Cluster::new(self.client.database(name).timeout(PROBE_MAX));
+        let why = match unless_interrupted(known.count_others(&db)).await {
             Ok(0) => return,
             Ok(others) => {
                 format!("the replaced {name} did not know {others} of the present subjects")
             }
+            Err(_) if !self.may_have_keys().await => return,
             Err(error) => format!("the subjects of {name} cannot be compared ({error:#})"),
         };
         note(format_args!(
@@ -325,13 +329,17 @@ impl Erasures {
         }
     }
 
-    async fn count_unknown_subjects(&self) -> Result<usize> {
-        let Some(known) = &self.known else { return Ok(0) };
-        known.count_others(&Cluster::new(self.client.database(&self.name).timeout(PROBE_MAX))).await
+    async fn may_have_keys(&self) -> bool {
+        let mut found = unless_interrupted(self.has_keys(PROBE_MAX)).await;
+        // Most databases have no keys, and an interrupt must not warn of each.
+        if found.as_ref().is_err_and(is_interruption) {
+            found = self.has_keys(LAST_PROBE_MAX).await;
+        }
+        found.unwrap_or(true)
     }
 
-    async fn may_have_keys(&self) -> Result<bool> {
-        let db = Cluster::new(self.client.database(&self.name).timeout(PROBE_MAX));
+    async fn has_keys(&self, limit: Duration) -> Result<bool> {
+        let db = Cluster::new(self.client.database(&self.name).timeout(limit));
         let any_key = Statement::new("SELECT 1 FROM ev_key LIMIT 1");
         match db.read(ReadLevel::Linearizable, any_key).await {
             Err(DbError::Refused(_)) => Ok(false),
