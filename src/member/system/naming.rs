@@ -1,5 +1,6 @@
 //! What the node's own database stores about the cluster itself: its name, its leaders, the
-//! clusters that it was restored from, and those that have had this database. A recovery keeps the database, and gives the cluster a new id.
+//! clusters that it was restored from, and those that have had this database. A recovery keeps the
+//! database, and gives the cluster a new id.
 //!
 //! *Invariant*: a cluster is noted once, after all that it was recovered from.
 
@@ -25,7 +26,8 @@ const LEADERS_MAX: u64 = 1000;
 
 /// A recovered cluster has the rows of the one before it, so each names its cluster.
 const PREDECESSORS: &str = "CREATE TABLE IF NOT EXISTS predecessors(successor TEXT, cluster TEXT, \
-    commits INTEGER, latest_ms INTEGER, since_ms INTEGER, PRIMARY KEY(successor, cluster))";
+    commits INTEGER, latest_ms INTEGER, since_ms INTEGER, is_partial INTEGER, \
+    PRIMARY KEY(successor, cluster))";
 
 /// Predecessors that count. They must fit into the header of a backup.
 pub(crate) const PREDECESSORS_MAX: usize = 16;
@@ -74,7 +76,7 @@ pub(crate) async fn predecessors(member: &Member) -> Result<Vec<Predecessor>, Fa
 
 fn find_predecessors(own: &str) -> String {
     format!(
-        "SELECT cluster, commits, latest_ms, since_ms FROM predecessors \
+        "SELECT cluster, commits, latest_ms, since_ms, is_partial FROM predecessors \
          WHERE successor = '{own}' ORDER BY rowid DESC LIMIT {PREDECESSORS_MAX}"
     )
 }
@@ -82,12 +84,13 @@ fn find_predecessors(own: &str) -> String {
 fn predecessors_in(rows: Vec<Vec<Value>>) -> Vec<Predecessor> {
     use Value::{Integer, Text};
     let predecessor = |row: Vec<Value>| match &row[..] {
-        [Text(cluster), Integer(commits), Integer(latest_ms), Integer(since_ms)] => {
+        [Text(cluster), Integer(commits), Integer(latest_ms), Integer(since_ms), is_partial] => {
             Some(Predecessor {
                 cluster: cluster.to_string(),
                 commits: commits.cast_unsigned(),
                 latest_ms: latest_ms.cast_unsigned(),
                 since_ms: since_ms.cast_unsigned(),
+                is_partial: matches!(is_partial, Integer(1)),
             })
         }
         _ => None,
@@ -99,16 +102,17 @@ fn predecessors_in(rows: Vec<Vec<Value>>) -> Vec<Predecessor> {
 /// stood in that place.
 pub(crate) async fn note_predecessor(
     member: &Arc<Member>,
-    Predecessor { cluster, commits, latest_ms, .. }: &Predecessor,
+    Predecessor { cluster, commits, latest_ms, is_partial, .. }: &Predecessor,
 ) -> Result<(), Failure> {
-    let put = "INSERT INTO predecessors VALUES(?1, ?2, ?3, ?4, ?5) \
-        ON CONFLICT DO UPDATE SET commits = max(commits, ?3), latest_ms = max(latest_ms, ?4)";
+    let put = "INSERT INTO predecessors VALUES(?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT DO UPDATE \
+        SET commits = max(commits, ?3), latest_ms = max(latest_ms, ?4), is_partial = ?6";
     let row = vec![
         cluster_name(member.network().cluster()).unwrap_or_default().into(),
         cluster.as_str().into(),
         Value::Integer(commits.cast_signed()),
         Value::Integer(latest_ms.cast_signed()),
         Value::Integer(millis(member.env().clock.unix()).cast_signed()),
+        Value::Integer(i64::from(*is_partial)),
     ];
     write(member, PREDECESSORS, put, row).await
 }
@@ -171,6 +175,7 @@ mod tests {
             commits: 812,
             latest_ms: 1_798_376_400_000,
             since_ms: 1_798_376_700_000,
+            is_partial: true,
         };
         assert_eq!(read("91c2aa0d5be7f310"), [expected]);
         assert_eq!(read("0000000000000001"), []);

@@ -20,7 +20,7 @@ use super::facts::Origin;
 use super::survey::Survey;
 
 /// A cluster that another one was restored from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Predecessor {
     pub cluster: String,
     /// The sum of the versions that its archives showed to the restore, and their last time on its
@@ -31,6 +31,9 @@ pub struct Predecessor {
     /// Time of the restore.
     #[serde(default)]
     pub since_ms: u64,
+    /// True if the restore has failed for a database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
 /// What a place knows of one cluster.
@@ -113,9 +116,27 @@ impl Survey {
             cluster: cluster.to_owned(),
             commits: self.commits_of(cluster),
             latest_ms: self.latest_ms_of(cluster),
-            since_ms: 0,
+            ..Predecessor::default()
         };
         all.map(note).collect()
+    }
+
+    /// Returns the archived databases that a partial restore has not brought into `cluster`, nor
+    /// anyone since. Each comes with the predecessor that had it.
+    pub fn left_behind(&self, cluster: &str) -> Vec<(&str, &str)> {
+        let Some(own) = self.facts_of(cluster) else { return Vec::new() };
+        let has_had = |name: &str| own.databases.iter().any(|it| it.has_had_name(name));
+        let partial = own.restored_from.iter().filter(|it| it.is_partial);
+
+        let mut left = Vec::new();
+        for facts in partial.filter_map(|it| self.facts_of(&it.cluster)) {
+            for known in facts.archived.keys().filter_map(|id| facts.database(*id)) {
+                if known.until_ms.is_none() && !is_system(&known.name) && !has_had(&known.name) {
+                    left.push((known.name.as_str(), facts.cluster.as_str()));
+                }
+            }
+        }
+        left
     }
 
     pub(super) fn add_successions(&mut self) {
@@ -204,8 +225,13 @@ mod tests {
 
     #[test]
     fn only_the_one_heir_of_a_cluster_that_has_ended_is_its_successor() {
-        let from_a =
-            [Predecessor { cluster: "a".to_owned(), commits: 9, latest_ms: 4, since_ms: 5 }];
+        let from_a = [Predecessor {
+            cluster: "a".to_owned(),
+            commits: 9,
+            latest_ms: 4,
+            since_ms: 5,
+            is_partial: false,
+        }];
         let heir = |cluster, name| Claim { cluster, name, restored_from: &from_a };
         let successor = |mut clusters: Vec<Claim<'_>>, has_gone_on: bool| {
             clusters.push(Claim { cluster: "a", name: Some("production"), restored_from: &[] });

@@ -206,6 +206,9 @@ async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<S
         return (next_seconds < own.keep_seconds)
             .then(|| shorter_history(&next, next_seconds, own.keep_seconds));
     }
+    if archives.leaves_out(old) {
+        return None;
+    }
     Some(format!(
         "its archive is for {new} now: a database that takes the name {old} needs its own, or \
          `quire archive on --all {}`",

@@ -113,10 +113,38 @@ async fn an_archive_that_was_ended_on_purpose_is_no_warning() -> Result<()> {
     let said = says(&cluster, "archive verify --all", 0, &[])?;
     ensure!(!said.contains("warning"), "{said}");
     says(&cluster, &format!("archive verify cache {place}"), 0, &["cache may be outdated"])?;
+    let said = says(&cluster, "database rename cache kept", 0, &[])?;
+    ensure!(!said.contains("needs its own"), "{said}");
     cluster.kill(1)?;
 
     let all = format!("restore --all {place} --as-of latest");
     says(&start_another().await?, &all, 0, &["every 1m, for ", ", except cache"]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<()> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&first, "books", [1]).await?;
+    run(&first, &format!("archive on --all {place}"))?;
+    settle(&first).await?;
+    run(&first, "database drop books")?;
+    create(&first, "books", [2]).await?;
+    settle(&first).await?;
+    let lost = id_of(&first)?;
+    first.kill(1)?;
+
+    let all = format!("restore --all {place} --as-of latest");
+    let second = start_another().await?;
+    let said = says(&second, &all, 1, &["books"])?;
+    settle(&second).await?;
+    let third = start_another().await?;
+    let rehearsal = format!("{all} --no-archives --dry-run");
+    says(&third, &rehearsal, 1, &["books: the archived cluster was restored without it", &lost])?;
+    says(&third, &format!("{rehearsal} --allow-unarchived"), 0, &["would restore 1 database"])?;
+
+    run(&second, &format!("{all} {}", option(&said, "it is open")?))?;
+    settle(&second).await?;
+    says(&third, &rehearsal, 0, &["would restore 2 databases"]).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

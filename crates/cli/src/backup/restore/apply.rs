@@ -186,7 +186,10 @@ impl<'a> Applier<'a> {
         let is_trial = args.dry_run || args.no_archives;
         let records_them = identity.restored_from.is_some();
         let is_own = |it: &&Predecessor| identity.continues(&it.cluster);
-        let all: Vec<_> = self.source.predecessors.iter().filter(|it| !is_own(it)).collect();
+        let noted =
+            |it: &Predecessor| Predecessor { is_partial: report.has_failures(), ..it.clone() };
+        let all: Vec<_> =
+            self.source.predecessors.iter().filter(|it| !is_own(it)).map(noted).collect();
         if is_trial || !records_them || all.is_empty() || identity.continues(&self.source.cluster) {
             return Ok(());
         }

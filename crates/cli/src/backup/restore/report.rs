@@ -79,6 +79,10 @@ impl<'a> Report<'a> {
         }
     }
 
+    pub(super) fn has_failures(&self) -> bool {
+        !self.failures.is_empty()
+    }
+
     pub(super) fn restored(&self) -> usize {
         self.times_ms.len() + self.earlier
     }

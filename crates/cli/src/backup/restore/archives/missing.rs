@@ -65,6 +65,8 @@ impl Several<'_> {
             }
         }
 
+        source.doubts.extend(self.find_left_behind());
+
         let stays = |name: &str| self.existing.contains(name) && self.request.covers(name);
         if let Some(set) = self.request.set()
             && source.saved.is_empty()
@@ -74,6 +76,20 @@ impl Several<'_> {
             let text = "this place has no database that had such a name at that time";
             source.doubts.push(Doubt::about(set, Kind::Lacking, text));
         }
+    }
+
+    /// A tenant that only the lost cluster's files have must not pass for one that was given up.
+    fn find_left_behind(&self) -> Vec<Doubt> {
+        let mut left = self.survey.left_behind(&self.plan.cluster);
+        left.retain(|(name, _)| self.wants(name));
+        let doubt = |(name, predecessor)| {
+            let text = format!(
+                "the archived cluster was restored without it. Restore it there with \
+                 --from-cluster {predecessor}, or give it up with --allow-unarchived"
+            );
+            Doubt::about(name, Kind::Unarchived, text)
+        };
+        left.into_iter().map(doubt).collect()
     }
 
     fn check_list(&self, archived: Option<&Archived>) -> Vec<Doubt> {

@@ -316,7 +316,7 @@ pub(super) fn choose(
         source.cluster.clone_from(cluster);
         source.cluster_name.clone_from(&header.cluster_name);
         source.predecessors =
-            vec![Predecessor { cluster: cluster.clone(), commits: 0, latest_ms: 0, since_ms: 0 }];
+            vec![Predecessor { cluster: cluster.clone(), ..Predecessor::default() }];
     }
     for other in newest.iter().filter(|(it, _)| !clusters.iter().any(|used| used == *it)) {
         let Alternative { flags, description } = option_for(other);
