@@ -16,7 +16,7 @@ use quire_base::DatabaseName;
 
 use super::choice::AsOf;
 use super::directory::Line;
-use super::facts::Origin;
+use super::facts::{Known, Origin};
 use super::survey::Survey;
 
 /// A cluster that another one was restored from.
@@ -121,11 +121,14 @@ impl Survey {
         all.map(note).collect()
     }
 
-    /// Returns the archived databases that a partial restore has not brought into `cluster`, nor
-    /// anyone since. Each comes with the predecessor that had it.
+    /// Returns the archived databases that a partial restore has not brought into `cluster`, unless
+    /// an operator has restored or dropped them since. Each comes with the predecessor that had it.
     pub fn left_behind(&self, cluster: &str) -> Vec<(&str, &str)> {
         let Some(own) = self.facts_of(cluster) else { return Vec::new() };
-        let has_had = |name: &str| own.databases.iter().any(|it| it.has_had_name(name));
+        // Any client can create an empty database of that name.
+        let is_stray = |it: &Known| it.origin == Some(Origin::Created) && it.until_ms.is_none();
+        let has_had =
+            |name: &str| own.databases.iter().any(|it| it.has_had_name(name) && !is_stray(it));
         let partial = own.restored_from.iter().filter(|it| it.is_partial);
 
         let mut left = Vec::new();

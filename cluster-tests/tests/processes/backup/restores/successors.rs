@@ -142,7 +142,12 @@ async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<(
     says(&third, &rehearsal, 1, &["books: the archived cluster was restored without it", &lost])?;
     says(&third, &format!("{rehearsal} --allow-unarchived"), 0, &["would restore 1 database"])?;
 
-    run(&second, &format!("{all} {}", option(&said, "it is open")?))?;
+    create(&second, "books", [3]).await?;
+    settle(&second).await?;
+    says(&third, &rehearsal, 1, &["books: the archived cluster was restored without it"])?;
+
+    let line = option(&said, "it is open")?;
+    run(&second, &format!("restore books {place} --as-of latest --replace {line}"))?;
     settle(&second).await?;
     says(&third, &rehearsal, 0, &["would restore 2 databases"]).map(drop)
 }
