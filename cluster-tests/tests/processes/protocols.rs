@@ -35,6 +35,7 @@ mod vectors;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -140,6 +141,8 @@ pub async fn logged(cluster: &Cluster, id: usize, words: &str) -> Result<()> {
 pub struct Http {
     pub address: String,
     pub dial: Arc<dyn Dial>,
+    /// How long the head of an answer may take.
+    pub patience: Duration,
     headers: Vec<(&'static str, String)>,
     sender: Option<SendRequest<Full<Bytes>>>,
 }
@@ -176,7 +179,8 @@ impl Reply {
 impl Http {
     pub fn plain(address: &str) -> Http {
         let headers = vec![("host", "localhost".to_owned())];
-        Http { address: address.to_owned(), dial: Arc::new(PlainDial), headers, sender: None }
+        let (address, dial) = (address.to_owned(), Arc::new(PlainDial));
+        Http { address, dial, patience: PATIENCE, headers, sender: None }
     }
 
     /// Sets a header for all later requests.
@@ -219,7 +223,7 @@ impl Http {
             self.sender = response.status().is_success().then_some(sender);
             Ok(response)
         };
-        timeout(PATIENCE, exchange).await?
+        timeout(self.patience, exchange).await?
     }
 
     pub async fn send_bytes(&mut self, line: &str, body: impl Into<Bytes>) -> Result<Reply> {

@@ -1,6 +1,7 @@
 //! `quire database copy`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::commands::{refused, run, warned};
@@ -59,6 +60,8 @@ async fn a_copy_under_writes_is_one_version_when_the_leader_dies() -> Result<()>
     on_each(&client, &vec!["shop"; rows], "INSERT INTO t VALUES(0, randomblob(1000000))").await?;
     let leader = cluster.wait_for_leader().await?;
     let mut http = Http::plain(cluster.address(follower(&cluster).await?));
+    // The answer comes when three nodes have stored every row.
+    http.patience += Duration::from_secs(rows as u64);
 
     let is_done = AtomicBool::new(false);
     let write = async {
