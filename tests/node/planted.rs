@@ -6,13 +6,14 @@ use quire_base::planted::VARIABLE;
 
 #[test]
 #[cfg_attr(not(feature = "planted"), ignore = "needs --workspace, or the feature planted")]
-fn bugs_of_replays_and_waivers_are_found() {
+fn bugs_of_sessions_and_waivers_are_found() {
     for (bug, test, complaint) in [
         ("answer-not-compared", "commits_are_a_serial_order", "differs from SQLite"),
         ("rowid-taken", "commits_are_a_serial_order", "differs from SQLite"),
         ("rowid-taken", "a_rowid_that_another_writer_took", "COMMIT: Ok"),
         ("changed-read-skipped", "commits_are_a_serial_order", "differs from SQLite"),
         ("written-page-unlisted", "a_page_that_a_commit_left", "COMMIT: Ok"),
+        ("stale-read", "a_replaced_leader_answers_no", "a stale read"),
         ("lease-waived", "followers_wait_for_no_lease", "stale lease read"),
         ("short-lease-cut", "followers_wait_out_the_short_lease", "stale lease read"),
         ("short-lease-outlived", "followers_wait_out_the_short_lease", "stale lease read"),

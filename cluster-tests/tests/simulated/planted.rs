@@ -9,6 +9,8 @@
 //! - `vote-before-entries`, `last-group-unsynced`, `record-past-stage`: each fails a unit test.
 //! - `purge-past-record`, `record-ahead-of-log`, `fold-over-readers`, `repaired-too-early`,
 //!   `applied-by-version`, `connection-reused`: a second guard prevents the damage.
+//! - `stale-read`: a leader that is cut off stops about when the clients find the next one. The bug
+//!   fails a test in `tests/node`, which a test there proves.
 //! - `snapshot-keeps-overlay`: it fails a test of the store, which a test there proves.
 //! - `lease-forgotten`, `leader-restored`: each fails a test in `src/raft`, which a test there proves.
 
@@ -34,13 +36,12 @@ const FOUND: &[(&str, Rung, u64, u64)] = &[
     ("damage-as-torn-tail", Rung::Damage, 1, 400),
     ("page-hash-ignored", Rung::Damage, 4, 400),
     ("sync-error-ignored", Rung::Calls, 4, 60),
-    ("fold-of-head", Rung::Simulation, 13, 1),
+    ("fold-of-head", Rung::Simulation, 30, 1),
     ("answer-before-debt", Rung::Simulation, 1, 1),
-    ("head-served", Rung::Simulation, 2, 1),
+    ("head-served", Rung::Simulation, 3, 1),
     ("speculation-kept", Rung::Simulation, 2, 1),
     ("request-forgotten", Rung::Simulation, 2, 1),
-    ("stale-read", Rung::Simulation, 3, 1),
-    ("answer-not-compared", Rung::Simulation, 1, 1),
+    ("answer-not-compared", Rung::Simulation, 12, 1),
     ("gate-alone", Rung::Simulation, 16, 1),
 ];
 

@@ -37,6 +37,15 @@ async fn followers_wait_for_no_lease_that_no_client_uses() {
     assert!(took < LEASE / 4, "{took:?}");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_replaced_leader_answers_no_linearizable_read() {
+    let (trio, leader) = settled().await;
+    fail_over(&trio, leader).await;
+    let old = trio.member(leader);
+    assert!(old.leading_term().is_ok(), "it does not know yet");
+    assert!(old.check_level(ReadLevel::Linearizable.into()).await.is_err(), "a stale read");
+}
+
 /// dqlite's Go driver sleeps for 200 ms if it finds no leader.
 #[tokio::test(start_paused = true)]
 async fn a_follower_holds_the_question_for_the_leader_until_it_knows() {
