@@ -115,6 +115,8 @@ async fn an_archive_that_was_ended_on_purpose_is_no_warning() -> Result<()> {
     says(&cluster, &format!("archive verify cache {place}"), 0, &["cache may be outdated"])?;
     let said = says(&cluster, "database rename cache kept", 0, &[])?;
     ensure!(!said.contains("needs its own"), "{said}");
+    // The new name is no exception, so it gets an archive.
+    settle(&cluster).await?;
     cluster.kill(1)?;
 
     let all = format!("restore --all {place} --as-of latest");
