@@ -17,6 +17,7 @@ import json
 import statistics
 import subprocess
 import sys
+import time
 from collections import defaultdict
 from dataclasses import dataclass
 from pathlib import Path
@@ -42,7 +43,24 @@ WORKLOADS = {
     "transfer:32": "transfer, 32 clients",
     "transfer-pause:32": "transfer with pauses of 1 ms",
     "transfer-hot:32": "transfer among 10 accounts",
+    "insert:32": "insert, 32 clients",
+    "whole:32": "transaction in one request, 32 clients",
+    "interactive:32": "BEGIN, INSERT and COMMIT, 32 clients",
 }
+# Those of --rows, in the order in which they run.
+GROWN = {
+    "grown-load:1": "load, 1,000 rows in a statement",
+    "grown-insert:16": "single inserts, 16 clients",
+    "grown-read:16": "read by key, 16 clients",
+    "grown-list:16": "list of a customer's newest 50, 16 clients",
+    "grown-fetch:1": "fetch of 10,000 rows",
+    "grown-scan:1": "scan with a sum",
+    "grown-update:16": "update by key, 16 clients",
+    "grown-large:4": "insert of 200 KiB, 4 clients",
+    "grown-index:1": "create an index",
+}
+GROWN_WRITES = {"grown-load:1", "grown-insert:16", "grown-update:16", "grown-large:4", "grown-index:1"}
+TITLES = WORKLOADS | GROWN
 PEERS: dict[str, stores.Start] = {
     "PostgreSQL": stores.postgres,
     "dqlite": stores.dqlite,
@@ -52,7 +70,11 @@ PEERS: dict[str, stores.Start] = {
 # Other settings of Quire's database than `concurrent on` alone.
 VARIANTS = {"defaults": [], "leases": ["concurrent on", "reads lease"]}
 EARLIER = "earlier Quire"
-ROUND_SECONDS_MAX = 600
+# A store has made its last checkpoint when it writes less than this for this long.
+QUIET_BYTES = 1 << 20
+QUIET_SECONDS = 4
+SETTLE_SECONDS_MAX = 30
+ROUND_SECONDS_MAX = 7200
 
 
 @dataclass(frozen=True)
@@ -62,25 +84,65 @@ class Round:
     workload: str
     rate: float
     p99_ms: float
+    longest_ms: float
     retries_per_operation: float
+    committed: int
+    # By all nodes, if that was counted.
+    written_bytes: int
 
 
 # By workload and store.
 Results = dict[str, dict[str, list[Round]]]
 
 
+def with_extent(workload: str, args: argparse.Namespace) -> str:
+    """Adds the number of operations or the time, unless that is --seconds."""
+    counts = {"grown-load:1": (args.rows or 0) // 1000, "grown-scan:1": 3, "grown-index:1": 1}
+    if workload in counts:
+        return f"{workload}:{counts[workload]}"
+    return f"{workload}:{args.write_seconds}s" if workload in GROWN_WRITES else workload
+
+
+def settle(disk: str) -> None:
+    for _ in range(SETTLE_SECONDS_MAX // QUIET_SECONDS):
+        before = stores.written_bytes(disk)
+        time.sleep(QUIET_SECONDS)
+        if stores.written_bytes(disk) - before < QUIET_BYTES:
+            return
+
+
+def run_workloads(command: list[str], workloads: list[str], disk: str) -> list[Round]:
+    """Runs the Go program, which waits before and after each workload."""
+    rounds: list[Round] = []
+    counters = []
+    limited = ["timeout", "--foreground", str(ROUND_SECONDS_MAX), *command]
+    with subprocess.Popen(limited, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+        for line in program.stdout or []:
+            if line != "\n":
+                rounds.append(Round(**json.loads(line), written_bytes=counters[-1] - counters[-2]))
+                continue
+            is_counted = workloads[len(counters) // 2] in GROWN_WRITES
+            has_ended = len(counters) % 2 == 1
+            if is_counted and has_ended:
+                settle(disk)
+            counters.append(stores.written_bytes(disk) if is_counted else 0)
+            print(file=program.stdin, flush=True)
+    if program.returncode != 0:
+        sys.exit("the load failed")
+    return rounds
+
+
 def measure(program: str, contestants: dict[str, stores.Start], args: argparse.Namespace) -> Results:
     results: Results = {workload: defaultdict(list) for workload in args.workloads}
     names = list(contestants)
+    options = ["-steps", f"-seconds={args.seconds}", *([f"-rows={args.rows}"] if args.rows else [])]
+    workloads = [with_extent(workload, args) for workload in args.workloads]
     for turn in range(args.rounds):
         for name in reversed(names) if turn % 2 else names:
             with stores.scratch(args.disk) as (directory, running):
                 flags = contestants[name](directory, running)
-                command = [program, *flags, "-seconds", str(args.seconds), *args.workloads]
-                timeout = ROUND_SECONDS_MAX + args.seconds * len(args.workloads)
-                lines = subprocess.run(command, check=True, stdout=subprocess.PIPE, timeout=timeout).stdout
-            for line in lines.splitlines():
-                result = Round(**json.loads(line))
+                rounds = run_workloads([program, *flags, *options, *workloads], args.workloads, args.disk)
+            for result in rounds:
                 results[result.workload][name].append(result)
                 print(f"round {turn + 1}, {name}, {result.workload}: {describe([result])}", file=sys.stderr)
     return results
@@ -91,12 +153,18 @@ def rates(rounds: list[Round]) -> list[float]:
 
 
 def describe(rounds: list[Round]) -> str:
-    """Returns the medians of the rate, the 99th percentile, and the retries for each operation."""
+    """Returns the medians of the figures that `print_table` names."""
     if not rounds:
         return ""
-    p99 = statistics.median(each.p99_ms for each in rounds)
-    retries = statistics.median(each.retries_per_operation for each in rounds)
-    return f"{statistics.median(rates(rounds)):,.0f} ({p99:.1f} ms, {retries:.0%})"
+    rate = statistics.median(rates(rounds))
+    details = [f"{statistics.median(each.p99_ms for each in rounds):.1f} ms"]
+    if rounds[0].workload in GROWN:
+        details.append(f"{statistics.median(each.longest_ms for each in rounds):,.0f} ms")
+    else:
+        details.append(f"{statistics.median(each.retries_per_operation for each in rounds):.0%}")
+    if rounds[0].workload in GROWN_WRITES:
+        details.append(f"{statistics.median(each.written_bytes / each.committed for each in rounds) / 1024:,.0f} KiB")
+    return f"{rate:,.{2 if rate < 100 else 0}f} ({', '.join(details)})"
 
 
 def ratio(ours: list[float], theirs: list[float]) -> str:
@@ -107,18 +175,20 @@ def ratio(ours: list[float], theirs: list[float]) -> str:
 
 def print_table(names: list[str], results: Results) -> None:
     ours = [name for name in names if name.startswith("Quire")]
-    first_peer = [name for name in names if name in PEERS][:1]
-    pairs = [(our, peer) for peer in first_peer for our in ours]
+    is_grown = not results.keys().isdisjoint(GROWN)
+    rivals = [name for name in names if name in PEERS]
+    pairs = [(our, peer) for peer in (rivals if is_grown else rivals[:1]) for our in ours]
     if EARLIER in names:
         pairs.append(("Quire", EARLIER))
 
-    print("Operations per second (99th percentile, retries)\n")
+    details = "longest wait, bytes that an operation writes on all nodes" if is_grown else "retries"
+    print(f"Operations per second (99th percentile, {details})\n")
     print("| Workload |", " | ".join(names + [f"{our} against {rival}" for our, rival in pairs]), "|")
     print("|---|" + "---:|" * (len(names) + len(pairs)))
     for workload, rounds in results.items():
         cells = [describe(rounds[name]) for name in names]
         ratios = [ratio(rates(rounds[our]), rates(rounds[rival])) for our, rival in pairs]
-        print("|", " | ".join([WORKLOADS[workload], *cells, *ratios]), "|")
+        print("|", " | ".join([TITLES[workload], *cells, *ratios]), "|")
 
 
 def has_concurrent_transactions(quire: Path) -> bool:
@@ -126,14 +196,17 @@ def has_concurrent_transactions(quire: Path) -> bool:
 
 
 def choose_contestants(args: argparse.Namespace, relay: str) -> dict[str, stores.Start]:
-    contestants = {"Quire": stores.quire(args.quire, "concurrent on", relay=relay)}
+    delay = None
+    if args.delay is not None:
+        delay = stores.Delay(relay, args.delay or 0.5, reaches_clients=not args.delay)
+    contestants = {"Quire": stores.quire(args.quire, "concurrent on", delay=delay)}
     for name in args.variants:
-        contestants[f"Quire with {name}"] = stores.quire(args.quire, *VARIANTS[name], relay=relay)
-    peers = PEERS | {"PostgreSQL": functools.partial(stores.postgres, relay=relay)}
+        contestants[f"Quire with {name}"] = stores.quire(args.quire, *VARIANTS[name], delay=delay)
+    peers = PEERS | {"PostgreSQL": functools.partial(stores.postgres, delay=delay)}
     contestants |= {name: peers[name] for name in args.peers}
     if args.earlier:
         settings = ["concurrent on"] if has_concurrent_transactions(args.earlier) else []
-        contestants[EARLIER] = stores.quire(args.earlier, *settings, relay=relay)
+        contestants[EARLIER] = stores.quire(args.earlier, *settings, delay=delay)
     return contestants
 
 
@@ -141,28 +214,42 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("quire", type=Path, help="the program to measure")
     parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build to compare with")
-    parser.add_argument("--peers", nargs="*", choices=PEERS, default=list(PEERS))
+    parser.add_argument("--peers", nargs="*", choices=PEERS)
     parser.add_argument("--variants", nargs="*", choices=VARIANTS, default=list(VARIANTS), help="of Quire's settings")
-    parser.add_argument("--delay", action="store_true", help="add 0.5 ms to each round trip, also between nodes")
-    parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS))
+    parser.add_argument(
+        "--delay",
+        nargs="?",
+        type=float,
+        const=0,
+        metavar="MS",
+        help="the round trip between members; without a number, 0.5 ms for clients too",
+    )
+    parser.add_argument("--rows", type=int, help="run the workloads of a grown table with that many rows")
+    parser.add_argument("--workloads", nargs="+", choices=TITLES)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=2)
+    parser.add_argument("--write-seconds", type=float, default=20, help="of each write to a grown table")
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     parser.add_argument("--picture", type=Path, metavar="SVG", help="where to draw the medians")
     args = parser.parse_args()
+    args.workloads = args.workloads or list(GROWN if args.rows else WORKLOADS)
+    if args.peers is None:
+        args.peers = ["PostgreSQL", "SQLite"] if args.rows else list(PEERS)
+    if GROWN.keys() & args.workloads and (args.workloads[0] != "grown-load:1" or (args.rows or 0) < 10_000):
+        parser.error("a grown table needs --rows 10000 or more, and grown-load:1 as its first workload")
     if not (args.peers or args.earlier) or args.rounds < 1:
         parser.error("a comparison needs a round, and a peer or --earlier")
-    if args.delay and set(args.peers) - {"PostgreSQL"}:
+    if args.delay is not None and set(args.peers) - {"PostgreSQL"}:
         parser.error("--delay works only with --peers PostgreSQL")
 
     with stores.load_program() as program:
-        contestants = choose_contestants(args, program if args.delay else "")
+        contestants = choose_contestants(args, program)
         results = measure(program, contestants, args)
     print_table(list(contestants), results)
     if args.picture:
         names = ["Quire", *args.peers]
         panels = {
-            WORKLOADS[workload].replace("`", ""): {
+            TITLES[workload].replace("`", ""): {
                 name: statistics.median(rates(rounds[name])) for name in names if rounds[name]
             }
             for workload, rounds in results.items()

@@ -13,6 +13,7 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +23,9 @@ Start = Callable[[Path, contextlib.ExitStack], list[str]]
 Process = subprocess.Popen[bytes]
 
 START_SECONDS_MAX = 60
+# A field of a block device's statistics, and its unit.
+SECTORS_WRITTEN = 6
+SECTOR_BYTES = 512
 
 
 @contextlib.contextmanager
@@ -80,9 +84,17 @@ def wait_until(directory: Path, *command: object, prints: str = "", times: int =
     sys.exit(f"{' '.join(words)} did not succeed. The servers said:\n{(directory / 'log').read_text()}")
 
 
-def start_relay(directory: Path, running: contextlib.ExitStack, relay: str, address: str, target: str) -> None:
-    """Lets the Go program `relay` add 0.5 ms to each round trip from `address` to `target`."""
-    running.enter_context(server(directory, relay, "-relay", address, "-at", target))
+@dataclass(frozen=True)
+class Delay:
+    """What the Go program `relay` adds to each round trip between members."""
+
+    relay: str
+    round_trip_ms: float
+    reaches_clients: bool
+
+    def start(self, directory: Path, running: contextlib.ExitStack, address: str, target: str) -> None:
+        flags = ["-relay", address, "-at", target, f"-round-trip={self.round_trip_ms}ms"]
+        running.enter_context(server(directory, self.relay, *flags))
 
 
 def metric(address: str, name: str) -> float:
@@ -91,24 +103,29 @@ def metric(address: str, name: str) -> float:
 
 
 class Quire:
-    """Three nodes. `command` runs one, up to its word `serve`. With `relay`, each is behind a delay."""
+    """Three nodes. `command` runs one, up to its word `serve`."""
 
-    def __init__(self, directory: Path, running: contextlib.ExitStack, *command: object, relay: str = "") -> None:
+    def __init__(
+        self, directory: Path, running: contextlib.ExitStack, *command: object, delay: Delay | None = None
+    ) -> None:
         self.directory, self.running, self.command = directory, running, command
         free = free_addresses(6)
-        self.addresses = free[:3]
-        self.listening = free[3:] if relay else self.addresses
-        if relay:
-            for address, target in zip(self.addresses, self.listening, strict=True):
-                start_relay(directory, running, relay, address, target)
+        self.listening = free[:3]
+        self.for_members = free[3:] if delay else self.listening
+        if delay:
+            for address, target in zip(self.for_members, self.listening, strict=True):
+                delay.start(directory, running, address, target)
+        self.addresses = self.for_members if delay and delay.reaches_clients else self.listening
         self.members = ",".join(self.addresses)
         self.flags = ["-store", "dqlite", "-at", self.members]
         self.nodes = [self.start(node) for node in range(3)]
         self.run("health")
 
     def start(self, node: int) -> Process:
-        flags = ["--dir", node, "--address", self.addresses[node], "--cluster", self.members]
+        flags = ["--dir", node, "--address", self.for_members[node], "--cluster", ",".join(self.for_members)]
         flags += ["--listen", self.listening[node]]
+        if self.addresses != self.for_members:
+            flags += ["--advertise", self.addresses[node]]
         return self.running.enter_context(server(self.directory, *self.command, "serve", *flags))
 
     def run(self, words: str) -> None:
@@ -130,11 +147,11 @@ class Quire:
         return max(running, key=lambda node: self.metric(node, "quire_is_leader"))
 
 
-def quire(program: Path, *settings: str, relay: str = "") -> Start:
+def quire(program: Path, *settings: str, delay: Delay | None = None) -> Start:
     """Each setting is a command for the database, such as `concurrent on`."""
 
     def start(directory: Path, running: contextlib.ExitStack) -> list[str]:
-        cluster = Quire(directory, running, program.resolve(), relay=relay)
+        cluster = Quire(directory, running, program.resolve(), delay=delay)
         for command in ("database create", *settings):
             cluster.run(f"{command} peers")
         return cluster.flags
@@ -162,6 +179,15 @@ def memory_bytes(process: Process, field: str = "VmRSS") -> int:
     return int(Path(f"/proc/{process.pid}/status").read_text().split(f"{field}:")[1].split()[0]) * 1024
 
 
+def written_bytes(directory: str) -> int:
+    """Returns what the machine has written to a directory's disk. The kernel's count for a process
+    cannot be used: it charges a large block of its cache in full for one changed byte."""
+    os.sync()
+    device = os.stat(directory).st_dev
+    counts = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()
+    return int(counts[SECTORS_WRITTEN]) * SECTOR_BYTES
+
+
 def etcd(directory: Path, running: contextlib.ExitStack) -> list[str]:
     urls = [f"http://{address}" for address in free_addresses(6)]
     clients, peers = urls[:3], urls[3:]
@@ -177,7 +203,7 @@ def etcd(directory: Path, running: contextlib.ExitStack) -> list[str]:
     return ["-store", "etcd", "-at", ",".join(clients)]
 
 
-def postgres(directory: Path, running: contextlib.ExitStack, relay: str = "") -> list[str]:
+def postgres(directory: Path, running: contextlib.ExitStack, delay: Delay | None = None) -> list[str]:
     # Debian keeps the server's programs outside of PATH.
     initdb = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
     if initdb is None:
@@ -192,9 +218,10 @@ def postgres(directory: Path, running: contextlib.ExitStack, relay: str = "") ->
         subprocess.run([programs / program, *flags], check=True, cwd=directory, user=user, stdout=subprocess.DEVNULL)
 
     *ports, relayed = free_ports(4)
-    if relay:
-        start_relay(directory, running, relay, f"127.0.0.1:{relayed}", f"127.0.0.1:{ports[0]}")
-    primary = f"postgres://bench@127.0.0.1:{relayed if relay else ports[0]}/postgres?sslmode=disable"
+    if delay:
+        delay.start(directory, running, f"127.0.0.1:{relayed}", f"127.0.0.1:{ports[0]}")
+    direct, delayed = (f"postgres://bench@127.0.0.1:{port}/postgres?sslmode=disable" for port in (ports[0], relayed))
+    primary = delayed if delay else direct
     run("initdb", "--pgdata=0", "--username=bench", "--auth=trust", "--no-sync")
     with open(directory / "0/postgresql.conf", "a") as settings:
         # With the default of 1 s, transfers between hot accounts would mostly wait for deadlocks to be noticed.
@@ -207,7 +234,7 @@ def postgres(directory: Path, running: contextlib.ExitStack, relay: str = "") ->
         wait_until(directory, programs / "pg_isready", "--dbname", primary)
     standbys = "SELECT sync_state FROM pg_stat_replication WHERE state = 'streaming'"
     wait_until(directory, programs / "psql", primary, "-Atc", standbys, prints="quorum", times=2)
-    return ["-store", "postgres", "-at", primary]
+    return ["-store", "postgres", "-at", primary if delay and delay.reaches_clients else direct]
 
 
 def sqlite(directory: Path, _: contextlib.ExitStack) -> list[str]:

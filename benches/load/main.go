@@ -2,8 +2,8 @@
 //
 //	load -store postgres -at URL -seconds 2 insert:8 transfer:32
 //
-// A workload is its name, its number of clients, and optionally a number of operations
-// instead of a time: insert:8:1000. ../stores.py starts the stores.
+// A workload is its name, its number of clients, and optionally a number of operations or a time
+// of its own: insert:8:1000, or insert:8:20s. ../stores.py starts the stores.
 package main
 
 import (
@@ -98,6 +98,22 @@ var workloads = map[string]workload{
 	"transfer":        transfers(math.MaxInt, 0),
 	"transfer-pause":  transfers(math.MaxInt, time.Millisecond),
 	"transfer-hot":    transfers(10, 0),
+	"interactive": onSQL(func(c sqlClient, _ *rand.Rand) request {
+		return func() error { return c.transaction("BEGIN", 0, execute(c.add, payload)) }
+	}),
+	"whole": onSQL(func(c sqlClient, _ *rand.Rand) request {
+		insert := "INSERT INTO item(value) VALUES ('" + payload + "'); "
+		return c.send("BEGIN; " + insert + insert + "COMMIT")
+	}),
+	"grown-load":   onSQL(loadOrders),
+	"grown-insert": onSQL(insertOrder),
+	"grown-read":   onSQL(readOrder),
+	"grown-list":   onSQL(listOrders),
+	"grown-fetch":  onSQL(fetchOrders),
+	"grown-scan":   onSQL(sumOrders),
+	"grown-index":  onSQL(indexOrders),
+	"grown-update": onSQL(updateOrder),
+	"grown-large":  onSQL(insertAttachment),
 }
 
 func transfers(amongMax int, pause time.Duration) workload {
@@ -117,9 +133,10 @@ type result struct {
 	Rate     float64 `json:"rate"`
 	Retries  float64 `json:"retries_per_operation"`
 	// The time of an operation includes its retries.
-	P99 float64 `json:"p99_ms"`
+	P99     float64 `json:"p99_ms"`
+	Longest float64 `json:"longest_ms"`
 	// With those before and after the measured time.
-	committed int64
+	Committed int64 `json:"committed"`
 }
 
 // backoff waits for a random time, whose limit doubles from 0.1 ms to 12.8 ms.
@@ -139,7 +156,7 @@ func step() {
 }
 
 // measure counts the operations that end within the measured time, after the warm-up.
-func measure(s store, draw workload, clients int, count int64) (result, error) {
+func measure(s store, draw workload, clients int, count int64, length time.Duration) (result, error) {
 	var begun, committed, conflicts atomic.Int64
 	var isMeasured, stopped atomic.Bool
 	var running sync.WaitGroup
@@ -191,7 +208,7 @@ func measure(s store, draw workload, clients int, count int64) (result, error) {
 	isMeasured.Store(true)
 	start, committedBefore, conflictsBefore := time.Now(), committed.Load(), conflicts.Load()
 	if count == 0 {
-		time.Sleep(time.Duration(*seconds * float64(time.Second)))
+		time.Sleep(length)
 	} else {
 		running.Wait()
 	}
@@ -204,24 +221,34 @@ func measure(s store, draw workload, clients int, count int64) (result, error) {
 	if len(failures) > 0 {
 		return result{}, <-failures
 	}
-	measured := result{Rate: operations / elapsed, P99: percentile99(latencies), committed: committed.Load()}
+	measured := result{Rate: operations / elapsed, Committed: committed.Load()}
+	measured.P99, measured.Longest = slowest(latencies)
 	if operations > 0 {
 		measured.Retries = retries / operations
 	}
 	return measured, nil
 }
 
-// percentile99 returns the milliseconds that 99% of the operations of all clients do not exceed.
-func percentile99(ofClients [][]time.Duration) float64 {
+// slowest returns the milliseconds that 99% of the operations of all clients do not exceed, and
+// those of the longest one.
+func slowest(ofClients [][]time.Duration) (p99, longest float64) {
 	var all []time.Duration
 	for _, latencies := range ofClients {
 		all = append(all, latencies...)
 	}
 	if len(all) == 0 {
-		return 0
+		return 0, 0
 	}
 	sort.Slice(all, func(a, b int) bool { return all[a] < all[b] })
-	return all[len(all)*99/100].Seconds() * 1000
+	return all[len(all)*99/100].Seconds() * 1000, all[len(all)-1].Seconds() * 1000
+}
+
+// extent reads the last part of a workload: a number of operations, or a time.
+func extent(text string) (count int64, length time.Duration) {
+	if strings.HasSuffix(text, "s") {
+		return 0, must(time.ParseDuration(text))
+	}
+	return must(strconv.ParseInt(text, 10, 64)), time.Duration(*seconds * float64(time.Second))
 }
 
 func must[T any](value T, err error) T {
@@ -236,10 +263,11 @@ func main() {
 	at := flag.String("at", "", "the store's addresses, URL or file")
 	leader := flag.Int("kill", 0, "instead of workloads: kill this process under writes, and time the gap")
 	relayed := flag.String("relay", "", "instead of workloads: listen at this address, and pass all on to -at with a delay")
+	roundTrip := flag.Duration("round-trip", time.Millisecond/2, "what -relay adds")
 	lines := flag.Bool("lines", false, "instead of workloads: store each line of the input, and answer it")
 	flag.Parse()
 	if *relayed != "" {
-		relay(*relayed, *at)
+		relay(*relayed, *at, *roundTrip/2)
 	}
 
 	var s store
@@ -271,14 +299,25 @@ func main() {
 		if database, hasSQL := s.(sqlStore); hasSQL && !hasRun {
 			must(0, database.run(fixtures()[family].create...))
 		}
-		measured, err := measure(s, draw, must(strconv.Atoi(parts[1])), must(strconv.ParseInt(parts[2], 10, 64)))
+		count, length := extent(parts[2])
+		measured, err := measure(s, draw, must(strconv.Atoi(parts[1])), count, length)
 		if errors.Is(err, errUnsupported) {
 			continue
 		} else if err != nil {
 			log.Fatalf("%s: %v", argument, err)
 		}
-		committed[family] += measured.committed
-		measured.Workload = argument
+		switch name {
+		case "grown-load":
+			must(0, s.(sqlStore).run("ANALYZE orders"))
+			committed[family] += measured.Committed * statementRows
+		case "grown-insert":
+			committed[family] += measured.Committed
+		default:
+			if family != "grown" {
+				committed[family] += measured.Committed
+			}
+		}
+		measured.Workload = name + ":" + parts[1]
 		must(0, json.NewEncoder(os.Stdout).Encode(measured))
 	}
 	verify(s, committed)

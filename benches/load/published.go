@@ -47,6 +47,8 @@ func fixtures() map[string]fixture {
 				AND sum(delta) = (SELECT sum(tbalance) FROM tellers)
 				AND sum(delta) = (SELECT sum(bbalance) FROM branches) FROM history`,
 		},
+		// Here $1 is the number of rows.
+		"grown": {create: grownTables, check: "SELECT count(*) = $1 FROM orders"},
 		"readwrite": {
 			create: []string{
 				"CREATE TABLE sbtest(id INTEGER PRIMARY KEY, k INTEGER NOT NULL, c CHAR(120) NOT NULL, pad CHAR(60) NOT NULL)",

@@ -8,15 +8,13 @@ import (
 )
 
 const (
-	// Each direction gets half of a round trip of 0.5 ms.
-	oneWay         = 250 * time.Microsecond
 	packetsMax     = 1024
 	packetBytesMax = 64 << 10
 	sleepersMax    = 128
 )
 
 // relay passes each connection on to target, and delays its bytes as a network does.
-func relay(address, target string) {
+func relay(address, target string, oneWay time.Duration) {
 	// A goroutine keeps its processor while it sleeps in a system call.
 	runtime.GOMAXPROCS(sleepersMax)
 	listener := must(net.Listen("tcp", address))
@@ -27,8 +25,8 @@ func relay(address, target string) {
 			near.Close()
 			continue
 		}
-		go delay(near, far)
-		go delay(far, near)
+		go delay(near, far, oneWay)
+		go delay(far, near, oneWay)
 	}
 }
 
@@ -38,7 +36,7 @@ type packet struct {
 }
 
 // delay reads on while earlier bytes wait, so it adds latency without limiting the rate.
-func delay(from, to net.Conn) {
+func delay(from, to net.Conn, oneWay time.Duration) {
 	packets := make(chan packet, packetsMax)
 	defer close(packets)
 	go func() {
