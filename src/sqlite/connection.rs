@@ -49,6 +49,7 @@ mod ran;
 mod replay;
 mod rows;
 mod schema;
+pub(crate) mod statistics;
 mod targets;
 mod transcript;
 mod whole;
@@ -133,6 +134,7 @@ pub struct Connection {
     /// Set once a client's statement has gone through a table or an index without a key.
     has_scanned: Cell<bool>,
     commit_veto: CommitVeto,
+    statistics: statistics::Statistics,
     /// SQLite's `PRAGMA schema_version` that the cached statements were prepared on.
     schema_version: AtomicI64,
     /// A schema version, and true if that schema has the conflict rule FAIL.
@@ -216,7 +218,9 @@ impl Connection {
     }
 
     pub fn take_published(&self) -> Vec<Published> {
-        self.link.take_published()
+        let published = self.link.take_published();
+        self.statistics.note_published(&published);
+        published
     }
 
     /// Prepares `sql`, calls `with` on the statement, and then caches the statement. A statement
@@ -317,6 +321,10 @@ impl Connection {
         if let Some(index) = CreateIndex::parse(sql) {
             // This may load the schema, which the budget of steps must not interrupt.
             return Ok(Cow::Owned(self.stop.uncounted(|| index.for_sqlite(&self.raw))?));
+        }
+        self.statistics.note_statement(sql);
+        if let Some(widened) = self.widen_optimize(sql)? {
+            return Ok(Cow::Owned(widened));
         }
         let Some(replaced) = pragma::replace(sql) else { return Ok(Cow::Borrowed(sql)) };
         if let Some(timeout) = replaced.busy_timeout {

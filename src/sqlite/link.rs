@@ -283,7 +283,7 @@ impl Link {
     }
 
     /// Returns the version that a new transaction would begin on.
-    fn newest(&self) -> Seen {
+    pub(super) fn newest(&self) -> Seen {
         let epoch = self.store.epoch();
         let point = if self.reads_head() { self.store.head() } else { self.store.applied() };
         Seen { version: point.version, epoch }

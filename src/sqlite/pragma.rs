@@ -15,7 +15,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::guard::Verdict;
-use super::tokens::is_any;
+use super::tokens::{is_any, quoted};
 use quire_base::limits;
 use quire_base::sql::pragma::Pragma;
 
@@ -186,6 +186,18 @@ pub(crate) fn replace(sql: &str) -> Option<Replaced> {
     }
     let question = find(DECIDED, pragma.name).filter(|question| !question.is_empty())?;
     Some(Replaced { sql: Cow::Borrowed(question), busy_timeout: None })
+}
+
+/// By default, `PRAGMA optimize` looks at the tables that its own connection has queried. But
+/// queries run on other connections of the pool. Returns `None` for any other statement.
+pub(crate) fn optimize_all_tables(sql: &str) -> Option<String> {
+    const DEFAULT_MASK: u64 = 0xfffe;
+    const ALL_TABLES: u64 = 0x1_0000;
+
+    let pragma = Pragma::parse_exact(sql).filter(|pragma| pragma.is("optimize"))?;
+    let mask = if pragma.argument.is_some() { pragma.unsigned_number()? } else { DEFAULT_MASK };
+    let schema = pragma.schema.map(|name| quoted(name) + ".").unwrap_or_default();
+    Some(format!("PRAGMA {schema}optimize = {}", mask | ALL_TABLES))
 }
 
 /// True when `sql` is `PRAGMA optimize`. SQLite may report it as read-only, but it can run ANALYZE,

@@ -13,6 +13,7 @@ use futures::future::{BoxFuture, FutureExt as _, Shared};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::sqlite::connection::statistics::Analyzed;
 use crate::sqlite::link::schema_cookie;
 use crate::sqlite::{
     AllRows, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, RequestClock, SqlError,
@@ -76,6 +77,7 @@ pub struct Database {
     names_lost: u64,
     slot: WriteSlot,
     pub(crate) concurrency: Concurrency,
+    analyzed: Analyzed,
     options: ConnectionOptions,
     readers: Pool,
     own: Pool,
@@ -159,8 +161,11 @@ impl Database {
         let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
         let concurrency = Concurrency::default();
         let rowids = concurrency.rowids.clone();
+        let analyzed = Analyzed::default();
+        let for_writer = analyzed.clone();
         let connect = Box::new(move || {
-            let opened = Connection::open(of.clone(), &writer);
+            let opened =
+                Connection::open(of.clone(), &writer).map(|it| it.planning_with(&for_writer));
             match opened.and_then(|it| it.shared_by(&pays).counting_in(&rowids)) {
                 Ok(connection) => Some(Box::new(connection)),
                 Err(error) => {
@@ -176,6 +181,7 @@ impl Database {
             names_lost,
             slot: WriteSlot::new(env.clock.clone(), store.clone(), connect),
             concurrency,
+            analyzed,
             store,
             options: ConnectionOptions { cache_kib: limits::CACHE_KIB.min(base.cache_kib), ..base },
             readers: Pool::default(),
@@ -332,7 +338,8 @@ impl Database {
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
             None => {
-                let opened = Connection::open(self.store.clone(), &options())?;
+                let opened =
+                    Connection::open(self.store.clone(), &options())?.planning_with(&self.analyzed);
                 opened.shared_by(&self.idle).counting_in(&self.concurrency.rowids)?.into()
             }
         };

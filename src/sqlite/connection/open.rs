@@ -17,6 +17,7 @@ use super::super::stop::{STEPS_BETWEEN_CHECKS, Stop};
 use super::super::{functions, inputs, vfs};
 use super::changes::Recorder;
 use super::commit_veto::CommitVeto;
+use super::statistics::Statistics;
 use super::targets::Numbering;
 use super::transcript::Transcriber;
 use super::{Connection, ConnectionOptions, SqlError, with_cause};
@@ -72,6 +73,7 @@ impl Connection {
             has_scanned: Cell::new(false),
             ran: Cell::new(None),
             commit_veto: CommitVeto::default(),
+            statistics: Statistics::default(),
         };
         let configured = connection.configure(options);
         configured.map_err(|error| with_cause(&connection.link, error))?;

@@ -23,6 +23,8 @@ impl Connection {
         // read. So until the client's transaction has read, the schema version is taken directly
         // from the store.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
+        let has_new_statistics =
+            !self.link.holds_version() && self.statistics.take_outdated(self.link.newest().version);
         let version = if reads_nothing && let Ok(version) = self.link.newest_schema() {
             version
         } else {
@@ -31,7 +33,7 @@ impl Connection {
             self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
         };
 
-        if self.schema_version.swap(version, Ordering::Relaxed) != version {
+        if self.schema_version.swap(version, Ordering::Relaxed) != version || has_new_statistics {
             self.raw.flush_prepared_statement_cache();
             self.statements.borrow_mut().clear();
             self.recorder.forget_tables();

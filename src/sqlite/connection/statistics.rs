@@ -1,0 +1,68 @@
+//! Lets all connections of a database plan with the statistics of its last ANALYZE. SQLite loads
+//! them only with the schema, and a pooled connection may never load that again.
+//!
+//! The leader notes the commit in memory. A follower's connections get new statistics with the
+//! next change of the schema.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use quire_base::sql;
+
+use super::super::link::Published;
+use super::super::pragma;
+use super::{Connection, SqlError};
+
+/// The last version of a database that may have new statistics.
+#[derive(Clone, Default)]
+pub(crate) struct Analyzed(Arc<AtomicU64>);
+
+#[derive(Default)]
+pub(super) struct Statistics {
+    analyzed: Analyzed,
+    /// Its value when the connection last loaded them.
+    loaded: Cell<u64>,
+    /// Set from a statement that may run ANALYZE until the connection's next commit.
+    may_change: Cell<bool>,
+}
+
+impl Statistics {
+    pub(super) fn note_statement(&self, sql: &str) {
+        let is_analyze =
+            sql::words(sql).next().is_some_and(|it| it.eq_ignore_ascii_case("ANALYZE"));
+        if is_analyze || pragma::writes(sql) {
+            self.may_change.set(true);
+        }
+    }
+
+    pub(super) fn note_published(&self, published: &[Published]) {
+        if let Some(last) = published.last()
+            && self.may_change.take()
+        {
+            self.analyzed.0.store(last.point.version, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns true, once, if a statement on `version` needs the statistics loaded again.
+    pub(super) fn take_outdated(&self, version: u64) -> bool {
+        let analyzed = self.analyzed.0.load(Ordering::Relaxed);
+        version >= analyzed && self.loaded.replace(analyzed) != analyzed
+    }
+}
+
+impl Connection {
+    /// Makes the connection follow the statistics of all others that are given `analyzed`.
+    pub(crate) fn planning_with(mut self, analyzed: &Analyzed) -> Connection {
+        self.statistics.analyzed = analyzed.clone();
+        self
+    }
+
+    /// Returns a `PRAGMA optimize` for all tables. Under `query_only`, that would only fail more often.
+    pub(super) fn widen_optimize(&self, sql: &str) -> Result<Option<String>, SqlError> {
+        let Some(widened) = pragma::optimize_all_tables(sql) else { return Ok(None) };
+        let ask = || self.raw.pragma_query_value(None, "query_only", |row| row.get(0));
+        let is_query_only: bool = self.unjudged(ask)?;
+        Ok((!is_query_only).then_some(widened))
+    }
+}
