@@ -9,7 +9,8 @@
 //! `own.rs`. For a concurrent transaction, begin with `replay.rs`.
 //!
 //! An answer waits until the pending versions that its statements read or made are applied
-//! (`PendingVersions`). If such a version is dropped instead, an error replaces the answer.
+//! (`PendingVersions`). If such a version is dropped instead, an error replaces the answer. A caller
+//! that has a whole transaction can [hold its answers](Session::hold_answers) and wait only once.
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
 //! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and
@@ -24,6 +25,7 @@ mod contention;
 mod departure;
 mod describe;
 mod foreign_keys;
+mod held;
 mod idle;
 mod no_rows;
 mod offload;
@@ -58,6 +60,7 @@ use client_transaction::{ClientTransaction, Ending};
 use contention::Contention;
 pub(crate) use contention::Outlook;
 use foreign_keys::ForeignKeyState;
+use held::Answers;
 use no_rows::NoRows;
 use once::OnceTransaction;
 use pending::PendingVersions;
@@ -128,6 +131,9 @@ pub struct Session {
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
+    answers: Answers,
+    /// What the last statement of the open transaction has left to the next one.
+    carried: PendingVersions,
     /// On whose behalf the running statement waits for the write slot.
     writer: Writer,
     client_transaction: ClientTransaction,
@@ -178,6 +184,8 @@ impl Session {
             foreign_keys: ForeignKeyState::default(),
             is_single_request: false,
             busy_timeout,
+            answers: Answers::Sent,
+            carried: PendingVersions::default(),
             writer: Writer::Client,
             client_transaction: ClientTransaction::default(),
             counted: None,
@@ -331,7 +339,7 @@ impl Session {
         cancel: &Cancel,
     ) -> Result<Ran, Failure> {
         let had_no_transaction = self.client_transaction.is_none();
-        let mut pending = PendingVersions::default();
+        let mut pending = std::mem::take(&mut self.carried);
         let result = match self.check_request(sql) {
             Ok(()) => self.exec_all(sql, params, cancel, &mut pending).await,
             Err(failure) => Err(failure),
@@ -423,7 +431,7 @@ impl Session {
         &mut self,
         work: Result<Box<Work<S>>, Failure>,
     ) -> Result<Answer<S>, Failure> {
-        let mut pending = PendingVersions::default();
+        let mut pending = std::mem::take(&mut self.carried);
         let result = match work {
             Ok(work) => self.run(work, &mut pending).await,
             Err(failure) => Err(failure),
@@ -445,7 +453,8 @@ impl Session {
             },
             None => Err(Failure::Stopped("no query is in progress on this connection".to_owned())),
         };
-        let result = self.finish(result, PendingVersions::default()).await;
+        let pending = std::mem::take(&mut self.carried);
+        let result = self.finish(result, pending).await;
         result.map_err(|failure| self.after_failure(Ending::None, failure))
     }
 
@@ -464,15 +473,22 @@ impl Session {
             pending.add(PendingVersions::of(connection));
         }
         // An error waits as well, because it can reveal data that is not committed.
-        let applied = if pending.is_empty() {
+        let is_held =
+            self.answers == Answers::Held && self.in_transaction() && !pending.any_published();
+        let applied = if pending.is_empty() || is_held {
             Ok(())
         } else {
             Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await
         };
 
+        self.answers.follow(&applied);
         self.abandon_unless_applied(&applied);
         self.follow_transaction(result.is_err());
-        applied.and(result).map_err(|failure| pending.for_client(failure))
+        let result = applied.and(result).map_err(|failure| pending.for_client(failure));
+        if self.in_transaction() {
+            self.carried = pending.for_next_request();
+        }
+        result
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
@@ -495,6 +511,9 @@ impl Session {
         self.writer = if is_background { Writer::Background } else { Writer::Client };
         self.contention.note_statement(work.verb);
         self.leave_old_epoch()?;
+        if !self.in_transaction() {
+            pending.leave_transaction();
+        }
         if !self.client_transaction.admit(&work.sql)? {
             // This is the ROLLBACK of a transaction that the node has rolled back already.
             return Ok(Answer::Done(Ran::default(), work.sink));

@@ -67,6 +67,8 @@ pub struct Link {
     view: View,
     may_write: AtomicBool,
     is_private: AtomicBool,
+    /// Set while a connection of the head runs a query outside of a transaction.
+    reads_applied: AtomicBool,
     /// Set while the file takes its snapshot from the notes, and leaves it there.
     moves_snapshot: AtomicBool,
     transaction_bytes_max: u64,
@@ -91,6 +93,7 @@ impl Link {
             view,
             may_write: AtomicBool::new(false),
             is_private: AtomicBool::new(false),
+            reads_applied: AtomicBool::new(false),
             moves_snapshot: AtomicBool::new(false),
             transaction_bytes_max,
             notes: Mutex::default(),
@@ -145,8 +148,12 @@ impl Link {
         self.is_private.store(is_private, Ordering::Relaxed);
     }
 
+    pub(crate) fn set_reads_applied(&self, reads_applied: bool) {
+        self.reads_applied.store(reads_applied, Ordering::Relaxed);
+    }
+
     fn reads_head(&self) -> bool {
-        self.view == View::Head && !self.is_private()
+        self.view == View::Head && !self.is_private() && !self.reads_applied.load(Ordering::Relaxed)
     }
 
     /// Returns the snapshot for a new transaction.

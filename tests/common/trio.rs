@@ -20,10 +20,13 @@ use quire_base::{Clock, DatabaseName, Env, Executor, NodeId, SplitMix};
 use quire_client::{Client, Dial, Options, Stream};
 use quire_fake_disk::FakeDisk;
 use quire_store::pages::Store;
-use tokio::io::{DuplexStream, copy_bidirectional, duplex};
+use tokio::io::{
+    AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, copy_bidirectional, duplex,
+    split,
+};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -48,6 +51,8 @@ pub struct Net {
     cut: Mutex<BTreeSet<String>>,
     /// Pipes between peers: source address, target address, and the task that copies the bytes.
     pipes: Mutex<Vec<(String, String, JoinHandle<()>)>>,
+    /// The round trip of new pipes between peers.
+    pub round_trip: Mutex<Option<Duration>>,
 }
 
 impl Net {
@@ -69,7 +74,14 @@ impl Net {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let door = self.doors.lock().get(to).cloned().ok_or_else(refused)?;
         door.try_send(Box::new(far)).map_err(|_| refused())?;
+        let round_trip = self.round_trip.lock().filter(|_| from.is_some());
         let pipe = tokio::spawn(async move {
+            if let Some(round_trip) = round_trip {
+                let (a, b) = (split(a), split(b));
+                let one_way = round_trip / 2;
+                tokio::join!(delay(a.0, b.1, one_way), delay(b.0, a.1, one_way));
+                return;
+            }
             // Ends when both sides have closed, or when a write to a closed side fails.
             let _ = copy_bidirectional(&mut a, &mut b).await;
         });
@@ -94,6 +106,26 @@ impl Net {
     pub fn heal(&self) {
         self.cut.lock().clear();
     }
+}
+
+/// Reads on while earlier bytes wait, so it adds latency without limiting the rate.
+async fn delay(mut from: ReadHalf<DuplexStream>, mut to: WriteHalf<DuplexStream>, by: Duration) {
+    let (sender, mut waiting) = mpsc::channel(1024);
+    let read = async move {
+        let mut bytes = Vec::new();
+        while from.read_buf(&mut bytes).await.is_ok_and(|count| count > 0)
+            && sender.send((Instant::now() + by, std::mem::take(&mut bytes))).await.is_ok()
+        {
+        }
+    };
+    let write = async move {
+        while let Some((due, bytes)) = waiting.recv().await {
+            sleep_until(due).await;
+            to.write_all(&bytes).await?;
+        }
+        to.shutdown().await
+    };
+    let _ = tokio::join!(read, write);
 }
 
 pub struct From(Arc<Net>, String);

@@ -13,6 +13,8 @@ mod imports;
 mod many;
 mod quiet;
 mod recovery;
+mod round_trips;
+mod statistics;
 
 use std::sync::Arc;
 use std::time::Duration;

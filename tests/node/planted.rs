@@ -14,6 +14,8 @@ fn bugs_of_sessions_and_waivers_are_found() {
         ("changed-read-skipped", "commits_are_a_serial_order", "differs from SQLite"),
         ("written-page-unlisted", "a_page_that_a_commit_left", "COMMIT: Ok"),
         ("stale-read", "a_replaced_leader_answers_no", "a stale read"),
+        ("held-answer-sent", "a_held_answer_shows_no", "shows an uncommitted row"),
+        ("level-outlived", "a_check_serves_one_transaction", "a stale answer"),
         ("lease-waived", "followers_wait_for_no_lease", "stale lease read"),
         ("short-lease-cut", "followers_wait_out_the_short_lease", "stale lease read"),
         ("short-lease-outlived", "followers_wait_out_the_short_lease", "stale lease read"),

@@ -96,6 +96,10 @@ bugs! {
     ShortLeaseOutlived = "short-lease-outlived",
     /// An answer is sent only when every version that it depends on is applied.
     AnswerBeforeDebt = "answer-before-debt",
+    /// The same holds for an answer that a request has held back for its COMMIT.
+    HeldAnswerSent = "held-answer-sent",
+    /// A check of the read level serves only the transaction for which it was made.
+    LevelOutlived = "level-outlived",
     /// A reader begins on the applied version, never on the head.
     HeadServed = "head-served",
     /// A request with an id is executed only once, because its transaction also stores the id.

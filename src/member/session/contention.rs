@@ -69,6 +69,11 @@ impl Outlook {
 
         if may_write { outlook } else { Outlook::default() }
     }
+
+    /// True if the request writes, and may end a transaction.
+    pub(crate) fn may_commit(self) -> bool {
+        self.commits + self.releases > 0
+    }
 }
 
 /// How a transaction runs that has begun without the write slot.
@@ -104,6 +109,11 @@ pub(super) struct Contention {
 impl Contention {
     pub(super) fn set_outlook(&mut self, outlook: Outlook) {
         self.outlook = outlook;
+    }
+
+    /// True if the running request has a statement left that may commit.
+    pub(super) fn commits_in_request(&self) -> bool {
+        self.outlook.may_commit()
     }
 
     /// Removes a statement that is about to run from the outlook.

@@ -31,7 +31,7 @@ impl Session {
         self.leave_old_epoch()?;
         if self.transcribing().is_some() {
             // Preparing a PRAGMA can change a setting, and so end the transcript.
-            let mut pending = PendingVersions::default();
+            let mut pending = std::mem::take(&mut self.carried);
             let left = self.before_setting(statement, &Cancel::default(), &mut pending).await;
             Box::pin(self.finish(left, pending)).await?;
         }

@@ -39,6 +39,9 @@ impl Session {
             self.remember_transaction()?;
         }
 
+        if !writes && matches!(work.verb, Verb::Select | Verb::With) && !self.in_transaction() {
+            return Box::pin(self.query_alone(work, pending)).await;
+        }
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
         if !writes && work.kind == Kind::ProbablyRead {
             return self.query_on_own(own, work, pending).await;
@@ -91,6 +94,34 @@ impl Session {
             self.give_back_slot();
         }
         Ok(Answer::Done(done.result?, work.sink))
+    }
+
+    /// Runs a query outside of a transaction. Like a reader, it reads the applied version, and so
+    /// waits for no other session's commit.
+    async fn query_alone<S: RowSink + Send + 'static>(
+        &mut self,
+        work: Box<Work<S>>,
+        pending: &mut PendingVersions,
+    ) -> Result<Answer<S>, Failure> {
+        self.wait_until_fresh(pending).await?;
+
+        let own = self.own.take().ok_or(Failure::NotLeader)?;
+        let link = own.connection().link().clone();
+        link.set_reads_applied(true);
+        let answer = self.query_on_own(own, work, pending).await;
+        link.set_reads_applied(false);
+        answer
+    }
+
+    /// Waits until the applied version meets the read level, and has the request's own writes.
+    pub(super) async fn wait_until_fresh(
+        &mut self,
+        pending: &mut PendingVersions,
+    ) -> Result<(), Failure> {
+        if !pending.is_empty() {
+            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await?;
+        }
+        pending.check_level(&self.member, self.level).await
     }
 
     /// Runs a query on this thread if it is short, and else reads its first slice on a thread for

@@ -1,5 +1,6 @@
 //! Pending versions that an answer depends on: those that its request has read (*seen*) or written
 //! (*published*). If the request only read, the node also checks its read level before it answers.
+//! One check serves a whole transaction, because its snapshot is never older afterwards.
 //!
 //! *Invariant*: the wait succeeds only when each version is applied in the epoch in which the
 //! request saw it. Otherwise the request fails.
@@ -22,6 +23,8 @@ pub(crate) struct PendingVersions {
     seen: Vec<Seen>,
     /// Set after the read level was checked for this request.
     level_checked: bool,
+    /// Set while a transaction is open for which an earlier request has checked the level.
+    level_checked_before: bool,
     /// Set after a delta of this request was applied.
     has_applied: bool,
 }
@@ -76,6 +79,21 @@ impl PendingVersions {
         !self.published.is_empty()
     }
 
+    /// Returns what the next request of an open transaction begins with.
+    pub(crate) fn for_next_request(self) -> PendingVersions {
+        let level_checked_before = self.is_level_checked();
+        PendingVersions { seen: self.seen, level_checked_before, ..PendingVersions::default() }
+    }
+
+    /// Notes that a statement begins outside of a transaction.
+    pub(crate) fn leave_transaction(&mut self) {
+        self.level_checked_before &= planted(Bug::LevelOutlived);
+    }
+
+    pub(crate) fn is_level_checked(&self) -> bool {
+        self.level_checked || self.level_checked_before
+    }
+
     /// Returns the failure for the client. `NotLeader` says that nothing was executed, so it is
     /// wrong once any statement of the request has been applied.
     pub(crate) fn for_client(&self, failure: Failure) -> Failure {
@@ -126,16 +144,19 @@ impl PendingVersions {
                 }
             }
         }
-        let any_seen = !seen.is_empty();
-        for seen in seen {
-            wait_version(store, seen, limit).await?;
-        }
-        if any_seen && !any && !self.level_checked {
-            // A committed write would prove that this node still leads. The request wrote nothing,
-            // so it needs this check to detect a new leader.
-            member.check_level(level).await?;
-        }
-        Ok(())
+
+        // A committed write proves that this node still leads. A request that wrote nothing needs
+        // the check to detect a new leader. Both waits take a round trip, so they overlap.
+        let needs_check = !seen.is_empty() && !any && !self.is_level_checked();
+        let checked =
+            async { if needs_check { self.check_level(member, level).await } else { Ok(()) } };
+        let applied = async {
+            for seen in seen {
+                wait_version(store, seen, limit).await?;
+            }
+            Ok::<(), Failure>(())
+        };
+        tokio::try_join!(biased; applied, checked).map(drop)
     }
 
     /// Returns the seen versions that need a wait of their own: the request has published no equal

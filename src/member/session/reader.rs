@@ -18,12 +18,7 @@ impl Session {
         mut work: Box<Work<S>>,
         pending: &mut PendingVersions,
     ) -> Result<Attempt<S>, Failure> {
-        // A reader sees only applied versions. So wait until the changes of this request's earlier
-        // statements are applied.
-        if !pending.is_empty() {
-            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await?;
-        }
-        self.member.check_level(self.level).await?;
+        self.wait_until_fresh(pending).await?;
         // While it waited, a follower may have applied a change of the database's name.
         self.follow_replacement(pending)?;
         // A SELECT without a request id is tried at once, because it cannot write. For any other

@@ -135,12 +135,7 @@ impl Session {
         if !lacks_snapshot || sql::control(sql).is_some() {
             return Ok(());
         }
-
-        // The transaction must see the earlier writes of its own request.
-        if !pending.is_empty() {
-            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await?;
-        }
-        pending.check_level(&self.member, self.level).await
+        self.wait_until_fresh(pending).await
     }
 
     /// Prepares a transaction with a transcript for its next statement. Returns true if the

@@ -15,6 +15,7 @@ use quire_base::{Permission, limits};
 use super::super::Failure;
 use super::super::write::SlotGuard;
 use super::Session;
+use super::held::Answers;
 use super::pending::PendingVersions;
 use super::route::begins_writing;
 use super::work::Work;
@@ -85,20 +86,14 @@ impl Session {
     ) -> Result<(), Failure> {
         self.wait_for_window(cancel).await?;
 
-        let member = self.member.clone();
-        let level = self.level;
-        let slot = self.wait_for_slot(cancel);
-        // Checking the read level may need an answer from a quorum. The check runs during the wait
-        // for the slot, so that it delays other sessions as little as possible.
-        let checked = async {
-            match verb {
-                Verb::Begin => pending.check_level(&member, level).await,
-                _ => Ok(()),
-            }
-        };
-        let (slot, checked) = tokio::join!(slot, checked);
-        let slot = slot?;
-        checked?;
+        // A transaction that answers its client before COMMIT needs the read level checked. That
+        // takes a round trip to a quorum, which must not be spent in the slot.
+        let is_transaction = verb == Verb::Begin || self.in_transaction();
+        let waits_at_commit = self.answers == Answers::Held || self.contention.commits_in_request();
+        if is_transaction && !waits_at_commit && !pending.is_level_checked() {
+            pending.check_level(&self.member, self.level).await?;
+        }
+        let slot = self.wait_for_slot(cancel).await?;
 
         self.ensure_own()?;
         if let Some(own) = &mut self.own {

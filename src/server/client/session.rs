@@ -455,6 +455,14 @@ impl ClientSession {
         self.session.set_outlook(outlook);
     }
 
+    pub(crate) fn hold_answers(&mut self) {
+        self.session.hold_answers();
+    }
+
+    pub(crate) async fn release_answers(&mut self) -> Result<(), Failure> {
+        self.session.release_answers().await
+    }
+
     pub(crate) fn hold_failed_commit(&mut self) {
         self.session.hold_failed_commit();
     }

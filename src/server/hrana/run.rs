@@ -105,7 +105,7 @@ impl Run {
         if let Some(problem) = self.broken.take_if(|_| !out.has_begun()) {
             return Err(problem);
         }
-        self.store_keys().await?;
+        self.conclude(&out).await?;
         // libSQL's Rust client describes each statement on a stream that it then leaves open.
         let describes = |request: &StreamRequest| request.kind == RequestKind::Describe;
         self.is_closed |= !pipeline.requests.is_empty()
@@ -138,7 +138,7 @@ impl Run {
         let first_line = out.bytes.len();
         self.announce_batch(batch);
         let ran = self.steps(batch, true, &mut out).await;
-        if let Err(problem) = ran.and(self.store_keys().await) {
+        if let Err(problem) = ran.and(self.conclude(&out).await) {
             if !out.has_begun() {
                 return Err(problem);
             }
@@ -172,7 +172,7 @@ impl Run {
             }
             _ => Err(wrong("the body needs either stmt or batch")),
         };
-        self.store_keys().await?;
+        self.conclude(&out).await?;
         let of_statement = |problem| Problem { status: StatusCode::BAD_REQUEST, ..problem };
         self.broken.map_or_else(|| ran.map(|()| out).map_err(of_statement), Err)
     }
@@ -190,7 +190,7 @@ impl Run {
         }
         self.announce_requests(std::slice::from_ref(request));
         let ran = self.request(request, out).await;
-        self.store_keys().await?;
+        self.conclude(out).await?;
         (self.is_new, self.has_committed) = (false, false);
         self.failed_commit = None;
         self.broken.clone().map_or(Ok(ran), Err)
@@ -257,14 +257,28 @@ impl Run {
         if let Some(problem) = self.broken.as_ref().filter(|_| !out.has_begun()) {
             return Err(problem.clone());
         }
+        if out.is_full() {
+            self.release_answers(out).await?;
+        }
         self.stream.session.flush_if_full(out).await
     }
 
-    /// Stores what the request has said about foreign keys. A failure breaks the stream.
-    async fn store_keys(&mut self) -> Result<(), Problem> {
+    /// Waits until the client may see the results in `out`. A failure breaks the stream.
+    async fn release_answers(&mut self, out: &Output) -> Result<(), Problem> {
+        let Err(failure) = self.stream.session.session.release_answers().await else {
+            return Ok(());
+        };
+        let problem = self.explain(failure.into(), out);
+        Err(self.fail(problem))
+    }
+
+    /// Releases the answers, and stores what the request has said about foreign keys. A failure
+    /// breaks the stream.
+    async fn conclude(&mut self, out: &Output) -> Result<(), Problem> {
         if self.broken.is_some() {
             return Ok(());
         }
+        self.release_answers(out).await?;
         let stored = self.stream.session.store_keys().await;
         // libSQL's clients show the code only with status 400.
         stored.map_err(|problem| self.fail(Problem { status: StatusCode::BAD_REQUEST, ..problem }))

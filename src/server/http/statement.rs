@@ -295,6 +295,7 @@ impl JsonSession {
         if !out.is_full() {
             return Ok(());
         }
+        self.session.release_answers().await?;
         let flush = async {
             tokio::select! {
                 biased;

@@ -1,5 +1,6 @@
 //! Tells a stream's session which statements one message of the client has. A transaction that
-//! begins and commits within the message then takes the write slot, and cannot conflict.
+//! begins and commits within the message then takes the write slot, and cannot conflict. Its
+//! statements share one wait for the quorum.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ impl Run {
         let text = |id| new_texts.get(&id).copied().or_else(|| self.stored_text(id));
 
         let outlook = Outlook::of(requests.iter().flat_map(|request| request.statements(text)));
-        self.stream.session.session.set_outlook(outlook);
+        self.announce(outlook);
     }
 
     pub(super) fn announce_batch(&mut self, batch: &Batch) {
@@ -25,7 +26,16 @@ impl Run {
             stmts.filter_map(|it| it.sql.as_deref().or_else(|| self.stored_text(it.sql_id?)));
 
         let outlook = Outlook::of(texts);
-        self.stream.session.session.set_outlook(outlook);
+        self.announce(outlook);
+    }
+
+    /// [`Run::conclude`] must follow, before the answer is sent.
+    fn announce(&mut self, outlook: Outlook) {
+        let session = &mut self.stream.session.session;
+        session.set_outlook(outlook);
+        if outlook.may_commit() {
+            session.hold_answers();
+        }
     }
 
     fn stored_text(&self, id: i32) -> Option<&str> {

@@ -282,6 +282,23 @@ impl Query {
         session: &mut JsonSession,
         out: &mut Output,
     ) -> Result<(), Problem> {
+        session.session.hold_answers();
+        let ran = self.begin_and_commit(call, session, out).await;
+        if ran.is_err() && session.session.in_transaction() {
+            // Frees the write slot before the wait. If this fails, the end of the session does it.
+            let _ = session.run("ROLLBACK").await;
+        }
+        // An error can show what the statements have read, too.
+        session.session.release_answers().await?;
+        ran
+    }
+
+    async fn begin_and_commit(
+        &self,
+        call: &HttpRequest,
+        session: &mut JsonSession,
+        out: &mut Output,
+    ) -> Result<(), Problem> {
         let Some((last, earlier)) = self.statements.split_last() else { return Ok(()) };
         let only_reads = self.only_reads(session).await;
         self.give_key(call, session)?;
