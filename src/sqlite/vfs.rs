@@ -24,7 +24,7 @@ use std::time::{Duration, SystemTime};
 use rusqlite::ffi;
 
 use quire_base::{Clock, limits};
-use quire_store::pages::{Freeze, Frozen, PagesError, Snapshot};
+use quire_store::pages::{Freeze, Frozen, PagesError, ReadAhead, Snapshot};
 
 use super::link::{Link, View};
 use super::temp::TempFile;
@@ -109,6 +109,7 @@ struct MainFile {
     link: Arc<Link>,
     level: c_int,
     snapshot: Option<Snapshot>,
+    ahead: ReadAhead,
     written: Option<Freeze>,
     /// Set after FCNTL_SYNC, until `written` changes.
     synced: bool,
@@ -136,6 +137,7 @@ impl MainFile {
             link,
             level: ffi::SQLITE_LOCK_NONE,
             snapshot: None,
+            ahead: ReadAhead::default(),
             written: None,
             synced: false,
             frozen: None,
@@ -196,7 +198,11 @@ impl MainFile {
                 body.read(within, out).map_err(|error| self.fail(error.into()))?;
                 true
             }
-            None => self.with_snapshot(|snapshot| snapshot.read(page, within, out))?,
+            None => match &self.snapshot {
+                Some(snapshot) => snapshot.read_with(&mut self.ahead, page, within, out),
+                None => self.take_snapshot()?.read(page, within, out),
+            }
+            .map_err(|error| self.fail(error))?,
         };
         if !found {
             out.fill(0);
@@ -341,6 +347,7 @@ impl MainFile {
             self.written = None;
         }
         if level == ffi::SQLITE_LOCK_NONE {
+            self.ahead = ReadAhead::default();
             self.link.transaction_ended();
             self.link.move_snapshot(self.snapshot.take());
         }

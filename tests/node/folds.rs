@@ -390,7 +390,7 @@ fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     replicas.leader.checkpoint();
     replicas.leader.catalog.room().set(Room::UNKNOWN, 0, 0);
     hook.clear();
-    assert!(told.load(Ordering::Relaxed) > 1000);
+    assert!(told.load(Ordering::Relaxed) > 4 * 75, "the fold writes 75 MiB, one at a time");
     assert_eq!(store.damage(), None);
     let error = common::fails(&old, "SELECT sum(length(x)) FROM t");
     assert!(matches!(error.cause.as_deref(), Some(PagesError::SnapshotTooOld)), "{error:?}");

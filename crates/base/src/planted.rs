@@ -59,6 +59,10 @@ bugs! {
     FoldOverReaders = "fold-over-readers",
     /// The base file serves a page only when the page matches its hash.
     PageHashIgnored = "page-hash-ignored",
+    /// A cached hash is forgotten when a fold overwrites its page.
+    OldHashKept = "old-hash-kept",
+    /// A page that was read ahead is checked like any other.
+    ReadAheadUnchecked = "read-ahead-unchecked",
 
     // Copies from other members.
     /// A snapshot's receiver reuses a local page only if it has the hash that the sender offered.

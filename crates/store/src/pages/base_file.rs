@@ -20,6 +20,9 @@ const VERSIONS_AT: usize = 18;
 /// Invalid values for the two bytes at `VERSIONS_AT`. They make SQLite refuse the file.
 const UNKNOWN: [u8; 2] = [0xFF; 2];
 
+/// Most bytes of neighbouring pages that a checkpoint writes with one call.
+const RUN_BYTES_MAX: usize = 1 << 20;
+
 /// The files of one copy of a database: its pages and their hashes.
 pub(crate) struct BaseFile {
     pages: Arc<dyn DiskFile>,
@@ -35,6 +38,16 @@ pub(crate) struct Copying<'base> {
     base: &'base BaseFile,
     /// Correct values of the two bytes that the mark replaces. `finish` writes them.
     versions: Option<[u8; 2]>,
+    run: Run,
+}
+
+/// Neighbouring pages that are not written yet, and their hashes.
+#[derive(Default)]
+struct Run {
+    first: PageNo,
+    count: u32,
+    pages: Vec<u8>,
+    hashes: Vec<u8>,
 }
 
 /// Result of reading a page from the base.
@@ -90,15 +103,31 @@ impl BaseFile {
 
     /// Reads a whole page into `out` and compares it with its hash.
     pub(crate) fn read(&self, page: PageNo, out: &mut [u8]) -> io::Result<BaseRead> {
+        self.read_expecting(page, None, out)
+    }
+
+    /// Like [`BaseFile::read`], but does not read the hash if the page has the `expected` one.
+    pub(crate) fn read_expecting(
+        &self,
+        page: PageNo,
+        expected: Option<u128>,
+        out: &mut [u8],
+    ) -> io::Result<BaseRead> {
         assert!(page > 0 && out.len() == self.page_size, "one whole page");
         let got = self.pages.read_at(out, self.offset(page))?;
         if got < out.len() {
             return Ok(BaseRead::Mismatch);
         }
-        let stored = self.hash(page)?;
         let hash = page_hash(page, out);
-        let good = stored == Some(hash) || planted(Bug::PageHashIgnored);
+        let good = expected == Some(hash)
+            || self.hash(page)? == Some(hash)
+            || planted(Bug::PageHashIgnored);
         Ok(if good { BaseRead::Good(hash) } else { BaseRead::Mismatch })
+    }
+
+    /// Reads pages from `first` on, and returns the number of bytes. The caller must check them.
+    pub(crate) fn read_unchecked(&self, first: PageNo, out: &mut [u8]) -> io::Result<usize> {
+        self.pages.read_at(out, self.offset(first))
     }
 
     /// Returns the hash of a page from `NAME.sum`.
@@ -109,6 +138,13 @@ impl BaseFile {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the hashes of `count` pages from `first` on, or fewer if `NAME.sum` ends before.
+    pub(crate) fn hashes(&self, first: PageNo, count: u32) -> io::Result<Vec<u128>> {
+        let mut bytes = vec![0; count as usize * HASH_BYTES as usize];
+        let got = self.sums.read_at(&mut bytes, (u64::from(first) - 1) * HASH_BYTES)?;
+        Ok(bytes[..got].as_chunks().0.iter().map(|hash| u128::from_le_bytes(*hash)).collect())
     }
 
     /// Returns the digest of the pages from their stored hashes, or `None` if a hash is missing.
@@ -160,12 +196,16 @@ impl BaseFile {
     /// Writes a page and its hash without a sync.
     pub(crate) fn write(&self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         assert!(page > 0 && bytes.len() == self.page_size, "one whole page");
-        self.pages.write_at(bytes, self.offset(page))?;
-        self.sums.write_at(&hash.to_le_bytes(), (u64::from(page) - 1) * HASH_BYTES)
+        self.write_from(page, bytes, &hash.to_le_bytes())
+    }
+
+    fn write_from(&self, first: PageNo, pages: &[u8], hashes: &[u8]) -> io::Result<()> {
+        self.pages.write_at(pages, self.offset(first))?;
+        self.sums.write_at(hashes, (u64::from(first) - 1) * HASH_BYTES)
     }
 
     pub(crate) fn copying(&self) -> Copying<'_> {
-        Copying { base: self, versions: None }
+        Copying { base: self, versions: None, run: Run::default() }
     }
 
     /// Sets the length to `page_count` pages and syncs both files.
@@ -183,11 +223,11 @@ impl BaseFile {
 }
 
 impl Copying<'_> {
-    /// Writes a page and its hash. Page 1 is written with the mark, so that SQLite refuses the
-    /// file.
+    /// Writes a page and its hash, at the latest in [`Copying::finish`]. Page 1 is written with the
+    /// mark, so that SQLite refuses the file.
     pub(crate) fn write(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
         if page != 1 {
-            return self.base.write(page, bytes, hash);
+            return self.add_to_run(page, bytes, hash);
         }
         let file = &self.base.pages;
         file.write_at(&UNKNOWN, VERSIONS_AT as u64)?;
@@ -199,8 +239,32 @@ impl Copying<'_> {
         self.base.write(page, &refused, hash)
     }
 
+    fn add_to_run(&mut self, page: PageNo, bytes: &[u8], hash: u128) -> io::Result<()> {
+        assert!(page > 0 && bytes.len() == self.base.page_size, "one whole page");
+        if page != self.run.first + self.run.count || self.run.pages.len() >= RUN_BYTES_MAX {
+            self.write_run()?;
+            self.run.first = page;
+        }
+        self.run.count += 1;
+        self.run.pages.extend_from_slice(bytes);
+        self.run.hashes.extend_from_slice(&hash.to_le_bytes());
+        Ok(())
+    }
+
+    fn write_run(&mut self) -> io::Result<()> {
+        let Run { first, count, pages, hashes } = &mut self.run;
+        if *count > 0 {
+            self.base.write_from(*first, pages, hashes)?;
+        }
+        *count = 0;
+        pages.clear();
+        hashes.clear();
+        Ok(())
+    }
+
     /// Syncs both files, then removes the mark, so that SQLite can read the file again.
-    pub(crate) fn finish(self, page_count: u32) -> io::Result<()> {
+    pub(crate) fn finish(mut self, page_count: u32) -> io::Result<()> {
+        self.write_run()?;
         self.base.finish(page_count)?;
         let Some(versions) = self.versions else { return Ok(()) };
         self.base.pages.write_at(&versions, VERSIONS_AT as u64)?;

@@ -292,6 +292,18 @@ impl Catalog {
         of_each.fold((0, 0), |sum, store| (sum.0 + store.0, sum.1 + store.1))
     }
 
+    /// Returns the memory and the files that hold page images.
+    #[doc(hidden)]
+    pub fn spill_space(&self) -> &Arc<SpillSpace> {
+        &self.node.spill
+    }
+
+    /// Frees the memory of cached page hashes.
+    #[doc(hidden)]
+    pub fn forget_cached_hashes(&self) {
+        self.node.hashes.clear();
+    }
+
     /// Returns the last measurement by [`Catalog::measure_free_space`].
     pub fn room(&self) -> &Arc<Room> {
         self.node.spill.room()

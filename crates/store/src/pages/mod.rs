@@ -5,6 +5,7 @@
 //! - `page`, `delta`: a page, and a transaction's changes from their making to their application.
 //! - `position`: the version of a database and its place in the log.
 //! - `base_file`, `base`: the database file with its page hashes, open only while it is used.
+//! - `hash_cache`, `read_ahead`: save system calls of reads from the base.
 //! - `overlay`, `spill`: page images in memory, and temporary files for images that do not fit.
 //! - `recent`: which pages have changed since a version, for replicas.
 //! - `store`: one database.
@@ -26,11 +27,13 @@ mod checkpoint;
 mod delta;
 mod error;
 mod formats;
+mod hash_cache;
 mod node_wide;
 mod overlap;
 mod overlay;
 mod page;
 mod position;
+mod read_ahead;
 mod recent;
 mod spill;
 mod store;
@@ -48,6 +51,10 @@ pub use error::{PagesError, Removal};
 pub use formats::newer_format;
 pub use page::{PageNo, is_page_size, lock_byte_page, page_hash, read_page_size};
 pub use position::{Applied, DatabaseDescription, Folded, Place, Point, put_name, read_name};
+#[doc(hidden)]
+pub use read_ahead::ReadAhead;
+#[doc(hidden)]
+pub use spill::{HeapLoan, SpillSpace};
 pub use store::snapshot::Snapshot;
 pub use store::{ApplyOutcome, Outgoing, Resolution, Store, Waiting};
 pub use transfer::incoming::{Incoming, Ready, Scope};

@@ -17,11 +17,13 @@ use quire_base::{DatabaseId, limits};
 use quire_disk::Disk;
 
 use super::base::Slot;
+use super::hash_cache::HashCache;
 use super::spill::SpillSpace;
 
 pub(super) struct NodeWide {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) spill: Arc<SpillSpace>,
+    pub(super) hashes: HashCache,
     /// Open bases, in the order in which they may be closed.
     pub(super) open_bases: Mutex<VecDeque<Weak<Slot>>>,
     pub(super) bases_open_max: usize,
@@ -39,6 +41,7 @@ impl NodeWide {
         Arc::new(NodeWide {
             disk,
             spill,
+            hashes: HashCache::new(),
             open_bases: Mutex::default(),
             bases_open_max,
             outgoing: Mutex::default(),

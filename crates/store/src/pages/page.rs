@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
-use xxhash_rust::xxh3::xxh3_128_with_seed;
+use twox_hash::XxHash3_128;
 
 use super::spill::{HeapPage, SpillFile};
 use quire_base::codec::{Malformed, Reader};
@@ -30,7 +30,8 @@ pub fn lock_byte_page(page_size: usize) -> PageNo {
 
 /// Returns the 128-bit hash of a page's content, seeded by the page number.
 pub fn page_hash(number: PageNo, content: &[u8]) -> u128 {
-    xxh3_128_with_seed(content, u64::from(number))
+    // Unlike xxhash-rust, this library chooses the processor's widest instructions at run time.
+    XxHash3_128::oneshot_with_seed(u64::from(number), content)
 }
 
 /// Content of a page.
@@ -92,6 +93,15 @@ pub(crate) struct Image {
 #[cfg(test)]
 mod tests {
     use super::page_hash;
+
+    #[test]
+    fn both_libraries_agree_for_each_page_size() {
+        for (number, shift) in [1, 2, 257, 1 << 20, u32::MAX].into_iter().cycle().zip(9..=16) {
+            let content: Vec<u8> = (0..1_u32 << shift).map(|at| (at % 251) as u8).collect();
+            let expected = xxhash_rust::xxh3::xxh3_128_with_seed(&content, u64::from(number));
+            assert_eq!(page_hash(number, &content), expected);
+        }
+    }
 
     /// Base files and deltas of earlier builds contain these hashes, so the hashes must not change.
     #[test]

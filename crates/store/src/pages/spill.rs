@@ -39,6 +39,7 @@ pub struct SpillSpace {
     bytes_max: u64,
     /// Bytes of pages in memory, over all databases.
     heap_bytes: AtomicUsize,
+    heap_bytes_max: AtomicUsize,
     /// Bytes of pending deltas, over all databases.
     ahead_bytes: AtomicUsize,
     /// Files for images that wait for their fold.
@@ -75,6 +76,37 @@ impl Drop for HeapPage {
     }
 }
 
+/// Counts pages in `heap_bytes` that the borrower holds in a form of its own, until it is dropped.
+pub struct HeapLoan {
+    bytes: usize,
+    space: Arc<SpillSpace>,
+}
+
+impl HeapLoan {
+    pub fn new(space: &Arc<SpillSpace>) -> HeapLoan {
+        HeapLoan { bytes: 0, space: space.clone() }
+    }
+
+    /// Raises the loan to at least `bytes`. Returns false if the node's memory for pages is full.
+    pub fn grow_to(&mut self, bytes: usize) -> bool {
+        let more = bytes.saturating_sub(self.bytes);
+        if more > 0 {
+            if !self.space.fits_in_memory(more) {
+                return false;
+            }
+            self.space.heap_bytes.fetch_add(more, Ordering::Relaxed);
+            self.bytes = bytes;
+        }
+        true
+    }
+}
+
+impl Drop for HeapLoan {
+    fn drop(&mut self) {
+        self.space.heap_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
 /// Counts the size of a pending delta in `ahead_bytes`, until the delta is applied or dropped.
 pub(crate) struct PendingBytes {
     bytes: usize,
@@ -104,6 +136,7 @@ impl SpillSpace {
             used_bytes: AtomicU64::new(0),
             bytes_max,
             heap_bytes: AtomicUsize::new(0),
+            heap_bytes_max: AtomicUsize::new(limits::PAGES_HEAP_BYTES_MAX),
             ahead_bytes: AtomicUsize::new(0),
             waiting: SharedSpill::default(),
             preserved: SharedSpill::default(),
@@ -125,6 +158,15 @@ impl SpillSpace {
 
     pub fn heap_bytes(&self) -> usize {
         self.heap_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Lets that many bytes stay in memory, instead of [`limits::PAGES_HEAP_BYTES_MAX`].
+    pub fn set_heap_bytes_max(&self, bytes: usize) {
+        self.heap_bytes_max.store(bytes, Ordering::Relaxed);
+    }
+
+    fn fits_in_memory(&self, bytes: usize) -> bool {
+        self.heap_bytes().saturating_add(bytes) <= self.heap_bytes_max.load(Ordering::Relaxed)
     }
 
     pub fn ahead_bytes(&self) -> usize {
@@ -278,8 +320,7 @@ impl Spill {
 
     /// Returns `None` if the node's memory for pages is full.
     fn keep_in_memory(&self, content: &[u8]) -> Option<Body> {
-        let heap_bytes = self.space.heap_bytes().saturating_add(content.len());
-        let fits = heap_bytes <= limits::PAGES_HEAP_BYTES_MAX;
+        let fits = self.space.fits_in_memory(content.len());
         fits.then(|| Body::Heap(HeapPage::new(&self.space, content)))
     }
 }

@@ -257,6 +257,8 @@ pub struct Store {
     /// Incremented before and after a fold copies pages into the base. A reader compares two values
     /// to find out if a fold ran during its read.
     pub(super) fold_count: AtomicU64,
+    /// Under this edition, the node caches the hashes of the base.
+    pub(super) hash_edition: AtomicU64,
     /// True while only some pages of a fold are in the base.
     pub(super) half_copied: AtomicBool,
     /// True when the checkpoint file `NAME.ckpt` may exist. True at first, because an earlier
@@ -330,6 +332,7 @@ impl Store {
             }),
             epoch: AtomicU64::new(0),
             fold_count: AtomicU64::new(0),
+            hash_edition: AtomicU64::new(node.hashes.new_edition()),
             half_copied: AtomicBool::new(false),
             has_ckpt: AtomicBool::new(true),
             blocked_checkpoints: AtomicU32::new(0),

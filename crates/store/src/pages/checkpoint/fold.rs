@@ -201,6 +201,10 @@ impl Store {
             })
             .and_then(|()| copying.finish(point.page_count));
         if written.is_ok() {
+            // An old hash would accept the old page, if the disk has lost the write.
+            if !planted(Bug::OldHashKept) {
+                self.forget_cached_hashes();
+            }
             let mut overlay = self.overlay.write();
             let keep = self.with_state(|state| {
                 (state.base, state.base_place) = (point, folded.place);

@@ -11,6 +11,7 @@ use std::sync::atomic::Ordering;
 
 use crate::pages::base_file::BaseRead;
 use crate::pages::page::{Body, PageNo, page_hash};
+use crate::pages::read_ahead::ReadAhead;
 
 use super::Store;
 use crate::pages::{PagesError, Point};
@@ -46,6 +47,7 @@ impl Store {
     /// an error and counts as damage.
     pub fn verify(self: &Arc<Store>) -> Result<Point, PagesError> {
         let snapshot = self.snapshot_applied()?;
+        self.forget_cached_hashes();
         let mut page_bytes = vec![0; self.page_size];
         let mut digest = 0;
         for page in 1..=snapshot.point.page_count {
@@ -84,12 +86,28 @@ impl Store {
         stands: StillValid<'_>,
         out: &mut [u8],
     ) -> Result<u128, PagesError> {
+        self.read_page_ahead(page, version, stands, &mut ReadAhead::default(), out)
+    }
+
+    fn read_page_ahead(
+        &self,
+        page: PageNo,
+        version: u64,
+        stands: StillValid<'_>,
+        ahead: &mut ReadAhead,
+        out: &mut [u8],
+    ) -> Result<u128, PagesError> {
         loop {
             let before = self.fold_count.load(Ordering::Acquire);
             if let Some(found) = self.find_image(page, version, out) {
                 return found;
             }
-            let read = self.base()?.read(page, out)?;
+            let (base, edition) = (self.base()?, self.hash_edition.load(Ordering::Acquire));
+            let expected = self.node.hashes.hash(&base, edition, page)?;
+            let read = match expected {
+                Some(hash) if ahead.read(&base, page, hash, out)? => BaseRead::Good(hash),
+                _ => base.read_expecting(page, expected, out)?,
+            };
             // A fold may have run during this read. Then the page may be newer or torn.
             if self.fold_count.load(Ordering::Acquire) != before {
                 continue;
@@ -102,6 +120,11 @@ impl Store {
                 }
             };
         }
+    }
+
+    /// Lets the next reads take their hashes from `NAME.sum` again.
+    pub(in crate::pages) fn forget_cached_hashes(&self) {
+        self.hash_edition.store(self.node.hashes.new_edition(), Ordering::Release);
     }
 
     /// Like [`Store::read_page`], for bytes from `offset` on. Each transaction reads the header so.
@@ -218,13 +241,25 @@ impl Snapshot {
 
     /// Reads bytes of a page, from `offset` within it. Returns `false` if there is no such page.
     pub fn read(&self, page: PageNo, offset: usize, out: &mut [u8]) -> Result<bool, PagesError> {
+        self.read_with(&mut ReadAhead::default(), page, offset, out)
+    }
+
+    /// Like [`Snapshot::read`], for a caller that keeps `ahead` from one read to the next.
+    #[doc(hidden)]
+    pub fn read_with(
+        &self,
+        ahead: &mut ReadAhead,
+        page: PageNo,
+        offset: usize,
+        out: &mut [u8],
+    ) -> Result<bool, PagesError> {
         self.check()?;
         if page == 0 || page > self.point.page_count {
             return Ok(false);
         }
         let (version, stands): (u64, StillValid<'_>) = (self.point.version, &|| self.check());
         if offset == 0 && out.len() == self.store.page_size {
-            self.store.read_page(page, version, stands, out)?;
+            self.store.read_page_ahead(page, version, stands, ahead, out)?;
         } else {
             self.store.read_part(page, version, stands, offset, out)?;
         }

@@ -2,6 +2,7 @@
 //! power cuts at every disk call.
 
 mod changes;
+mod hashes;
 mod kept;
 mod many;
 mod planted;

@@ -1,0 +1,77 @@
+//! Parts of the files `NAME.sum` in memory, so that reading a page of a base takes one system call.
+//! All databases of a node share a fixed number of slots. A block replaces the one in its slot.
+//!
+//! *Invariant*: a cached hash can only accept a page. What does not match it is compared with the
+//! file. A database takes a new [`Edition`] before it reads the pages that a fold has written.
+
+use std::io;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::RwLock;
+
+use super::base_file::BaseFile;
+use super::page::PageNo;
+
+const BLOCK_PAGES: u32 = 256;
+
+/// Together at most 16 MiB, which are the hashes of 4 GiB.
+const SLOTS: usize = 4096;
+
+/// Names one state of one database's hashes. No other state of this node gets the same number.
+pub(super) type Edition = u64;
+
+pub(super) struct HashCache {
+    slots: Box<[RwLock<Option<Box<Block>>>]>,
+    editions: AtomicU64,
+}
+
+struct Block {
+    edition: Edition,
+    number: u32,
+    /// Fewer than [`BLOCK_PAGES`] at the end of the file.
+    hashes: Vec<u128>,
+}
+
+impl HashCache {
+    pub(super) fn new() -> HashCache {
+        let slots = (0..SLOTS).map(|_| RwLock::default()).collect();
+        HashCache { slots, editions: AtomicU64::new(0) }
+    }
+
+    pub(super) fn new_edition(&self) -> Edition {
+        self.editions.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Returns the hash of `page`. Reads its block from `base` if the slot has another one.
+    pub(super) fn hash(
+        &self,
+        base: &BaseFile,
+        edition: Edition,
+        page: PageNo,
+    ) -> io::Result<Option<u128>> {
+        let (number, within) = ((page - 1) / BLOCK_PAGES, ((page - 1) % BLOCK_PAGES) as usize);
+        let slot = self.slot(edition, number);
+        if let Some(block) = &*slot.read()
+            && (block.edition, block.number) == (edition, number)
+        {
+            return Ok(block.hashes.get(within).copied());
+        }
+
+        let hashes = base.hashes(number * BLOCK_PAGES + 1, BLOCK_PAGES)?;
+        let hash = hashes.get(within).copied();
+        *slot.write() = Some(Box::new(Block { edition, number, hashes }));
+        Ok(hash)
+    }
+
+    /// The blocks of one edition get neighbouring slots, so that they do not replace each other.
+    fn slot(&self, edition: Edition, number: u32) -> &RwLock<Option<Box<Block>>> {
+        let first = edition.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
+        &self.slots[((first + u64::from(number)) % SLOTS as u64) as usize]
+    }
+
+    pub(super) fn clear(&self) {
+        for slot in &self.slots {
+            *slot.write() = None;
+        }
+    }
+}
