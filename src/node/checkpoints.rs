@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::watch;
 
+use super::memory_limit::OverlayLimits;
 use crate::member::{Concern, Failure, Member};
 use crate::raft::holds::PurgeHolds;
 use crate::raft::messages::Inquiry;
@@ -29,8 +30,8 @@ const DATABASES_PER_WAIT: usize = 5000;
 /// Time after which failed or blocked checkpoints are a concern.
 const LASTING: Duration = Duration::from_secs(5);
 
-/// Time without writes after which the node frees its writers' caches, and purges the entries that
-/// no member needs.
+/// Time without writes after which the node frees its caches, and purges the entries that no
+/// member needs.
 const QUIET: Duration = Duration::from_secs(30);
 
 /// Time limit of a member's answer about its checkpoint.
@@ -98,6 +99,7 @@ impl Failures {
 pub(crate) async fn keep(
     member: Arc<Member>,
     holds: PurgeHolds,
+    overlay: OverlayLimits,
     mut stopping: watch::Receiver<bool>,
 ) {
     let limits = &member.config().limits;
@@ -127,7 +129,7 @@ pub(crate) async fn keep(
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
         let of = member.clone();
-        let look = member.env().executor.blocking(move || Look::at(&of, tried));
+        let look = member.env().executor.blocking(move || Look::at(&of, tried, overlay));
         let Some(Look { applied, due, has_dropped, databases }) = look.await else {
             let why = "the system starts no more threads, or one of them panicked";
             return member.catalog().node_end().fail(why);
@@ -150,7 +152,11 @@ pub(crate) async fn keep(
                 if now.saturating_sub(seen.1.max(trimmed)) > QUIET {
                     trimmed = now;
                     let of = member.clone();
-                    member.env().executor.blocking(move || of.close_idle_writers()).await;
+                    let free_caches = move || {
+                        of.close_idle_writers();
+                        of.catalog().forget_cached_hashes();
+                    };
+                    member.env().executor.blocking(free_caches).await;
                     if let Some(needless) = needless_entries(&member, recorded.index).await {
                         purge(&member, &holds, needless, 0, held_bytes).await;
                     }
@@ -195,12 +201,12 @@ struct Look {
 }
 
 impl Look {
-    fn at(member: &Member, tried: Option<LogId>) -> Look {
+    fn at(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> Look {
         let catalog = member.catalog();
         let applied = catalog.applied().last;
         Look {
             applied,
-            due: is_due(member, tried),
+            due: is_due(member, tried, overlay),
             has_dropped: catalog.has_files_to_remove(),
             databases: catalog.count(),
         }
@@ -219,14 +225,13 @@ fn record_wait(databases: usize) -> Duration {
 /// - Old page images that are kept for a reader do not count.
 /// - A database does not count if it is damaged, or if another program has locked its base file.
 /// - The log counts only after `tried`, the last applied entry at the previous checkpoint.
-fn is_due(member: &Member, tried: Option<LogId>) -> bool {
-    let (log, limits) = (member.log(), &member.config().limits);
+fn is_due(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> bool {
     let foldable = member.catalog().changed().into_iter().map(|store| store.overlay_foldable());
     let (heap, spilled) = foldable.fold((0, 0), |sum, of| (sum.0 + of.0, sum.1 + of.1));
     let from = member.catalog().recorded().last.max(tried).map_or(0, |last| last.index + 1);
-    heap > limits.overlay_bytes
+    heap > overlay.checkpoint_bytes
         || spilled > limits::SPILLED_BEFORE_CHECKPOINT_BYTES_MAX
-        || log.bytes_since(from) > limits.log_keep_bytes
+        || member.log().bytes_since(from) > overlay.log_bytes
 }
 
 /// Returns the last index that the checkpoints of all members cover. No member needs an entry up to

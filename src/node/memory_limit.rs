@@ -6,9 +6,51 @@
 use std::path::Path;
 
 use quire_base::limits;
+use quire_config::Limits;
 
 /// The default of `limits.memory` is the memory that this process may use, divided by this number.
 const CLIENTS_PART: u64 = 4;
+
+/// The default of `limits.overlay_bytes` is that of `limits.memory`, divided by this number.
+const OVERLAY_PART: u64 = 8;
+const OVERLAY_BYTES_MIN: u64 = 64 << 20;
+const OVERLAY_BYTES_MAX: u64 = 512 << 20;
+
+/// How much may wait for a checkpoint.
+#[derive(Clone, Copy)]
+pub(crate) struct OverlayLimits {
+    /// A checkpoint is due when the page images in memory exceed this.
+    pub checkpoint_bytes: u64,
+    /// The same for the log since the last checkpoint, which a start has to apply again.
+    pub log_bytes: u64,
+    /// Further images go to files.
+    pub heap_bytes_max: usize,
+}
+
+impl OverlayLimits {
+    /// A page that many commits change is written once by a checkpoint. So a larger overlay saves
+    /// most writes of an index with random keys. An operator who has set a limit has sized the
+    /// machine, which then has nothing to spare.
+    pub(crate) fn of(settings: &Limits, default_memory: u64) -> OverlayLimits {
+        let log_bytes = settings.log_keep_bytes;
+        if settings.overlay_bytes > 0 {
+            let (checkpoint_bytes, heap_bytes_max) =
+                (settings.overlay_bytes, limits::PAGES_HEAP_BYTES_MAX);
+            return OverlayLimits { checkpoint_bytes, log_bytes, heap_bytes_max };
+        }
+
+        let spare = if settings.memory.is_none() { default_memory / OVERLAY_PART } else { 0 };
+        let checkpoint_bytes = spare.clamp(OVERLAY_BYTES_MIN, OVERLAY_BYTES_MAX);
+        let is_disk_sized =
+            log_bytes != Limits::default().log_keep_bytes || settings.disk_budget.is_some();
+        OverlayLimits {
+            checkpoint_bytes,
+            log_bytes: if is_disk_sized { log_bytes } else { log_bytes.max(checkpoint_bytes) },
+            // Writers go on during a checkpoint.
+            heap_bytes_max: usize::try_from(2 * checkpoint_bytes).unwrap_or(usize::MAX),
+        }
+    }
+}
 
 #[allow(clippy::disallowed_methods, reason = "these files are the kernel's")]
 pub(crate) fn default_memory_limit() -> u64 {
@@ -52,7 +94,7 @@ fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::memory_bytes;
+    use super::*;
 
     fn bytes(files: &[(&str, &str)]) -> Option<u64> {
         memory_bytes(&|path| {
@@ -75,5 +117,35 @@ mod tests {
         let limit = ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "1048576");
         assert_eq!(bytes(&[machine, old, limit]), Some(1 << 20), "a container sees its own root");
         assert_eq!(bytes(&[]), None);
+    }
+
+    #[test]
+    fn the_overlay_takes_spare_memory_unless_a_setting_limits_it() {
+        const MIB: u64 = 1 << 20;
+        for (machine, memory, overlay, expected) in [
+            (512, None, 0, (64, 128)),
+            (8192, None, 0, (256, 512)),
+            (65_536, None, 0, (512, 1024)),
+            (8192, Some(4096 * MIB), 0, (64, 128)),
+            (8192, None, 8, (8, 128)),
+        ] {
+            let mut settings = Limits::default();
+            (settings.memory, settings.overlay_bytes) = (memory, overlay * MIB);
+            let found = OverlayLimits::of(&settings, machine * MIB / CLIENTS_PART);
+            assert_eq!((found.checkpoint_bytes / MIB, found.heap_bytes_max as u64 / MIB), expected);
+        }
+    }
+
+    #[test]
+    fn the_log_grows_with_the_overlay_unless_a_setting_limits_it() {
+        let log_mib = |configure: fn(&mut Limits), memory: u64| {
+            let mut settings = Limits::default();
+            configure(&mut settings);
+            OverlayLimits::of(&settings, memory).log_bytes >> 20
+        };
+        assert_eq!(log_mib(|_| (), 128 << 20), 128);
+        assert_eq!(log_mib(|_| (), 8 << 30), 512);
+        assert_eq!(log_mib(|it| it.log_keep_bytes = 1 << 20, 8 << 30), 1);
+        assert_eq!(log_mib(|it| it.disk_budget = Some(1 << 30), 8 << 30), 128);
     }
 }

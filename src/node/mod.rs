@@ -63,7 +63,7 @@ use gate::{NodeGate, Program};
 use hosted::emptied;
 use hosted::founder::{self, Founder};
 use in_process::InProcess;
-use memory_limit::default_memory_limit;
+use memory_limit::{OverlayLimits, default_memory_limit};
 use recovery::losses::LossWatch;
 use recovery::{ended, losses, relist, silence};
 use startup::checks::{
@@ -265,6 +265,9 @@ impl Node {
             return Err(NodeError::Configuration(NO_IDENTITY.to_owned()));
         }
         let catalog = Arc::new(Catalog::open(disk.clone()).map_err(cannot_open)?);
+        let default_memory = default_memory_limit();
+        let overlay = OverlayLimits::of(&config.limits, default_memory);
+        catalog.spill_space().set_heap_bytes_max(overlay.heap_bytes_max);
         finish_install(&log, &catalog)?;
         // Measures the free space now, so that a node with a full disk refuses even the first
         // entries that a leader sends.
@@ -337,8 +340,7 @@ impl Node {
         let machine = machine.map_err(failed("the apply thread"))?;
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
         machine.open_views();
-        let room = catalog.room().clone();
-        let space = TempSpace::with_room(disk.clone(), limits::TEMP_BYTES_MAX, room);
+        let space = TempSpace::beside(catalog.spill_space(), disk.clone(), limits::TEMP_BYTES_MAX);
         let options = member_options(&config, &timeouts);
         let parts = MemberParts {
             id: stored.id,
@@ -348,7 +350,7 @@ impl Node {
             network,
             catalog,
             space,
-            memory: Memory::new(config.limits.memory.unwrap_or_else(default_memory_limit)),
+            memory: Memory::new(config.limits.memory.unwrap_or(default_memory)),
             options,
             disturbed,
             apply: machine.worker().clone(),
@@ -424,7 +426,7 @@ impl Node {
                  a database that records its changes fail"
             );
         }
-        let checkpoints = checkpoints::keep(member.clone(), holds, stopping.subscribe());
+        let checkpoints = checkpoints::keep(member.clone(), holds, overlay, stopping.subscribe());
         let promises =
             silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
         let mut tasks = vec![tokio::spawn(checkpoints), tokio::spawn(promises)];

@@ -10,6 +10,8 @@
 //! *Invariant*: a temporary file has no name. Once the file is closed, its size no longer counts
 //! against the node's limit.
 
+mod chunks;
+
 use std::cell::RefCell;
 use std::ffi::c_int;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +20,11 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use rusqlite::ffi;
 
+use quire_base::limits;
 use quire_disk::{Disk, DiskFile, Room};
+use quire_store::pages::{HeapLoan, SpillSpace};
+
+use chunks::Chunks;
 
 thread_local! {
     static CURRENT: RefCell<Weak<TempSpace>> = const { RefCell::new(Weak::new()) };
@@ -31,6 +37,8 @@ pub struct TempSpace {
     bytes_max: u64,
     room: Arc<Room>,
     measured: Mutex<Measured>,
+    /// Lends its memory to large journals.
+    pages: Option<Arc<SpillSpace>>,
 }
 
 /// Last seen measurement of the free space, and the size of all temporary files at that time.
@@ -48,7 +56,18 @@ impl TempSpace {
     /// Creates a space that also refuses to write files while `room` reports low disk space.
     pub fn with_room(disk: Arc<dyn Disk>, bytes_max: u64, room: Arc<Room>) -> Arc<TempSpace> {
         let (used_bytes, measured) = (AtomicU64::new(0), Mutex::default());
-        Arc::new(TempSpace { disk, used_bytes, bytes_max, room, measured })
+        Arc::new(TempSpace { disk, used_bytes, bytes_max, room, measured, pages: None })
+    }
+
+    /// Creates the space of a node that holds its page images in `pages`.
+    pub(crate) fn beside(
+        pages: &Arc<SpillSpace>,
+        disk: Arc<dyn Disk>,
+        bytes_max: u64,
+    ) -> Arc<TempSpace> {
+        let (used_bytes, measured) = (AtomicU64::new(0), Mutex::default());
+        let (room, pages) = (pages.room().clone(), Some(pages.clone()));
+        Arc::new(TempSpace { disk, used_bytes, bytes_max, room, measured, pages })
     }
 
     /// Assigns the temporary files that SQLite opens on this thread to this node, from now on.
@@ -97,10 +116,12 @@ pub(crate) struct TempFile {
     size: u64,
     /// Size up to which the file stays in memory.
     heap_bytes_max: u64,
+    /// Lets a journal stay in memory beyond that size.
+    loan: Option<HeapLoan>,
 }
 
 enum Content {
-    Heap(Vec<u8>),
+    Heap(Chunks),
     File(Arc<dyn DiskFile>),
 }
 
@@ -108,9 +129,16 @@ impl TempFile {
     /// Creates an empty file for the node that last called [`TempSpace::enter`] on this thread.
     pub(crate) fn new(heap_bytes_max: usize) -> TempFile {
         let space = CURRENT.with_borrow(Weak::upgrade);
-        // The journal of a small transaction fits, so it is never copied to grow.
-        let content = Content::Heap(Vec::with_capacity(heap_bytes_max.min(28 << 10)));
-        TempFile { space, content, size: 0, heap_bytes_max: heap_bytes_max as u64 }
+        let content = Content::Heap(Chunks::default());
+        TempFile { space, content, size: 0, heap_bytes_max: heap_bytes_max as u64, loan: None }
+    }
+
+    /// Creates a rollback journal. It holds old page images, so it may use their memory. In a file,
+    /// each page would cost three system calls.
+    pub(crate) fn journal() -> TempFile {
+        let mut file = TempFile::new(limits::JOURNAL_HEAP_BYTES_MAX);
+        file.loan = file.space.as_ref().and_then(|space| space.pages.as_ref()).map(HeapLoan::new);
+        file
     }
 
     pub(crate) fn size(&self) -> i64 {
@@ -121,12 +149,7 @@ impl TempFile {
     pub(crate) fn read(&self, offset: i64, out: &mut [u8]) -> Result<bool, c_int> {
         let offset = u64::try_from(offset).map_err(|_| ffi::SQLITE_IOERR_READ)?;
         let got = match &self.content {
-            Content::Heap(bytes) => {
-                let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
-                let got = out.len().min(bytes.len() - start);
-                out[..got].copy_from_slice(&bytes[start..start + got]);
-                got
-            }
+            Content::Heap(bytes) => bytes.read(usize::try_from(offset).unwrap_or(usize::MAX), out),
             Content::File(file) => file.read_at(out, offset).map_err(|_| ffi::SQLITE_IOERR_READ)?,
         };
         out[got..].fill(0);
@@ -151,17 +174,9 @@ impl TempFile {
         }
         self.move_to_disk_if_large()?;
         match &mut self.content {
-            Content::Heap(bytes) if offset == bytes.len() as u64 => {
-                bytes.extend_from_slice(data);
-                Ok(())
-            }
             Content::Heap(bytes) => {
-                // The casts cannot truncate: a file in memory has at most `heap_bytes_max` bytes.
-                let (start, end) = (offset as usize, end as usize);
-                if bytes.len() < end {
-                    bytes.resize(end, 0);
-                }
-                bytes[start..end].copy_from_slice(data);
+                // The cast cannot truncate: a file in memory is small.
+                bytes.write(offset as usize, data);
                 Ok(())
             }
             Content::File(file) => file.write_at(data, offset).map_err(|error| code_of(&error)),
@@ -175,9 +190,18 @@ impl TempFile {
         if self.size <= self.heap_bytes_max {
             return Ok(());
         }
+        let size = usize::try_from(self.size).unwrap_or(usize::MAX);
+        let may_borrow = size <= limits::TRANSACTION_HEAP_BYTES_MAX;
+        if may_borrow && self.loan.as_mut().is_some_and(|loan| loan.grow_to(size)) {
+            return Ok(());
+        }
         let file = space.file()?;
-        file.write_at(bytes, 0).map_err(|error| code_of(&error))?;
-        self.content = Content::File(file);
+        let mut offset = 0;
+        for chunk in bytes.iter() {
+            file.write_at(chunk, offset).map_err(|error| code_of(&error))?;
+            offset += chunk.len() as u64;
+        }
+        (self.content, self.loan) = (Content::File(file), None);
         Ok(())
     }
 
@@ -220,6 +244,26 @@ impl Drop for TempFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_journal_stays_in_memory_while_that_of_pages_has_room() {
+        const MIB: usize = 1 << 20;
+        let dir = tempfile::tempdir().unwrap();
+        let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
+        let pages = SpillSpace::new(disk.clone(), Arc::default(), 0);
+        pages.set_heap_bytes_max(5 * MIB);
+        let space = TempSpace::beside(&pages, disk, u64::MAX);
+        space.enter();
+
+        let mut journal = TempFile::journal();
+        for (at, borrowed) in [0, 0, 3, 4, 5, 0].into_iter().enumerate() {
+            journal.write((at * MIB) as i64, &vec![at as u8; MIB]).unwrap();
+            assert_eq!(pages.heap_bytes(), borrowed * MIB, "at {at} MiB");
+        }
+        let mut read = [0; 2];
+        assert_eq!(journal.read(4 * MIB as i64 - 1, &mut read), Ok(true));
+        assert_eq!(read, [3, 4]);
+    }
 
     #[test]
     fn a_file_leaves_the_reserve_free_between_two_measurements() {

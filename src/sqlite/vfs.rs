@@ -452,7 +452,7 @@ unsafe extern "C" fn x_open(
             File::Main(Box::new(MainFile::new(link.ok_or(ffi::SQLITE_CANTOPEN)?)))
         } else if flags & ffi::SQLITE_OPEN_MAIN_JOURNAL != 0 {
             // No other connection reads this journal, so a temporary file is enough.
-            File::Temp(TempFile::new(limits::JOURNAL_HEAP_BYTES_MAX))
+            File::Temp(TempFile::journal())
         } else if name.is_null() {
             File::Temp(TempFile::new(limits::TEMP_HEAP_BYTES_MAX))
         } else {

@@ -23,7 +23,9 @@ const COMMAND_BYTES_MAX: u64 = 64 << 20;
 /// An operator imports a large file twice. The first command is killed half-way, and must leave
 /// nothing behind. The second command loses its leader half-way, and must finish.
 pub async fn import(size: Size) -> Result<()> {
-    let mut drill = Drill::start_with(Options::new(3).set("timeouts.import", "20s")).await?;
+    // The overlay of a small machine, for which `memory_bytes_max` holds.
+    let options = Options::new(3).set("limits.overlay_bytes", "64 MiB");
+    let mut drill = Drill::start_with(options.set("timeouts.import", "20s")).await?;
     let (file, bytes) = (drill.cluster.scratch("big.db"), size.pick(200, 2000) * 1_000_000);
     let digest = generate(Path::new(&file), bytes)?;
     let client = drill.cluster.client()?;

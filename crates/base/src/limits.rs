@@ -258,7 +258,7 @@ const _: () = assert!(REQUEST_RESULT_BYTES_MAX as u64 * 16 < REQUESTS_BYTES_MAX)
 pub const TRANSACTION_HEAP_BYTES_MAX: usize = 32 << 20;
 
 /// Bytes of pages in memory, over all databases: the pages of open transactions and of the
-/// overlays. Further pages go to files.
+/// overlays. Further pages go to files. A machine with memory to spare gets a higher limit.
 pub const PAGES_HEAP_BYTES_MAX: usize = 128 << 20;
 
 /// Pages and deltas of large transactions in files, over all databases.
@@ -275,7 +275,8 @@ pub const PRESERVED_BYTES_MAX: u64 = 4 << 30;
 pub const PAGE_BOOKKEEPING_BYTES: usize = 320;
 
 /// Anonymous memory of a node, without page images and deltas. Covers the log's cache and write
-/// buffers, frames of peers, SQLite's caches, stacks, and memory that the allocator keeps.
+/// buffers, frames of peers, SQLite's caches, cached page hashes, stacks, and memory that the
+/// allocator keeps.
 pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
 
 /// Limit of a node's anonymous memory, without the clients' memory. `pages` is the number of pages
@@ -283,7 +284,8 @@ pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
 ///
 /// The limit does not depend on the size of these pages. Large transactions keep most of their pages
 /// and deltas in files. Only [`PARTS_IN_FLIGHT_MAX`] parts of their deltas are in memory at a time.
-/// Each database needs up to 4 KiB more.
+/// Each database needs up to 4 KiB more. A machine with memory to spare may hold more page
+/// images than [`PAGES_HEAP_BYTES_MAX`], which adds to the result.
 pub const fn memory_bytes_max(pages: u64) -> u64 {
     let deltas = (RUN_AHEAD_BYTES_MAX * RUN_AHEAD_SHARES) as u64;
     let images = PAGES_HEAP_BYTES_MAX as u64;
@@ -517,8 +519,8 @@ pub const RULES_ROWS_MAX: usize = 10_000;
 /// Size up to which a temporary file of SQLite stays in memory.
 pub const TEMP_HEAP_BYTES_MAX: usize = 256 << 10;
 
-/// Size up to which a rollback journal stays in memory: old images of some 500 pages. A database
-/// has one journal at a time.
+/// Size up to which a rollback journal always stays in memory: old images of some 500 pages. A
+/// database has one journal at a time. A larger one borrows from the memory for pages.
 pub const JOURNAL_HEAP_BYTES_MAX: usize = 2 << 20;
 
 /// After a failed snapshot transfer, the sender gets this time to read the receiver's error.

@@ -292,7 +292,8 @@ pub struct Limits {
     /// `database or disk is full`. Default 4 GiB.
     #[serde(with = "text::size")]
     pub transaction_bytes: u64,
-    /// Size of the overlay in memory above which a checkpoint starts. Default 64 MiB.
+    /// Size of the overlay in memory above which a checkpoint starts. Default 0, which means a
+    /// 32nd of the machine's memory, from 64 to 512 MiB, and 64 MiB if `memory` is set.
     #[serde(with = "text::size")]
     pub overlay_bytes: u64,
     /// Bytes of the log that a checkpoint keeps for followers that are behind. Default 128 MiB.
@@ -469,7 +470,7 @@ impl Default for Limits {
             run_ahead_transactions: limits::RUN_AHEAD_TRANSACTIONS_MAX as u32,
             run_ahead_bytes: limits::RUN_AHEAD_BYTES_MAX as u64,
             transaction_bytes: 4 << 30,
-            overlay_bytes: 64 << 20,
+            overlay_bytes: 0,
             log_keep_bytes: 128 << 20,
             log_segment_bytes: limits::LOG_SEGMENT_BYTES,
             disk_budget: None,
@@ -744,15 +745,15 @@ impl Config {
         if l.memory.is_some_and(|bytes| bytes < limits::CLIENTS_MEMORY_BYTES_MIN) {
             return wrong("limits.memory: it must be at least 16 MiB");
         }
-        let at_least_1mib = [
-            ("run_ahead_bytes", l.run_ahead_bytes),
-            ("transaction_bytes", l.transaction_bytes),
-            ("overlay_bytes", l.overlay_bytes),
-        ];
+        let at_least_1mib =
+            [("run_ahead_bytes", l.run_ahead_bytes), ("transaction_bytes", l.transaction_bytes)];
         for (key, bytes) in at_least_1mib {
             if bytes < 1 << 20 {
                 return wrong(format!("limits.{key}: it must be at least 1 MiB"));
             }
+        }
+        if (1..1 << 20).contains(&l.overlay_bytes) {
+            return wrong("limits.overlay_bytes: it must be at least 1 MiB");
         }
         if !(SEGMENT_BYTES_MIN..=limits::LOG_SEGMENT_BYTES).contains(&l.log_segment_bytes) {
             return wrong("limits.log_segment_bytes: it must be from 64 KiB to 16 MiB");

@@ -115,9 +115,10 @@ fn each_setting_works_in_a_file_a_variable_and_a_flag() -> Result<()> {
             let lost = &given - &settings(&stdout(&mut command)?);
             ensure!(lost.is_empty(), "{command:?} ignores {lost:?}");
         }
-        // docs/compatibility.md lists this one default.
+        // docs/compatibility.md lists these defaults.
+        let listed = ["timeouts.idle_transaction", "limits.overlay_bytes"];
         let mut changed = &given - &defaults;
-        changed.retain(|(key, _)| key != "timeouts.idle_transaction");
+        changed.retain(|(key, _)| !listed.contains(&key.as_str()));
         ensure!(changed.is_empty(), "{file:?}: these defaults have changed: {changed:?}");
     }
     Ok(())
