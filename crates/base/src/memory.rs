@@ -156,6 +156,11 @@ impl Held {
         self.bytes
     }
 
+    /// See [`Account::is_scarce`].
+    pub fn is_scarce(&self) -> bool {
+        self.account.is_scarce()
+    }
+
     /// Takes or gives back bytes until `bytes` are held.
     pub fn resize(&mut self, bytes: u64) -> Result<(), Exhausted> {
         if bytes > self.bytes {

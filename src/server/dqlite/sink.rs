@@ -1,9 +1,9 @@
 //! Encoder that writes rows from SQLite straight into Rows messages. A small result is one message.
-//! A large result is streamed or held. With `Delivery::Stream`, each message is sent before the
-//! next one is built. With `Delivery::Hold`, all messages are held until the statement has ended.
-//! Statements that run in the write slot use `Hold` for a large result.
+//! A large result is streamed or held. With `Delivery::Stream`, a *part* of a few messages is sent
+//! before the next one is built. With `Delivery::Hold`, all messages are held until the statement has
+//! ended. Statements that run in the write slot use `Hold` for a large result.
 //!
-//! *Invariant*: with `Delivery::Stream`, only one message is in memory at a time.
+//! *Invariant*: with `Delivery::Stream`, only one part is in memory at a time.
 
 use std::sync::Arc;
 
@@ -17,6 +17,9 @@ use quire_client::wire::{self, Batch, Declared, End, RowsEncoder};
 
 /// First size of the buffer, enough for a usual row.
 const FIRST_BYTES: usize = 256;
+
+/// Each part costs two changes of threads. So parts grow from one message up to this many.
+const PART_MESSAGES_MAX: usize = 4;
 
 /// Stands between a column's name and its declared type.
 const TYPE_SEPARATOR: char = '\x1f';
@@ -33,8 +36,9 @@ pub(crate) struct RowsSink {
     out: BytesMut,
     /// Set while the last message in `out` is unfinished.
     begun: bool,
-    /// Set when a message has reached its size limit, until `take_part` takes it.
-    full: bool,
+    /// Number of finished messages in `out`, and how many make the part full.
+    messages: usize,
+    part_messages: usize,
     delivery: Delivery,
     /// Set when the client accepts texts that contain a NUL.
     takes_nul: bool,
@@ -53,7 +57,8 @@ impl RowsSink {
             declared: Vec::new(),
             out: BytesMut::with_capacity(FIRST_BYTES),
             begun: false,
-            full: false,
+            messages: 0,
+            part_messages: 1,
             delivery: Delivery::Hold,
             takes_nul,
             names_types: false,
@@ -62,7 +67,9 @@ impl RowsSink {
 
     /// Takes the messages that were encoded since the previous call. More messages follow.
     pub(crate) fn take_part(&mut self) -> BytesMut {
-        self.full = false;
+        let doubled = PART_MESSAGES_MAX.min(2 * self.part_messages);
+        self.part_messages = if self.held.is_scarce() { 1 } else { doubled };
+        self.messages = 0;
         self.out.split()
     }
 
@@ -86,17 +93,22 @@ impl RowsSink {
 
     fn begin_message(&mut self) {
         if !self.begun {
+            if self.part_messages > 1 && self.messages == 0 {
+                // Growing would copy the messages several times.
+                self.out.reserve((self.part_messages + 1) * RowsEncoder::BATCH_BYTES);
+            }
             self.encoder.begin(&mut self.out);
             self.begun = true;
         }
     }
 
     /// Ends a message that has reached its size limit. More rows may follow.
-    fn end_part(&mut self) -> Result<(), SqlError> {
+    fn end_message(&mut self) -> Result<(), SqlError> {
         check_full(self.delivery, self.out.len())?;
         let internal = |_| SqlError::new(ffi::SQLITE_INTERNAL, "rows could not be encoded");
         self.encoder.finish(&mut self.out, End::Part).map_err(internal)?;
-        (self.begun, self.full) = (false, true);
+        self.begun = false;
+        self.messages += 1;
         Ok(())
     }
 }
@@ -127,7 +139,7 @@ impl RowSink for Box<RowsSink> {
         let mut shown = smallvec::SmallVec::<[ValueRef<'_>; 16]>::new();
         for (value, declared) in values.iter().zip(&self.declared) {
             shown.push(match *value {
-                ValueRef::Text(text) if !self.takes_nul && text.contains(&0) => {
+                ValueRef::Text(text) if !self.takes_nul && memchr::memchr(0, text).is_some() => {
                     ValueRef::Blob(text)
                 }
                 value => declared.convert(value),
@@ -137,18 +149,18 @@ impl RowSink for Box<RowsSink> {
         let RowsSink { encoder, out, .. } = &mut **self;
         match encoder.row(out, &shown) {
             Ok(Batch::More) => Ok(()),
-            Ok(Batch::Full) => self.end_part(),
+            Ok(Batch::Full) => self.end_message(),
             Err(_) => Err(SqlError::new(ffi::SQLITE_TOOBIG, wire::code::TOO_BIG_TEXT)),
         }
     }
 
     fn begin(&mut self, delivery: Delivery) -> bool {
         self.out.clear();
-        (self.begun, self.full, self.delivery) = (false, false, delivery);
+        (self.begun, self.messages, self.delivery) = (false, 0, delivery);
         true
     }
 
     fn is_full(&self) -> bool {
-        self.full
+        self.messages >= self.part_messages
     }
 }

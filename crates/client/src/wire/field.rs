@@ -90,9 +90,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Faster than a loop: `CStr` searches word by word.
-fn find_nul(bytes: &[u8]) -> Option<usize> {
-    std::ffi::CStr::from_bytes_until_nul(bytes).ok().map(std::ffi::CStr::count_bytes)
+pub(super) fn find_nul(bytes: &[u8]) -> Option<usize> {
+    memchr::memchr(0, bytes)
 }
 
 /// Returns the number of bytes that pad `len` to a multiple of [`WORD`].

@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::code;
 use super::error::{Answer, WireError};
-use super::field::{Fields, WORD, len_u64, padding, put_blob, put_text};
+use super::field::{Fields, WORD, find_nul, len_u64, padding, put_blob, put_text};
 use quire_base::Fate;
 
 pub use crate::types::value::{Text, Value, ValueRef};
@@ -33,8 +33,8 @@ impl<'a> ValueRef<'a> {
     pub fn cut(self) -> ValueRef<'a> {
         let cut = |text: &'a [u8]| text.split(|byte| *byte == 0).next().unwrap_or_default();
         match self {
-            ValueRef::Text(text) if text.contains(&0) => ValueRef::Text(cut(text)),
-            ValueRef::Iso8601(text) if text.contains(&0) => ValueRef::Iso8601(cut(text)),
+            ValueRef::Text(text) if find_nul(text).is_some() => ValueRef::Text(cut(text)),
+            ValueRef::Iso8601(text) if find_nul(text).is_some() => ValueRef::Iso8601(cut(text)),
             value => value,
         }
     }
@@ -42,7 +42,9 @@ impl<'a> ValueRef<'a> {
     /// Returns the type code of the value.
     pub fn code(self) -> u8 {
         match self {
-            ValueRef::Text(text) | ValueRef::Iso8601(text) if text.contains(&0) => TEXT_WITH_NUL,
+            ValueRef::Text(text) | ValueRef::Iso8601(text) if find_nul(text).is_some() => {
+                TEXT_WITH_NUL
+            }
             ValueRef::Integer(_) => INTEGER,
             ValueRef::Float(_) => FLOAT,
             ValueRef::Text(_) => TEXT,
@@ -59,7 +61,7 @@ impl<'a> ValueRef<'a> {
         match self {
             ValueRef::Integer(value) | ValueRef::UnixTime(value) => out.put_i64_le(value),
             ValueRef::Float(value) => out.put_f64_le(value),
-            ValueRef::Text(text) | ValueRef::Iso8601(text) if text.contains(&0) => {
+            ValueRef::Text(text) | ValueRef::Iso8601(text) if find_nul(text).is_some() => {
                 put_blob(out, text);
             }
             ValueRef::Text(text) | ValueRef::Iso8601(text) => put_text(out, text),
