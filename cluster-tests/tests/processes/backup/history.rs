@@ -23,6 +23,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use serde_json::{Value, json};
 
 use crate::backup::backups::store::environment;
+use crate::backup::restores::settle;
 use crate::cli::import::{integer, state};
 use crate::protocols::Http;
 
@@ -341,6 +342,8 @@ async fn nothing_goes_into_an_empty_directory_in_the_place_of_the_archive() -> R
     fs::create_dir(&empty)?;
     let exchange = || renameat_with(CWD, &archive, CWD, &empty, RenameFlags::EXCHANGE);
     run(&cluster, &["archive", "verify", "shop"])?;
+    // A write that has just seen the mark would go into the other directory.
+    settle(&cluster).await?;
     exchange()?;
     run(&cluster, &["sql", "shop", "INSERT INTO t VALUES(1, 'a')"])?;
     run(&cluster, &["database", "drop", "shop"])?;

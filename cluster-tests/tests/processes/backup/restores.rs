@@ -148,7 +148,7 @@ fn id_of(cluster: &Cluster) -> Result<String> {
 }
 
 /// Waits until each archive has all commits, and each place knows all databases.
-async fn settle(cluster: &Cluster) -> Result<()> {
+pub(super) async fn settle(cluster: &Cluster) -> Result<()> {
     let mut http = http(cluster);
     let id = http.ok("GET /cluster", "").await?["cluster"].take();
     let id = id.as_str().context("a cluster")?;
