@@ -114,7 +114,7 @@ def settle(disk: str) -> None:
 def run_workloads(command: list[str], workloads: list[str], disk: str) -> list[Round]:
     """Runs the Go program, which waits before and after each workload."""
     rounds: list[Round] = []
-    counters = []
+    counters: list[int] = []
     limited = ["timeout", "--foreground", str(ROUND_SECONDS_MAX), *command]
     with subprocess.Popen(limited, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
         for line in program.stdout or []:

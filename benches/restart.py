@@ -40,9 +40,10 @@ def measure(program: Path, load: str, args: argparse.Namespace) -> None:
                 wait_for_checkpoint(directory / str(leader), is_running=is_running)
             overlay = cluster.metric(leader, "quire_pages_overlay_bytes")
             memory = max(stores.memory_bytes(node, "VmHWM") for node in cluster.nodes)
-            for process in (*cluster.nodes, writer):
-                process.kill()
-                process.wait()
+            for node in cluster.nodes:
+                node.kill()
+                node.wait()
+            writer.kill()
 
         began = time.monotonic()
         cluster.nodes = [cluster.start(node) for node in range(3)]

@@ -10,7 +10,7 @@
 //!
 //! An answer waits until the pending versions that its statements read or made are applied
 //! (`PendingVersions`). If such a version is dropped instead, an error replaces the answer. A caller
-//! that has a whole transaction can [hold its answers](Session::hold_answers) and wait only once.
+//! that has a whole transaction can hold its answers and wait only once (`held.rs`).
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
 //! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and
