@@ -79,7 +79,9 @@ async fn an_interrupted_import_of_a_pipe_stores_nothing() -> Result<()> {
     let cluster = &desk.cluster;
     run(cluster, &["sql", desk.database, CHECKED])?;
     for signal in [Signal::INT, Signal::TERM] {
-        let mut command = Command::new(program()?);
+        // A shell lets its background jobs ignore SIGINT, and their children inherit that.
+        let mut command = Command::new("env");
+        command.arg("--default-signal=INT").arg(program()?);
         command.args(["import", desk.database, "-", "--table=t", "--server", &cluster.servers()]);
         let mut child = command.stdin(Stdio::piped()).spawn()?;
         let mut pipe = child.stdin.take().context("no stdin")?;
