@@ -160,9 +160,11 @@ impl HttpRequest {
                 let waited = member.time_without_leader().unwrap_or_default().min(began.elapsed());
                 Instant::now() + limits::HTTP_LEADER_WAIT_MAX.saturating_sub(waited)
             });
+            let is_cut_off = self.is_cut_off_leader();
             // The member that has forwarded a request looks for the leader itself.
-            if self.is_forwarded || Instant::now() >= deadline || self.is_cut_off_leader() {
-                if member.time_without_leader().is_some() {
+            if self.is_forwarded || Instant::now() >= deadline || is_cut_off {
+                // The diagnosis looks only now and then, so it learns of a cut a moment later.
+                if is_cut_off || member.time_without_leader().is_some() {
                     self.connection.found_no_leader.notify_waiters();
                 }
                 break Err(problem);
