@@ -149,6 +149,8 @@ async fn an_emptied_first_member_is_called_while_another_machine_is_off() -> Res
     hosts.sort_by_key(is_standby);
     hosts[3].kill().await?;
     let _off = switch_off(&hosts[3].address).await?;
+    // An election could let both other voters lead in turn, and then both would dial the stand-by.
+    Client::new([hosts[0].address.clone()], Default::default())?.transfer(None).await?;
     hosts[0].kill().await?;
     all_have_the_row(&mut hosts[1..3]).await?;
     empty(&hosts[0], Kept::Nothing)?;
