@@ -844,3 +844,8 @@ fn find_program() -> Result<PathBuf> {
         _ => bail!("{path:?} could not be built; set QUIRE_BIN to a program"),
     }
 }
+
+/// Compiles the Rust code of docs/rust.md as a doctest.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/rust.md")]
+struct RustDocument;

@@ -25,6 +25,8 @@ use super::retry::attempt::{Effect, unexpected};
 use super::retry::call::Call;
 use super::retry::op::Op;
 use super::statements::statement_methods;
+use super::types::parameter_count::ParameterCount;
+use super::types::params::{IntoParams, encode};
 use super::types::rows::{ExecResult, RowStream, Rows, Source};
 use super::{Client, sql};
 use crate::wire::{DatabaseVersion, EXTENSION_VERSION_WATCH, Params, Request, Response};
@@ -54,6 +56,7 @@ pub struct Database {
     staleness_max: Option<Duration>,
     from: ReadFrom,
     pub(super) timeout: Duration,
+    is_strict: bool,
     /// Set only in the handle of a [`Session`](super::Session).
     pub(super) last_writes: Option<Arc<LastWrites>>,
 }
@@ -92,6 +95,7 @@ impl Database {
             staleness_max: None,
             from,
             timeout,
+            is_strict: false,
             last_writes: None,
         }
     }
@@ -126,7 +130,15 @@ impl Database {
         self
     }
 
-    pub(super) fn client(&self) -> &Client {
+    /// Refuses a call that has fewer values than its SQL has parameters. By default such a
+    /// parameter is NULL, and the client logs a warning.
+    pub fn strict_parameters(mut self, is_strict: bool) -> Database {
+        self.is_strict = is_strict;
+        self
+    }
+
+    /// Returns the client, which reaches the other databases and the members of the cluster.
+    pub fn client(&self) -> &Client {
         &self.client
     }
 
@@ -150,6 +162,16 @@ impl Database {
     }
 
     statement_methods!(self: &Self, (sql), sql, 'static);
+
+    pub(super) fn encode(
+        &self,
+        sql: &str,
+        params: impl IntoParams,
+    ) -> Result<(Params, ParameterCount), DriverError> {
+        let params = encode(sql, params)?;
+        let count = ParameterCount::check(sql, &params, self.is_strict)?;
+        Ok((params, count))
+    }
 
     async fn run_execute(&self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
         let shape = Shape::of(sql);
@@ -271,6 +293,14 @@ impl Statement {
     }
 
     statement_methods!(self: &Self, (), &self.sql, 'static);
+
+    fn encode(
+        &self,
+        sql: &str,
+        params: impl IntoParams,
+    ) -> Result<(Params, ParameterCount), DriverError> {
+        self.database.encode(sql, params)
+    }
 
     async fn run_execute(&self, params: Params) -> Result<ExecResult, DriverError> {
         let op = Op::ExecPrepared(self.sql.clone(), params);

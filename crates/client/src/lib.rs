@@ -20,7 +20,8 @@
 //! | `options`, `connect` | settings of a client; a database handle from a URL |
 //! | `database`, `session`, `statements` | handles, and their methods that run statements |
 //! | `transaction` | transactions, savepoints, batches, and writes that are executed once |
-//! | `types` | values, parameters, results, and rows as Rust types |
+//! | `executor` | [`Executor`], the trait of all of these |
+//! | [`types`] | values, parameters, results, and rows as Rust types |
 //! | `retry` | a call with its attempts, and the decision whether it may be repeated |
 //! | `transport` | connections ([`Dial`]), their pool, and the search for the leader |
 //! | [`store`] | the saved list of servers: memory, a YAML file, an SQLite table |
@@ -29,6 +30,8 @@
 //! | `replica` | a local copy of a database (feature `replica`) |
 //! | `catalog` | creates, renames, drops and imports databases; schedules of backups |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
+//! | `diesel` | a backend for Diesel (feature `diesel`) |
+//! | `testing` | a node for each test (feature `testing`) |
 //! | `metrics` | counters of a client; the feature `metrics` exports them to the crate `metrics` |
 //! | [`sql`] | splits SQL into statements, detects read-only ones, and hashes them for tracing |
 //!
@@ -59,8 +62,11 @@ pub mod blocking;
 mod catalog;
 mod connect;
 mod database;
+#[cfg(feature = "diesel")]
+pub mod diesel;
 mod dump;
 mod error;
+mod executor;
 mod last_writes;
 mod metrics;
 mod options;
@@ -73,11 +79,13 @@ mod settings;
 pub mod side_files;
 mod statements;
 pub mod store;
+#[cfg(all(feature = "testing", unix))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod transaction;
 mod transport;
-mod types;
+pub mod types;
 pub mod wire;
 
 use std::sync::Arc;
@@ -89,6 +97,7 @@ pub use catalog::Import;
 pub use database::{Database, Statement};
 pub use dump::Dump;
 pub use error::{Attempt, DriverError, Outcome};
+pub use executor::Executor;
 pub use metrics::Metrics;
 pub use options::{Options, ReadFrom};
 pub use quire_base::sql;
@@ -111,9 +120,11 @@ pub use transport::polling::Polling;
 #[cfg(feature = "tls")]
 pub use transport::tls::TlsDial;
 #[cfg(feature = "serde_json")]
-pub use types::params::from_json;
+pub use types::json::{Json, from_json};
 pub use types::params::{IntoParams, NamedParams};
 pub use types::rows::{ExecResult, RowStream, Rows};
+#[cfg(any(feature = "chrono", feature = "time"))]
+pub use types::times::SqliteTime;
 pub use types::typed::Row;
 
 pub use crate::wire::response::{Digest, Status};

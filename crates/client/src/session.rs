@@ -34,6 +34,8 @@ use super::sql::{self, Control};
 use super::statements::statement_methods;
 use super::transaction::batch::{self, BatchResult};
 use super::transport::pool::Lent;
+use super::types::parameter_count::ParameterCount;
+use super::types::params::IntoParams;
 use super::types::rows::{ExecResult, RowStream, Rows, Source};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
 
@@ -146,6 +148,12 @@ impl Session {
         }
     }
 
+    /// Returns the session's handle, unless the session has a connection to keep to.
+    #[cfg(feature = "diesel")]
+    pub(super) fn unpinned(&self) -> Option<&Database> {
+        (!self.in_transaction() && !self.has_state).then_some(&self.database)
+    }
+
     /// Sets the time limit of later calls.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.database = self.database.clone().timeout(timeout);
@@ -183,6 +191,14 @@ impl Session {
     }
 
     statement_methods!(self: &mut Self, (sql), sql, '_);
+
+    pub(super) fn encode(
+        &self,
+        sql: &str,
+        params: impl IntoParams,
+    ) -> Result<(Params, ParameterCount), DriverError> {
+        self.database.encode(sql, params)
+    }
 
     pub(super) async fn run_execute(
         &mut self,

@@ -1,6 +1,6 @@
 //! The methods that run statements, written once for `Database`, `Session`, `Transaction` and
-//! `Statement`. Each type has `run_execute`, `run_query` and `run_stream`, which take encoded
-//! parameters.
+//! `Statement`. Each type has `encode`, and `run_execute`, `run_query` and `run_stream`, which take
+//! the encoded parameters.
 
 /// Defines the methods. The arguments are: `self` and its type; `(sql)` if the methods take an SQL
 /// text, else `()`; an expression that gives the SQL text; the lifetime of the returned
@@ -10,13 +10,16 @@ macro_rules! statement_methods {
         /// Runs the statement and returns the number of changed rows and the last inserted row id.
         /// The SQL text may hold several statements. Each takes the next values from `params`, and
         /// the result is that of the last statement.
+        ///
+        /// A parameter without a value is NULL, as in SQLite, and the client logs a warning.
+        /// [`Database::strict_parameters`](crate::Database::strict_parameters) refuses it instead.
         pub async fn execute(
             $self: $receiver,
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::ExecResult, $crate::DriverError> {
-            let params = $crate::types::params::encode($text, params)?;
-            $self.run_execute($($sql,)? params).await
+            let (params, count) = $self.encode($text, params)?;
+            $self.run_execute($($sql,)? params).await.map_err(|error| count.explain(error))
         }
 
         /// Runs one statement and collects its rows.
@@ -25,8 +28,8 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::Rows, $crate::DriverError> {
-            let params = $crate::types::params::encode($text, params)?;
-            $self.run_query($($sql,)? params).await
+            let (params, count) = $self.encode($text, params)?;
+            $self.run_query($($sql,)? params).await.map_err(|error| count.explain(error))
         }
 
         /// Runs one statement and returns its only row.
@@ -88,8 +91,8 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::RowStream<$stream>, $crate::DriverError> {
-            let params = $crate::types::params::encode($text, params)?;
-            $self.run_stream($($sql,)? params).await
+            let (params, count) = $self.encode($text, params)?;
+            $self.run_stream($($sql,)? params).await.map_err(|error| count.explain(error))
         }
     };
 }

@@ -6,24 +6,24 @@
 //! *Invariant*: each line names a file, or is an error.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use crate::error::{Error, failed};
+use crate::location::Location;
 
 pub(crate) const FILE: &str = "run-as-written";
 
 /// Returns the listed names. A folder without the file lists none.
-pub(crate) fn read(dir: &Path) -> Result<BTreeSet<String>, Error> {
+pub(crate) fn read(dir: &Location) -> Result<BTreeSet<String>, Error> {
     read_list(dir, FILE)
 }
 
 /// Reads the file `list`, which names one file of its folder on each line.
-pub(crate) fn read_list(dir: &Path, list: &str) -> Result<BTreeSet<String>, Error> {
+pub(crate) fn read_list(dir: &Location, list: &str) -> Result<BTreeSet<String>, Error> {
     let path = dir.join(list);
-    let text = match quire_text::read_lines(&path) {
+    let text = match path.read_lines() {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(failed(&path, &error)),
+        Err(error) => return Err(failed(path.path(), &error)),
     };
 
     let mut listed = BTreeSet::new();
@@ -34,7 +34,7 @@ pub(crate) fn read_list(dir: &Path, list: &str) -> Result<BTreeSet<String>, Erro
         if !dir.join(line).is_file() {
             return Err(Error::File(format!(
                 "{}: line {number} names {line:?}, which is no file of the folder",
-                path.display()
+                path.path().display()
             )));
         }
         listed.insert(line.trim_start_matches("./").to_owned());

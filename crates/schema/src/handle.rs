@@ -3,6 +3,7 @@
 //! *Invariant*: a failed `open` keeps the previous database. A transaction with an unknown outcome
 //! is never retried, except by [`Cluster::ensure_schema`], which first checks what was committed.
 
+mod client_transaction;
 mod instance;
 
 use std::path::Path;
@@ -495,7 +496,7 @@ impl Cluster {
 
     /// Runs a closure in a transaction: commits after `Ok`, rolls back after `Err`. After a
     /// transient error the closure runs again, at most ten times. [`Builder::timeout`] limits the
-    /// whole call.
+    /// whole call. For your own tables, [`Cluster::client_transaction`] is more convenient.
     ///
     /// ```no_run
     /// # async fn example(cluster: quire_schema::Cluster) -> Result<(), quire_schema::Error> {

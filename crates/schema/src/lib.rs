@@ -11,6 +11,8 @@
 //! Until the migration, nodes can go back to the old program. Updates that old programs can live
 //! with need no wait, and can be left in place: see [`Module::with_compatible`].
 //!
+//! A program that needs no gate can run its migrations when it starts: see [`embed_migrations!`].
+//!
 //! ```no_run
 //! # async fn example() -> Result<(), quire_schema::Error> {
 //! use std::path::Path;
@@ -40,6 +42,7 @@
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `schema` | the schema engine, which applies the updates |
 //! | `migrate` | `quire migrate`: the engine without a gate |
+//! | `embedded`, `location` | [`embed_migrations!`]; a folder on the disk or in the program |
 //! | `alter_column` | libSQL's ALTER COLUMN, as statements of SQLite |
 //! | `sections` | the up and down sections of a file |
 //! | `placeholders`, `as_written` | a file's placeholders; files that run despite objections |
@@ -62,10 +65,12 @@ mod as_written;
 mod backup;
 mod builder;
 mod database;
+mod embedded;
 mod error;
 mod foreign_keys;
 mod gate;
 mod handle;
+mod location;
 // Public only for the command.
 #[doc(hidden)]
 pub mod migrate;
@@ -92,6 +97,7 @@ pub use database::query::{config, count, set_config};
 pub use database::retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
 pub use database::transaction::Work;
 pub use database::{Answer, Database, Pieces, Replicated, Tx};
+pub use embedded::Migrations;
 pub use error::{DatabaseError, DatabaseErrorKind, Error};
 pub use foreign_keys::foreign_keys_switch;
 pub use gate::join::{Registration, accept};
@@ -100,6 +106,8 @@ pub use gate::status::{Gate, NodeStatus};
 pub use gate::wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};
 pub use gate::{PATCH_FILE, UNCLUSTERED};
 pub use handle::{Cluster, Exclusive, Status};
+#[doc(hidden)]
+pub use include_dir;
 pub use old_names::{OLD_NAMES_QUERY, with_present_names};
 pub use schema::files::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};

@@ -81,7 +81,7 @@ pub(super) async fn remove_prefix(tx: &mut dyn Tx) -> Result<(), Error> {
 /// # Errors
 ///
 /// An error of the database.
-pub async fn with_present_names(mut tx: Box<dyn Tx>) -> Result<Box<dyn Tx>, Error> {
+pub async fn with_present_names<'t>(mut tx: Box<dyn Tx + 't>) -> Result<Box<dyn Tx + 't>, Error> {
     if !are_used(&mut *tx).await? {
         return Ok(tx);
     }
@@ -134,8 +134,8 @@ pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> 
 }
 
 /// Transaction that replaces the new table names in each statement by the old ones.
-struct Translated {
-    tx: Box<dyn Tx>,
+struct Translated<'t> {
+    tx: Box<dyn Tx + 't>,
     /// New names that belong to the application. Only the gate's statements get them replaced.
     taken: Vec<String>,
 }
@@ -151,7 +151,7 @@ fn translate(sql: &str, taken: &[String]) -> String {
     translated
 }
 
-impl Tx for Translated {
+impl Tx for Translated<'_> {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
         Box::pin(async move { self.tx.execute(&translate(sql, &self.taken), params).await })
     }

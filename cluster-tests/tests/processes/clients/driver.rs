@@ -2,7 +2,10 @@
 //! members, transactions during a change of leader, and errors that say why there is no leader.
 
 mod commits;
+mod conversions;
+mod everyday;
 mod loops;
+mod orm;
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -23,6 +23,8 @@ use super::retry::request_id::RequestId;
 use super::session::Session;
 use super::sql::{self, Control};
 use super::statements::statement_methods;
+use super::types::parameter_count::ParameterCount;
+use super::types::params::IntoParams;
 use super::types::rows::{ExecResult, RowStream, Rows};
 use crate::wire::Params;
 use batch::{BatchResult, BatchStatement, check_all};
@@ -162,6 +164,14 @@ impl Transaction {
     }
 
     statement_methods!(self: &mut Self, (sql), sql, '_);
+
+    fn encode(
+        &self,
+        sql: &str,
+        params: impl IntoParams,
+    ) -> Result<(Params, ParameterCount), DriverError> {
+        self.session.encode(sql, params)
+    }
 
     async fn run_execute(&mut self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
         self.ready(sql).await?;

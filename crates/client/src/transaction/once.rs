@@ -15,7 +15,7 @@ use crate::database::{Database, Shape, refuse_control};
 use crate::retry::attempt::Effect;
 use crate::retry::op::Op;
 use crate::transport::leader::Backoff;
-use crate::types::params::{IntoParams, encode};
+use crate::types::params::IntoParams;
 use crate::{Client, DriverError, ExecResult, RequestId, Rows};
 use quire_base::{Fate, ReadLevel};
 
@@ -68,9 +68,11 @@ impl Database {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<ExecResult, DriverError> {
-        let op = Op::Exec(sql.into(), encode(sql, params)?);
+        let (params, count) = self.encode(sql, params)?;
+        let op = Op::Exec(sql.into(), params);
         let call = self.call(check_one(sql)?, false).with_id(Some(id));
-        let (_lent, response) = self.client().inner.run(call, &op).await?;
+        let answer = self.client().inner.run(call, &op).await;
+        let (_lent, response) = answer.map_err(|error| count.explain(error))?;
         ExecResult::from_response(&response)
     }
 
@@ -82,9 +84,10 @@ impl Database {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<Rows, DriverError> {
-        let op = Op::Query(sql.into(), encode(sql, params)?);
+        let (params, count) = self.encode(sql, params)?;
+        let op = Op::Query(sql.into(), params);
         let call = self.call(check_one(sql)?, false).with_id(Some(id));
-        self.client().inner.collect(call, &op).await
+        self.client().inner.collect(call, &op).await.map_err(|error| count.explain(error))
     }
 
     /// Begins a transaction, unless one with this id was committed before.

@@ -1,21 +1,5 @@
 //! Parameters of statements: every type that becomes a [`Value`], and lists of them.
 //!
-//! | Rust | SQLite |
-//! |---|---|
-//! | integers, `bool` | INTEGER; a value above `i64::MAX` is an error |
-//! | floats | REAL |
-//! | `String`, `&str` | TEXT |
-//! | `Vec<u8>`, `&[u8]`, `[u8; N]`, `Bytes` | BLOB |
-//! | `None` | NULL |
-//! | `chrono`: times and dates (feature `chrono`) | TEXT as in RFC 3339 |
-//! | `time::OffsetDateTime` (feature `time`) | TEXT as in RFC 3339 |
-//! | `uuid::Uuid` (feature `uuid`) | BLOB of 16 bytes |
-//! | `serde_json::Value` (feature `serde_json`) | TEXT with its JSON |
-//!
-//! The types of `chrono` and `uuid` can be read from rows without a serde attribute. A field of the
-//! type `OffsetDateTime` needs `#[serde(with = "time::serde::rfc3339")]`, and a field that is
-//! stored as JSON needs `#[serde(deserialize_with = "quire_client::from_json")]`.
-//!
 //! *Invariant*: no conversion loses data.
 
 use std::fmt;
@@ -26,7 +10,8 @@ use crate::wire::{Params, Text, Value};
 use crate::{DriverError, sql};
 
 /// Parameters of a statement: `()`, a tuple of up to 16 values, an array, a `Vec<Value>`,
-/// [`params!`](crate::params!) or [`named_params!`](crate::named_params).
+/// [`params!`](crate::params!) or [`named_params!`](crate::named_params). The module
+/// [`types`](crate::types) lists the types of the values.
 pub trait IntoParams {
     /// Returns the values by position. Named parameters take their positions from `sql`.
     ///
@@ -189,47 +174,8 @@ from! {
     &[u8]: |value| Value::Blob(Bytes::copy_from_slice(value));
 }
 
-#[cfg(feature = "chrono")]
-from! {
-    chrono::NaiveDate: |value| Value::from(value.to_string());
-    chrono::NaiveTime: |value| Value::from(value.to_string());
-    // `Debug` writes a `T` between date and time. The parser of chrono needs that `T`.
-    chrono::NaiveDateTime: |value| Value::from(format!("{value:?}"));
-}
-
-#[cfg(feature = "chrono")]
-impl<Z: chrono::TimeZone> From<chrono::DateTime<Z>> for Value {
-    fn from(value: chrono::DateTime<Z>) -> Value {
-        Value::from(value.to_rfc3339())
-    }
-}
-
-#[cfg(feature = "time")]
-from! {
-    time::OffsetDateTime: |value| {
-        let text = value.format(&time::format_description::well_known::Rfc3339);
-        text.map_or(Value::Refused("is no time of RFC 3339"), Value::from)
-    };
-}
-
 #[cfg(feature = "uuid")]
 from! { uuid::Uuid: |value| Value::from(value.into_bytes()); }
-
-#[cfg(feature = "serde_json")]
-from! { serde_json::Value: |value| Value::from(value.to_string()); }
-
-/// Parses a field from the JSON in a TEXT column:
-/// `#[serde(deserialize_with = "quire_client::from_json")]`.
-#[cfg(feature = "serde_json")]
-pub fn from_json<'de, D, T>(from: D) -> Result<T, D::Error>
-where
-    D: serde::Deserializer<'de>,
-    T: serde::de::DeserializeOwned,
-{
-    let text: String = serde::Deserialize::deserialize(from)?;
-    let wrong = |error: serde_json::Error| format!("no JSON of this type ({:?})", error.classify());
-    serde_json::from_str(&text).map_err(|error| serde::de::Error::custom(wrong(error)))
-}
 
 impl<const N: usize> From<[u8; N]> for Value {
     fn from(value: [u8; N]) -> Value {

@@ -1,16 +1,6 @@
 //! Converts rows to Rust types through serde. A struct takes columns by name, a tuple by position.
 //! A type with a single value, such as `i64`, needs a row with exactly one column.
 //!
-//! | SQLite | Rust |
-//! |---|---|
-//! | NULL | `Option`, `()` |
-//! | INTEGER | integers (checked), floats, `bool` from 0 and 1 |
-//! | REAL | floats |
-//! | TEXT | `String`, `&[u8]`, an enum variant without fields (the text is the variant's name) |
-//! | BLOB | `Vec<u8>` and other byte buffers |
-//! | BOOLEAN column | `bool`, integers |
-//! | date column | `String` if the value is text; integers if it is seconds since 1970 |
-//!
 //! *Invariant*: only a conversion to a float can lose precision. No error text contains a value,
 //! unless the `Deserialize` code of the target type puts it there.
 
@@ -26,6 +16,8 @@ use serde::de::{
 use serde::{Deserialize, forward_to_deserialize_any};
 
 use super::rows::Rows;
+#[cfg(any(feature = "chrono", feature = "time"))]
+use super::times::ForVisitor;
 use crate::error::DriverError;
 use crate::wire::Value;
 
@@ -116,7 +108,7 @@ impl Row {
         self.values
     }
 
-    /// Returns one column as a `T`.
+    /// Returns one column as a `T`. The module [`types`](crate::types) lists the conversions.
     ///
     /// # Errors
     ///
@@ -128,7 +120,7 @@ impl Row {
             let what = format!("there is no column {}", column.describe());
             return Err(self.error(Mismatch::new(what)));
         };
-        T::deserialize(ValueDe(value))
+        T::deserialize(ValueDe::new(value))
             .map_err(|mismatch| self.error(mismatch.in_column(name, value)))
     }
 
@@ -226,7 +218,7 @@ impl Mismatch {
     }
 }
 
-fn kind(value: &Value) -> &'static str {
+pub(crate) fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "NULL",
         Value::Integer(_) => "INTEGER",
@@ -274,13 +266,36 @@ macro_rules! as_i64 {
     )*};
 }
 
-struct ValueDe<'r>(&'r Value);
+struct ValueDe<'r> {
+    value: &'r Value,
+    /// False in a row that is read as a map or a list. Its caller does not know the columns, so
+    /// cannot tell the text `5` from JSON.
+    #[cfg_attr(not(feature = "serde_json"), expect(dead_code))]
+    may_be_json: bool,
+}
+
+impl<'r> ValueDe<'r> {
+    fn new(value: &'r Value) -> ValueDe<'r> {
+        ValueDe { value, may_be_json: true }
+    }
+}
 
 impl<'r> Deserializer<'r> for ValueDe<'r> {
     type Error = Mismatch;
 
     fn deserialize_any<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        match self.0 {
+        #[cfg(any(feature = "chrono", feature = "time"))]
+        if let Some(time) = ForVisitor::of::<V>(self.value) {
+            return time.visit(visitor);
+        }
+        #[cfg(feature = "serde_json")]
+        if self.may_be_json
+            && let Some(json) = super::json::for_visitor::<V>(self.value)
+        {
+            return json.deserialize_any(visitor).map_err(de::Error::custom);
+        }
+
+        match self.value {
             Value::Null | Value::Refused(_) => visitor.visit_unit(),
             Value::Integer(value) | Value::UnixTime(value) => visitor.visit_i64(*value),
             Value::Boolean(value) => visitor.visit_bool(*value),
@@ -294,14 +309,14 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
     }
 
     fn deserialize_bool<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        match self.0 {
+        match self.value {
             Value::Integer(value @ (0 | 1)) => visitor.visit_bool(*value == 1),
             _ => self.deserialize_any(visitor),
         }
     }
 
     fn deserialize_i64<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        match self.0 {
+        match self.value {
             Value::Boolean(value) => visitor.visit_i64(i64::from(*value)),
             _ => self.deserialize_any(visitor),
         }
@@ -313,7 +328,7 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
     }
 
     fn deserialize_option<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        match self.0 {
+        match self.value {
             Value::Null => visitor.visit_none(),
             _ => visitor.visit_some(self),
         }
@@ -321,8 +336,20 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
 
     /// Presents a BLOB as a sequence of bytes, so that it converts to `Vec<u8>`.
     fn deserialize_seq<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        match self.0 {
+        match self.value {
             Value::Blob(bytes) => visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied())),
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    /// Presents a BLOB of the right length as an array of bytes.
+    fn deserialize_tuple<V: Visitor<'r>>(
+        self,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, Mismatch> {
+        match self.value {
+            Value::Blob(bytes) if bytes.len() == len => self.deserialize_seq(visitor),
             _ => self.deserialize_any(visitor),
         }
     }
@@ -341,7 +368,7 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Mismatch> {
-        match self.0 {
+        match self.value {
             Value::Text(text) if let Some(name) = text.as_str() => {
                 visitor.visit_enum(StrDeserializer::new(name))
             }
@@ -351,7 +378,7 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
 
     forward_to_deserialize_any! {
         <V: Visitor<'r>>
-        i128 u128 f32 f64 char str string bytes byte_buf unit unit_struct tuple tuple_struct map
+        i128 u128 f32 f64 char str string bytes byte_buf unit unit_struct tuple_struct map
         struct identifier ignored_any
     }
 }
@@ -361,7 +388,24 @@ struct RowDe<'r>(&'r Row);
 
 impl<'r> RowDe<'r> {
     fn fields(self) -> RowFields<'r> {
-        RowFields { columns: &self.0.columns, values: &self.0.values, at: 0 }
+        RowFields { columns: &self.0.columns, values: &self.0.values, at: 0, may_be_json: true }
+    }
+
+    /// The fields for a type that takes any columns.
+    fn untyped_fields(self) -> RowFields<'r> {
+        RowFields { may_be_json: false, ..self.fields() }
+    }
+
+    /// True when the only column is a time for `V`. Some times ask for a tuple, as a row's type does.
+    #[cfg(any(feature = "chrono", feature = "time"))]
+    fn is_time_for<V>(self) -> bool {
+        matches!(&*self.0.values, [value] if ForVisitor::of::<V>(value).is_some())
+    }
+
+    #[cfg(not(any(feature = "chrono", feature = "time")))]
+    fn is_time_for<V>(self) -> bool {
+        let _ = std::marker::PhantomData::<V>;
+        false
     }
 
     /// Converts the value of the only column.
@@ -371,14 +415,16 @@ impl<'r> RowDe<'r> {
         visitor: V,
     ) -> Result<V::Value, Mismatch> {
         match (&*self.0.columns, &*self.0.values) {
-            ([name], [value]) => {
-                visit(ValueDe(value), visitor).map_err(|mismatch| mismatch.in_column(name, value))
-            }
+            ([name], [value]) => visit(ValueDe::new(value), visitor)
+                .map_err(|mismatch| mismatch.in_column(name, value)),
             _ => Err(Mismatch::new("a single value needs a row of one column".to_owned())),
         }
     }
 
     fn tuple<V: Visitor<'r>>(self, len: usize, visitor: V) -> Result<V::Value, Mismatch> {
+        if self.is_time_for::<V>() {
+            return self.single(ValueDe::deserialize_any, visitor);
+        }
         let columns = self.0.columns.len();
         if len != columns {
             return Err(Mismatch::new(format!("a row of {columns} columns is no tuple of {len}")));
@@ -407,6 +453,18 @@ impl<'r> Deserializer<'r> for RowDe<'r> {
     }
 
     fn deserialize_any<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
+        if self.is_time_for::<V>() {
+            return self.single(ValueDe::deserialize_any, visitor);
+        }
+        visitor.visit_map(self.untyped_fields())
+    }
+
+    fn deserialize_struct<V: Visitor<'r>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Mismatch> {
         visitor.visit_map(self.fields())
     }
 
@@ -431,7 +489,7 @@ impl<'r> Deserializer<'r> for RowDe<'r> {
     }
 
     fn deserialize_seq<V: Visitor<'r>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-        visitor.visit_seq(self.fields())
+        visitor.visit_seq(self.untyped_fields())
     }
 
     fn deserialize_tuple<V: Visitor<'r>>(
@@ -460,13 +518,14 @@ impl<'r> Deserializer<'r> for RowDe<'r> {
         self.single(|value, visitor| value.deserialize_enum(name, variants, visitor), visitor)
     }
 
-    forward_to_deserialize_any! { <V: Visitor<'r>> map struct ignored_any }
+    forward_to_deserialize_any! { <V: Visitor<'r>> map ignored_any }
 }
 
 struct RowFields<'r> {
     columns: &'r [String],
     values: &'r [Value],
     at: usize,
+    may_be_json: bool,
 }
 
 impl<'r> RowFields<'r> {
@@ -476,7 +535,7 @@ impl<'r> RowFields<'r> {
             return Ok(None);
         };
         self.at += 1;
-        let taken = seed.deserialize(ValueDe(value));
+        let taken = seed.deserialize(ValueDe { value, may_be_json: self.may_be_json });
         taken.map(Some).map_err(|mismatch| mismatch.in_column(name, value))
     }
 }

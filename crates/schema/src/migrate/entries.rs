@@ -4,10 +4,10 @@
 //! copies are ignored.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use super::number::{self, Number};
 use crate::error::Error;
+use crate::location::Location;
 use crate::schema::files::{has_sql_extension, names};
 use crate::statement::is_listed;
 
@@ -175,7 +175,7 @@ fn name_without(path: &str, list: &str) -> (Option<Number>, Vec<String>) {
 }
 
 /// Lists a folder. A numbered directory, as Prisma and Diesel write it, stands for its content.
-pub(super) fn list(dir: &Path) -> Result<Vec<String>, Error> {
+pub(super) fn list(dir: &Location) -> Result<Vec<String>, Error> {
     let mut paths = Vec::new();
     for name in names(dir)? {
         let path = dir.join(&name);
@@ -193,7 +193,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<String>, Error> {
 }
 
 /// Returns the SQL files in the directory `path` of the folder `dir`, and in those below it.
-pub(super) fn sql_files_below(dir: &Path, path: &str) -> Result<Vec<String>, Error> {
+pub(super) fn sql_files_below(dir: &Location, path: &str) -> Result<Vec<String>, Error> {
     if path.matches('/').count() >= DEPTH_MAX {
         let text = format!("{path} is more than {DEPTH_MAX} directories deep: pass --skip for it");
         return Err(Error::File(text));

@@ -12,6 +12,7 @@ use super::settings;
 use super::versions::Versions;
 use crate::as_written;
 use crate::error::{Error, failed};
+use crate::location::Location;
 use crate::placeholders::{self, Values};
 use crate::sections::{DownSection, overrides};
 
@@ -64,6 +65,10 @@ pub struct Folder {
 
 impl Folder {
     pub fn read(dir: &Path, selection: &Selection) -> Result<Folder, Error> {
+        Folder::read_at(&Location::on_disk(dir), selection)
+    }
+
+    pub(crate) fn read_at(dir: &Location, selection: &Selection) -> Result<Folder, Error> {
         let mut folder = Folder {
             journal: Journal::read(dir)?,
             placeholders: selection.placeholders.clone(),
@@ -203,7 +208,7 @@ impl Folder {
 
     /// Refuses a pattern that leaves out nothing, because the file that it means would run. Also
     /// refuses one that may leave out too much.
-    fn check_skipped(&self, dir: &Path, selection: &Selection) -> Result<(), Error> {
+    fn check_skipped(&self, dir: &Location, selection: &Selection) -> Result<(), Error> {
         if selection.skip.is_empty() {
             return Ok(());
         }
@@ -245,7 +250,7 @@ impl Folder {
     }
 
     /// Returns the paths that `selection` includes, and notes the others as skipped.
-    fn select(&mut self, dir: &Path, selection: &Selection) -> Result<Vec<String>, Error> {
+    fn select(&mut self, dir: &Location, selection: &Selection) -> Result<Vec<String>, Error> {
         let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
         let mut paths = Vec::new();
         for path in entries::list(dir)? {
@@ -297,7 +302,7 @@ impl Folder {
     }
 
     /// Lists the entries that are no SQL to run. One with a number of its own is a migration.
-    fn add_others(&mut self, dir: &Path, mut others: Vec<(String, Kind)>) -> Result<(), Error> {
+    fn add_others(&mut self, dir: &Location, mut others: Vec<(String, Kind)>) -> Result<(), Error> {
         let numbers = self.files.iter().filter_map(|file| file.number.as_ref());
         let mut taken: BTreeSet<Number> = numbers.map(Number::outer).collect();
 
@@ -338,8 +343,9 @@ impl Folder {
         }
     }
 
-    fn has_no_files(&self, dir: &Path) -> Error {
-        let mut text = format!("{} has no numbered SQL file, such as 1_first.sql", dir.display());
+    fn has_no_files(&self, dir: &Location) -> Error {
+        let mut text =
+            format!("{} has no numbered SQL file, such as 1_first.sql", dir.path().display());
         if let Some(warning) = self.warnings.first() {
             text += &format!("; {warning}");
         }
@@ -349,19 +355,19 @@ impl Folder {
 
 impl File {
     fn read(
-        dir: &Path,
+        dir: &Location,
         name: String,
         number: Option<Number>,
         down: DownSection,
     ) -> Result<File, Error> {
         let path = dir.join(&name);
-        if path.is_symlink() && !path.exists() {
+        if path.is_broken_link() {
             return Err(refused(&name, "is a link to a file that does not exist"));
         }
         if !name.to_ascii_lowercase().ends_with(".sql") || !path.is_file() {
             return Err(refused(&name, "is no file that ends in .sql"));
         }
-        let text = quire_text::read(&path).map_err(|error| failed(&path, &error))?;
+        let text = path.read().map_err(|error| failed(path.path(), &error))?;
         let objection = settings::objection(dir, &name)?;
         Ok(File { text: Some(text), down, objection, ..File::without_text(name, number) })
     }

@@ -4,7 +4,6 @@
 //! other. Any other file keeps the place that its number gives it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use serde::Deserialize;
 
@@ -13,6 +12,7 @@ use super::folder::{File, Folder, Selection};
 use super::number::{self, Date, Number};
 use crate::as_written;
 use crate::error::{Error, failed};
+use crate::location::Location;
 use crate::statement::is_listed;
 
 const JOURNAL: &str = "meta/_journal.json";
@@ -44,15 +44,15 @@ struct StoredEntry {
 }
 
 impl Journal {
-    pub(super) fn read(dir: &Path) -> Result<Journal, Error> {
+    pub(super) fn read(dir: &Location) -> Result<Journal, Error> {
         let path = dir.join(JOURNAL);
         let mut journal = Journal::default();
         if !path.exists() {
             return Ok(journal);
         }
-        let text = quire_text::read_lines(&path).map_err(|error| failed(&path, &error))?;
+        let text = path.read_lines().map_err(|error| failed(path.path(), &error))?;
         let stored: StoredJournal = serde_json::from_str(&text).map_err(|error| {
-            Error::File(format!("{} is no journal of drizzle: {error}", path.display()))
+            Error::File(format!("{} is no journal of drizzle: {error}", path.path().display()))
         })?;
 
         for (position, entry) in stored.entries.into_iter().enumerate() {

@@ -3,10 +3,9 @@
 //! *Invariant*: a setting that could change whether or how the file runs is never ignored, even if
 //! `--skip` names the settings.
 
-use std::path::Path;
-
 use crate::as_written;
 use crate::error::{Error, failed};
+use crate::location::Location;
 
 /// Settings that describe what we do anyway, in lower case and without blanks.
 const HARMLESS: [&str; 5] = [
@@ -22,12 +21,12 @@ pub(super) fn is_settings(path: &str) -> bool {
 }
 
 /// Returns the reason why the file `name` must not simply run, if its settings give one.
-pub(super) fn objection(dir: &Path, name: &str) -> Result<Option<String>, Error> {
+pub(super) fn objection(dir: &Location, name: &str) -> Result<Option<String>, Error> {
     let path = dir.join(format!("{name}.conf"));
     if !path.is_file() {
         return Ok(None);
     }
-    let text = quire_text::read_lines(&path).map_err(|error| failed(&path, &error))?;
+    let text = path.read_lines().map_err(|error| failed(path.path(), &error))?;
     let matters = |line: &&str| {
         let setting: String = line.to_ascii_lowercase().split_whitespace().collect();
         !setting.is_empty() && !setting.starts_with('#') && !HARMLESS.contains(&setting.as_str())

@@ -10,6 +10,7 @@ use std::path::Path;
 
 use super::update::Module;
 use crate::error::{Context, Error, failed};
+use crate::location::Location;
 use crate::sections::overrides;
 use crate::statement::is_listed;
 use crate::{Extensions, as_written};
@@ -37,10 +38,9 @@ pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
 }
 
 /// Returns the sorted names in a directory, without hidden files and editors' leftovers.
-pub(crate) fn names(dir: &Path) -> Result<Vec<OsString>, Error> {
+pub(crate) fn names(dir: &Location) -> Result<Vec<OsString>, Error> {
     let mut names = Vec::new();
-    for entry in std::fs::read_dir(dir).map_err(|error| failed(dir, &error))? {
-        let name = entry.map_err(|error| failed(dir, &error))?.file_name();
+    for name in dir.list().map_err(|error| failed(dir.path(), &error))? {
         let text = name.to_string_lossy();
         let is_leftover = text.rsplit_once('.').is_some_and(|(_, end)| is_listed(end, LEFTOVERS));
         if !(text.starts_with('.') || text.ends_with(['~', '#']) || is_leftover) {
@@ -63,6 +63,10 @@ pub(crate) fn has_sql_extension(name: &str) -> bool {
 ///
 /// The directory cannot be read.
 pub fn stray_files(dir: &Path) -> Result<Vec<String>, Error> {
+    stray_files_at(&Location::on_disk(dir))
+}
+
+fn stray_files_at(dir: &Location) -> Result<Vec<String>, Error> {
     let is_stray = |name: &OsString| {
         let text = name.to_string_lossy();
         let words = text.trim_start_matches(|c: char| c.is_ascii_digit());
@@ -87,20 +91,24 @@ impl Module {
     ///
     /// The directory or a file cannot be read, or an error of [`Module::files`].
     pub fn read(name: &str, dir: &Path) -> Result<Module, Error> {
+        Module::read_at(name, &Location::on_disk(dir))
+    }
+
+    pub(crate) fn read_at(name: &str, dir: &Location) -> Result<Module, Error> {
         let mut files = Vec::new();
         for file in names(dir)? {
             let Some(file) = file.to_str().filter(|file| file.ends_with(".sql")) else { continue };
             if files.len() == FILES_MAX {
-                let text = format!("{} has more than {FILES_MAX} updates", dir.display());
+                let text = format!("{} has more than {FILES_MAX} updates", dir.path().display());
                 return Err(Error::File(text));
             }
             let path = dir.join(file);
-            let text = quire_text::read(&path).map_err(|error| failed(&path, &error))?;
+            let text = path.read().map_err(|error| failed(path.path(), &error))?;
             files.push((file.to_owned(), text));
         }
-        for file in stray_files(dir)? {
+        for file in stray_files_at(dir)? {
             tracing::warn!(
-                ?dir,
+                dir = ?dir.path(),
                 file,
                 "this file is not applied: an update is named NNNN_WORDS.sql"
             );

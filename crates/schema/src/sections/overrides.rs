@@ -9,20 +9,20 @@
 //! *Invariant*: each line takes effect, or is an error.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use super::DownSection;
 use crate::error::{Error, failed};
+use crate::location::Location;
 
 pub(crate) const FILE: &str = "down-sections";
 
 /// Returns the down section of each listed file. A folder without the file lists none.
-pub(crate) fn read(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
+pub(crate) fn read(dir: &Location) -> Result<BTreeMap<String, DownSection>, Error> {
     let path = dir.join(FILE);
-    let text = match quire_text::read_lines(&path) {
+    let text = match path.read_lines() {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return check_name(dir),
-        Err(error) => return Err(failed(&path, &error)),
+        Err(error) => return Err(failed(path.path(), &error)),
     };
 
     let mut listed = BTreeMap::new();
@@ -31,7 +31,7 @@ pub(crate) fn read(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
             continue;
         }
         let refused =
-            |cause: &str| Error::File(format!("{}: line {number} {cause}", path.display()));
+            |cause: &str| Error::File(format!("{}: line {number} {cause}", path.path().display()));
         let Some((name, down)) = parse(line) else {
             return Err(refused("must be a file's name, and then `none` or the number of a line"));
         };
@@ -46,13 +46,16 @@ pub(crate) fn read(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
 }
 
 /// Refuses a name such as `down_sections` or `Down-Sections.txt`, because the file would be ignored.
-fn check_name(dir: &Path) -> Result<BTreeMap<String, DownSection>, Error> {
+fn check_name(dir: &Location) -> Result<BTreeMap<String, DownSection>, Error> {
     // The reader of the migrations reports a folder that cannot be listed.
-    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-        let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
+    for entry in dir.list().unwrap_or_default() {
+        let name = entry.to_string_lossy().to_ascii_lowercase();
         let letters = name.trim_end_matches(".txt").replace(['-', '_', '.', ' '], "");
         if matches!(letters.as_str(), "downsections" | "downsection") {
-            return Err(Error::File(format!("{}: rename it to {FILE}", entry.path().display())));
+            return Err(Error::File(format!(
+                "{}: rename it to {FILE}",
+                dir.join(entry).path().display()
+            )));
         }
     }
     Ok(BTreeMap::new())

@@ -11,6 +11,10 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::tools::{go_clients, libsql, python};
 use cluster_tests::{Cluster, PATIENCE, program};
+use diesel::Connection as _;
+use diesel::connection::SimpleConnection as _;
+use diesel::result::{DatabaseErrorKind, Error::DatabaseError};
+use quire_client::diesel::QuireConnection;
 use quire_client::{Client, Database, DriverError, Options, Session, Transaction};
 use quire_events::db::{self, Database as _, DbError, Statement, WriteId};
 
@@ -90,12 +94,13 @@ fn libsqls_rust_crate() -> Result<()> {
 }
 
 /// The ways to write with our Rust crates, each with its traits for the count.
-const DRIVERS: [(&str, &str); 7] = [
+const DRIVERS: [(&str, &str); 8] = [
     ("session", "concurrent manual"),
     ("transaction", "concurrent"),
     ("concurrent_transaction", "concurrent repeats"),
     ("transaction_once", "immediate settles"),
     ("execute_once", "statement settles"),
+    ("diesel", "immediate settles"),
     ("events/transaction", "immediate settles"),
     ("events/write", "statement settles"),
 ];
@@ -142,6 +147,10 @@ async fn subprocess_drivers() -> Result<()> {
 fn is_unknown(error: &anyhow::Error) -> bool {
     error.downcast_ref().is_some_and(DriverError::is_outcome_unknown)
         || matches!(error.downcast_ref(), Some(DbError::OutcomeUnknown(_)))
+        || matches!(
+            error.downcast_ref(),
+            Some(DatabaseError(DatabaseErrorKind::ClosedConnection, _))
+        )
 }
 
 async fn pay_by_hand(session: &mut Session, query: &str, insert: &str) -> Result<()> {
@@ -150,6 +159,15 @@ async fn pay_by_hand(session: &mut Session, query: &str, insert: &str) -> Result
     session.execute(insert, ()).await?;
     session.execute("COMMIT", ()).await?;
     Ok(())
+}
+
+fn pay_with_diesel(query: &str, insert: &str) -> Result<()> {
+    let url =
+        format!("quire://{}/{}?timeout=60s", std::env::var("ADDRESS")?, std::env::var("DATABASE")?);
+    let pay = |shop: &mut QuireConnection| {
+        shop.batch_execute(query).and_then(|()| shop.batch_execute(insert))
+    };
+    Ok(QuireConnection::establish(&url)?.transaction(pay)?)
 }
 
 async fn pay_with(
@@ -173,6 +191,7 @@ async fn pay_with(
         "concurrent_transaction" => drop(shop.concurrent_transaction(pay).await?),
         "transaction_once" => drop(shop.transaction_once(&client.request_id(), pay).await?),
         "execute_once" => _ = shop.execute_once(&client.request_id(), insert, ()).await?,
+        "diesel" => pay_with_diesel(query, insert)?,
         "events/transaction" => drop(db::transaction(&events, pay_in_events).await?),
         "events/write" => {
             drop(events.write(&WriteId::random(), Statement::new(insert.to_owned()).into()).await?)

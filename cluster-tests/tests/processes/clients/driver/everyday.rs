@@ -1,0 +1,173 @@
+//! What a service in Rust does on its first day: it logs in, migrates, and shares its queries.
+
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result};
+use cluster_tests::{Options, program};
+use parking_lot::Mutex;
+use quire_client::testing::TestNode;
+use quire_client::{Database, DriverError, Executor, MemoryStore, Server};
+use quire_events::db::{self, PoolOptions};
+use quire_schema::{Migrations, Module, Registration, embed_migrations};
+use serde_json::json;
+
+use crate::protocols::{Secure, quire};
+
+pub(super) static MIGRATIONS: Migrations = embed_migrations!("$CARGO_MANIFEST_DIR/migrations");
+
+fn address_of(node: &TestNode) -> String {
+    node.url("").trim_start_matches("quire://").trim_end_matches('/').to_owned()
+}
+
+#[tokio::test]
+async fn a_url_logs_in_with_tls_and_a_token() -> Result<()> {
+    let secure = Secure::start(Options::new(1)).await?;
+    std::fs::write(secure.file("token"), secure.user("ann", json!({ "shop": "admin" })).await?)?;
+    secure
+        .as_admin()
+        .await?
+        .create("shop", "CREATE TABLE p(id PRIMARY KEY); CREATE TABLE c(p REFERENCES p)")
+        .await?;
+    let anonymous =
+        format!("quire://{}/shop?ca_file={}", secure.cluster.address(1), secure.file("ca.pem"));
+    let url = format!("{anonymous}&token_file={}", secure.file("token"));
+
+    let orphan =
+        async |url: &str| Database::connect(url)?.execute("INSERT INTO c VALUES(1)", ()).await;
+    assert!(matches!(orphan(&anonymous).await, Err(DriverError::Sqlite { code: 23, .. })));
+    assert!(orphan(&url).await.is_err_and(|error| error.is_constraint()));
+    orphan(&format!("{url}&foreign_keys=false")).await?;
+    Ok(quire_events::schema::create_schema(&*db::connect(&url, PoolOptions::default())?).await?)
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl std::io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_missing_parameter_is_warned_of_once_or_refused() -> Result<()> {
+    const UPDATE: &str = "UPDATE forgetful SET x = ?2, y = 'hush' WHERE rowid = ?1";
+    let log = Log::default();
+    let writer = log.clone();
+    let _logging = tracing::subscriber::set_default(
+        tracing_subscriber::fmt().with_writer(move || writer.clone()).finish(),
+    );
+    let node = TestNode::start_program(program()?)?;
+    let strict = Database::connect(&format!("{}?strict=true", node.url("shop")))?;
+    strict
+        .execute("CREATE TABLE forgetful(x, y); INSERT INTO forgetful VALUES(?, '?')", (5,))
+        .await?;
+
+    let expected = "the SQL has 2 parameters, but the call gives 1";
+    assert_eq!(strict.execute(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
+    assert_eq!(strict.begin().await?.query(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
+    assert_eq!(strict.query_as::<i64>("SELECT x FROM forgetful", ()).await?, [5]);
+
+    let lenient = node.database("shop")?;
+    for _ in 0..2 {
+        lenient.execute(UPDATE, (1,)).await?;
+    }
+    let logged = String::from_utf8(log.0.lock().clone())?;
+    assert!(logged.matches(expected).count() == 1 && !logged.contains("hush"), "{logged}");
+    let surplus = lenient.execute(UPDATE, (1, 2, 3)).await.unwrap_err().to_string();
+    assert_eq!(surplus, "bind parameters: the SQL has 2 parameters, but the call gives 3");
+    Ok(())
+}
+
+async fn add(mut shop: impl Executor, name: &str) -> Result<Vec<String>, DriverError> {
+    shop.execute("INSERT INTO item(name) VALUES(?)", (name,)).await?;
+    shop.query_as("SELECT name FROM item ORDER BY id", ()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_function_serves_a_database_and_a_transaction() -> Result<()> {
+    let node = TestNode::start_program(program()?)?;
+    let shop = node.database("shop")?;
+    MIGRATIONS.run(&shop).await?;
+    add(&shop, "tea").await?;
+    let mut tx = shop.begin().await?;
+    add(tx.savepoint().await?, "dropped").await?;
+    assert_eq!(add(&mut tx, "undone").await?, ["tea", "undone"]);
+    tx.rollback().await?;
+    assert_eq!(tokio::spawn(add(shop.session(), "salt")).await??, ["tea", "salt"]);
+    Ok(())
+}
+
+/// Instances start at once. The command then finds the same history as for the folder on the disk.
+#[tokio::test(flavor = "multi_thread")]
+async fn embedded_migrations_run_once() -> Result<()> {
+    let node = TestNode::start_program(program()?)?;
+    let mut starts = tokio::task::JoinSet::new();
+    for _ in 0..4 {
+        let shop = node.database("shop")?;
+        starts.spawn(async move { MIGRATIONS.run(&shop).await });
+    }
+    let applied = starts.join_all().await.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
+    assert_eq!(applied, ["2027-01-01-000000_item/up.sql", "2027-01-02-000000_sale/up.sql"]);
+
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/migrations");
+    let status = quire(&format!("migrate status shop {folder} --server {}", address_of(&node)))?;
+    assert_eq!(
+        status.matches("applied").count() - status.matches("applied_at").count(),
+        2,
+        "{status}"
+    );
+
+    let gates = embed_migrations!("$CARGO_MANIFEST_DIR/../crates/schema/sql").module("app");
+    let on_disk =
+        Module::read("app", concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/schema/sql").as_ref());
+    assert_eq!(gates?.len(), on_disk?.len());
+    Ok(())
+}
+
+#[test]
+fn a_missing_program_is_named() {
+    let error = TestNode::start_program("/no/quire").unwrap_err().to_string();
+    assert!(error.starts_with("cannot start /no/quire") && error.contains("QUIRE_BIN"), "{error}");
+}
+
+/// The closure gets the client's transaction, and keeps SQLite's codes. It does not run once the
+/// schema has moved on.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_gate_hands_out_the_clients_transaction() -> Result<()> {
+    let (node, dir) = (TestNode::start_program(program()?)?, tempfile::tempdir()?);
+    let cluster = quire_schema::Cluster::builder()
+        .database_name("shop")
+        .module(Module::files(
+            "app",
+            [("0001_item.sql", "CREATE TABLE item(id INTEGER PRIMARY KEY, name UNIQUE)")],
+        )?)
+        .registration(Registration { id: 1, name: "one".into(), address: "web:1".into() })
+        .build();
+    cluster.open(
+        Arc::new(MemoryStore::new(vec![Server::at(address_of(&node))])),
+        Default::default(),
+    )?;
+    cluster.ensure_schema("web:1", dir.path()).await?;
+
+    let adding = async |name: &'static str| {
+        let cluster = cluster.clone();
+        let add = move |tx| async move { anyhow::Ok(add(tx, name).await?) };
+        tokio::spawn(async move { cluster.client_transaction(add).await }).await?
+    };
+    assert_eq!(adding("tea").await?, ["tea"]);
+    let twice = adding("tea").await.unwrap_err();
+    assert!(
+        twice.downcast_ref::<DriverError>().context("the client's error")?.is_unique_violation()
+    );
+
+    let later = "INSERT INTO quire_schema(version, updated_at) SELECT max(version) + 1, 0 FROM quire_schema;
+        UPDATE quire_schema_modules SET version = version + 1 WHERE module = 'app'";
+    node.database("shop")?.execute_batch(later).await?;
+    assert!(adding("salt").await.unwrap_err().is::<quire_schema::Error>());
+    Ok(())
+}
