@@ -18,6 +18,7 @@ use crate::engines::{TestDb, on_engines};
 on_engines!(sqlite, cluster:
     repeated_write, failed_batch, batch_limits, begin_once, old_id, broken_transaction,
     one_connection, reads_do_not_write, stable_reads, batch_cannot_commit, values, watch_wakes,
+    column_types_of_postgres,
     silent_connection, schema_again, schema_too_new,
     filters, extreme_positions, large_payloads, at_the_limits, malformed, conditions, one_seat,
     several_logs, combined, append_only, follower, impatient_follower,

@@ -66,6 +66,13 @@ async fn an_operator_finds_and_repairs_a_projection() -> Result<()> {
     says("status DB each", 0, &format!("{id},1,poisoned"))?;
     says("retry DB each nothing", 1, "has not failed")?;
     says(&format!("retry DB each {id}"), 0, "1 failure")?;
+
+    // As if an older build had passed three events.
+    test.execute("UPDATE ev_checkpoint SET position = 3 WHERE name = 'projection:passed:1:all'")
+        .await?;
+    says("list DB", 0, "generation 1 of all lacks 3 events of the type")?;
+    says("status DB all", 0, &format!("run `quire projections rebuild {name} all`"))?;
+    says("accept DB all", 0, "3 events no longer reported")?;
     says("reset DB each", 0, "is in use, and empty")
 }
 

@@ -1,6 +1,7 @@
 //! Tests of projectors. A name such as `TestRun` is that of a test of hellofresh/goengine.
 
 pub mod bank;
+mod builds;
 mod errors;
 mod listeners;
 mod locks;
@@ -8,6 +9,7 @@ mod operators;
 mod parts;
 mod runs;
 
+use self::builds::*;
 use self::errors::*;
 use self::listeners::*;
 use self::locks::*;
@@ -49,4 +51,9 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     a_listening_projector_rebuilds_side_by_side,
     a_failing_generation_is_not_swapped_in,
     a_failing_rebuild_holds_no_aggregate_up,
+    an_old_build_stands_back_while_a_new_one_runs,
+    a_new_type_names_the_events_before_it,
+    what_a_projector_without_tallies_takes_is_in_doubt,
+    a_parked_event_waits_for_a_build_that_handles_it,
+    killed_builds_leave_each_event_handled_or_named,
 );

@@ -57,6 +57,8 @@ on_stores!(
     aggregates::a_repository_saves_and_replays,
     aggregates::one_writer_wins_each_version,
     aggregates::a_failed_save_can_be_repeated,
+    aggregates::any_type_is_an_id,
+    stores::instances_create_a_stream_at_once,
 );
 
 on_engines!(sqlite, #[ignore = "long"] cluster:
@@ -72,6 +74,8 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     a_repository_saves_and_replays,
     one_writer_wins_each_version,
     a_failed_save_can_be_repeated,
+    any_type_is_an_id,
+    instances_create_a_stream_at_once,
     an_own_table_has_four_indices,
     a_view_shows_one_stream_and_is_read_only,
     a_taken_table_name_is_refused,

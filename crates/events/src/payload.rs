@@ -22,7 +22,10 @@
 //!
 //! *Invariant*: stored events never change. They are converted each time that they are read.
 
-use std::any::{Any, TypeId, type_name};
+mod registry;
+mod variants;
+
+use std::any::{Any, type_name};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -32,7 +35,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::BoxError;
-use crate::limits::{NAME_BYTES_MAX, check_name};
+pub use registry::Registry;
 
 const JSON: &str = "application/json";
 
@@ -55,7 +58,7 @@ pub enum Error {
     #[error("unknown payload type provided: {0}")]
     UnknownName(String),
     /// This name, or its type, is registered already.
-    #[error("payload type is already registered")]
+    #[error("payload type is already registered: {0}")]
     AlreadyRegistered(String),
     /// This name is empty, too long, or has a NUL or spaces at an end.
     #[error("{0:?} cannot be the name of an event")]
@@ -169,76 +172,6 @@ impl Payload {
     /// Returns the value if it has the type `T`.
     pub fn get<T: Any>(&self) -> Option<&T> {
         self.value.downcast_ref()
-    }
-}
-
-type Encode = fn(&Upcasters, &str, &dyn Any) -> Option<Result<Packet, Error>>;
-type Decode = fn(&Upcasters, &str, &str, &[u8]) -> Result<Payload, Error>;
-
-/// The application's event types, each with the name under which it is stored.
-#[derive(Clone, Default)]
-pub struct Registry {
-    upcasters: Upcasters,
-    encoders: BTreeMap<TypeId, (String, Encode)>,
-    decoders: BTreeMap<String, Decode>,
-}
-
-impl Registry {
-    /// Adds a type.
-    pub fn register<T>(mut self, name: &str) -> Result<Registry, Error>
-    where
-        T: Serialize + DeserializeOwned + Any + Send + Sync,
-    {
-        if name != name.trim() || check_name("", name, NAME_BYTES_MAX).is_err() {
-            return Err(Error::InvalidName(name.to_owned()));
-        }
-        if self.has(name) || self.encoders.contains_key(&TypeId::of::<T>()) {
-            return Err(Error::AlreadyRegistered(name.to_owned()));
-        }
-        let encode: Encode = |all, name, value| Some(all.encode(name, value.downcast_ref::<T>()?));
-        let decode: Decode =
-            |all, name, media, data| all.decode::<T>(name, media, data).map(Payload::new);
-        self.encoders.insert(TypeId::of::<T>(), (name.to_owned(), encode));
-        self.decoders.insert(name.to_owned(), decode);
-        Ok(self)
-    }
-
-    /// Sets the upcasters, which turn old versions of events into the registered types.
-    #[must_use]
-    pub fn upcasters(self, upcasters: Upcasters) -> Registry {
-        Registry { upcasters, ..self }
-    }
-
-    /// Returns true if a type has this name.
-    pub fn has(&self, name: &str) -> bool {
-        self.decoders.contains_key(name)
-    }
-
-    /// Returns the name of a payload's type.
-    pub fn name_of(&self, payload: &Payload) -> Result<&str, Error> {
-        let known = self.encoders.get(&(*payload.value).type_id());
-        Ok(&known.ok_or(Error::NotRegistered(payload.rust_type))?.0)
-    }
-
-    /// Returns the name and the JSON of a payload.
-    pub fn encode(&self, payload: &Payload) -> Result<(&str, Packet), Error> {
-        self.encode_any(&*payload.value, payload.rust_type)
-    }
-
-    pub(crate) fn encode_any(
-        &self,
-        value: &dyn Any,
-        rust_type: &'static str,
-    ) -> Result<(&str, Packet), Error> {
-        let unknown = || Error::NotRegistered(rust_type);
-        let (name, encode) = self.encoders.get(&value.type_id()).ok_or_else(unknown)?;
-        Ok((name, encode(&self.upcasters, name, value).ok_or_else(unknown)??))
-    }
-
-    /// Decodes the JSON of the type with this name.
-    pub fn decode(&self, name: &str, media_type: &str, data: &[u8]) -> Result<Payload, Error> {
-        let decode = self.decoders.get(name).ok_or_else(|| Error::UnknownName(name.to_owned()))?;
-        decode(&self.upcasters, name, media_type, data)
     }
 }
 

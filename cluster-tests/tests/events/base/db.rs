@@ -335,3 +335,37 @@ pub async fn schema_too_new(test: TestDb) -> Result<()> {
     refusal(Log::open(test.db.clone(), "a").await, "upgrade the program");
     Ok(())
 }
+
+/// A type without a variant of its own is bound and read as its text.
+pub async fn column_types_of_postgres(test: TestDb) -> Result<()> {
+    let texts = [
+        ("uuid", "0b6f5a1e-3c52-4d7b-9a41-6f1d2c8e7a90"),
+        ("timestamptz", "1999-01-02 03:04:05.000678+00:00"),
+        ("timestamp", "2027-01-02 03:04:05"),
+        ("date", "2027-01-02"),
+        ("time", "03:04:05.678"),
+        ("jsonb", r#"{"a": [1]}"#),
+        ("numeric", "-10000.00050"),
+        ("numeric", "0.000012"),
+        ("numeric", "100000000000000000000"),
+    ];
+    // The other engines keep such values in a column of text.
+    let is_postgres = test.db.dialect() == Dialect::Postgres;
+    for (number, (kind, text)) in texts.into_iter().enumerate() {
+        test.execute(&format!(
+            "CREATE TABLE t{number}(it {})",
+            if is_postgres { kind } else { "TEXT" }
+        ))
+        .await?;
+        let insert = Statement::new(format!("INSERT INTO t{number} VALUES(?1)")).bind(text);
+        test.db.write(&WriteId::random(), insert.into()).await?;
+        let select = Statement::new(format!("SELECT it FROM t{number} WHERE it = ?1")).bind(text);
+        assert_eq!(test.db.read_one(select).await?.context(kind)?.take::<String>(0)?, text);
+    }
+    if is_postgres {
+        let insert = Statement::new("INSERT INTO t6 VALUES(?1), (?2)").bind(10_000).bind(0.5);
+        test.db.write(&WriteId::random(), insert.into()).await?;
+        assert_eq!(test.integer("SELECT sum((it * 1000)::bigint) FROM t6").await?, 499);
+    }
+    Ok(())
+}

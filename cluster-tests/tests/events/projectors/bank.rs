@@ -112,7 +112,8 @@ impl Query for Report {
         message: &Message,
         effects: &mut Effects,
     ) -> Result<(), BoxError> {
-        let amount = message.get::<Deposited>().ok_or("no deposit")?.0;
+        let credit = message.get::<Credited>().map(|it| -it.0);
+        let amount = message.get::<Deposited>().map(|it| it.0).or(credit).ok_or("no amount")?;
         *state = (state.0 + 1, state.1 + amount);
         let insert = Statement::new("INSERT INTO seen VALUES(?1, ?2, ?3)").bind(&self.name);
         effects.push(insert.bind(effects.generation()).bind(amount));

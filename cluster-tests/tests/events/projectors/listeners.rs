@@ -50,7 +50,7 @@ pub async fn listeners_report_events_and_recover(test: TestDb) -> Result<()> {
         bank.append(0, &[5]).await?;
         assert!(matches!(task.await?, Err(Error::ProcessorStopped)));
         let unknown = StreamListener::watching(bank.store.clone(), "unknown")?;
-        assert_eq!(refusal(unknown.listen(trigger).await), "goengine: unknown stream");
+        assert_eq!(refusal(unknown.listen(trigger).await), "goengine: unknown stream: unknown");
     }
     Ok(())
 }

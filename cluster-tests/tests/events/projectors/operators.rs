@@ -134,7 +134,7 @@ pub async fn a_failing_rebuild_holds_no_aggregate_up(test: TestDb) -> Result<()>
     newer.append_to(bank.name(), &[Message::new(true).with_aggregate("account", id(1), 1)]).await?;
     admin::rebuild(&*test.db, bank.name()).await?;
     bank.append(0, &[3]).await?;
-    assert_eq!(refusal(bank.run().await), "goengine: unknown payload type provided");
+    assert_eq!(refusal(bank.run().await), "goengine: unknown payload type provided: frozen");
     let active = Generation { number: 1, position: 3, lag: 1, failed: 1 };
     assert_eq!((bank.status().await.active, bank.seen(1).await), (active, vec![1, 3]));
     let poison = admin::poison(&*test.db, bank.name()).await?;

@@ -128,3 +128,27 @@ pub async fn a_failed_save_can_be_repeated(it: Subject) -> Result<()> {
     assert_eq!((root.pending().len(), it.all().await?.len()), (1, 10));
     Ok(())
 }
+
+/// Ids that differ only in case are two aggregates, even if both could be read as one UUID.
+pub async fn any_type_is_an_id(it: Subject) -> Result<()> {
+    let uuid = "0b6f5a1e-3c52-4d7b-9a41-6f1d2c8e7a90";
+    let repository = Repository::<Account, String>::new(it.store.clone(), it.stream)?;
+    for (amount, id) in (1..).zip(["order/7", uuid, &uuid.to_uppercase()]) {
+        assert!(repository.find(id.to_owned()).await?.is_none());
+        let mut root = Root::<Account, _>::new(id.to_owned());
+        root.record(Deposited(amount));
+        repository.save(&mut root).await?;
+        assert_eq!(repository.get(id.to_owned()).await?.0, [(1, amount)]);
+    }
+
+    let numbered = Repository::<Account, u64>::new(it.store.clone(), it.stream)?;
+    for expected in [None, Some("the aggregate 7 has reached version 1")] {
+        let mut root = Root::<Account, _>::new(7);
+        root.record(Deposited(1));
+        match expected {
+            None => numbered.save(&mut root).await?,
+            Some(text) => refused(numbered.save(&mut root).await, text),
+        }
+    }
+    Ok(())
+}

@@ -169,7 +169,7 @@ pub async fn unknown_payloads_are_refused(test: TestDb) -> Result<()> {
     let events = older.load("a", 1, None, &Matcher::default()).await?;
     let found: Vec<_> =
         events.map(|it| it.map(|it| it.1).map_err(|e| e.to_string())).collect().await;
-    assert_eq!(found, [Ok(1), Err("goengine: unknown payload type provided".to_owned())]);
+    assert_eq!(found, [Ok(1), Err("goengine: unknown payload type provided: credited".to_owned())]);
     Ok(())
 }
 

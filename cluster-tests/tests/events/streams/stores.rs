@@ -193,3 +193,9 @@ pub async fn a_query_sees_each_event_once(it: Subject) -> Result<()> {
     assert_eq!(*sum.calls.lock(), [100, 10, 5, 100, 10, 5]);
     Ok(())
 }
+
+pub async fn instances_create_a_stream_at_once(it: Subject) -> Result<()> {
+    let name = format!("{}_shared", it.stream);
+    futures::future::try_join_all((0..6).map(|_| it.store.create_if_missing(&name))).await?;
+    Ok(it.store.append_to(&name, &[deposit(1)]).await?)
+}

@@ -9,8 +9,8 @@ use quire_events::db::{Dialect, Row, Value};
 use quire_events::projections::Operator::*;
 use quire_events::projections::{
     AggregateId, AggregateRoot, Changed, Matcher, MemoryEventStore, Message, MessageFactory as _,
-    Metadata, Payload, PersistenceStrategy as _, QueryExecutor, Repository, Root, SharedTable,
-    TablePerStream, Uuid, random_uuid,
+    Metadata, Payload, PersistenceStrategy as _, QueryExecutor, Registry, Repository, Root,
+    SharedTable, TablePerStream, Uuid, random_uuid,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -94,7 +94,7 @@ fn the_factory_reads_rows_and_names_their_faults() -> Result<()> {
     for (column, value, text) in [
         (0, "x".into(), "damaged"),
         (0, Value::Null, "column 0"),
-        (1, "other".into(), "goengine: unknown payload type provided"),
+        (1, "other".into(), "goengine: unknown payload type provided: other"),
         (2, "{".into(), "event \"deposited\""),
         (3, "{".into(), "damaged"),
         (3, "[]".into(), "damaged"),
@@ -281,5 +281,52 @@ async fn a_query_stops_at_a_failure() -> Result<()> {
         refused(executor.run().await, text);
         assert!(!sum.calls.lock().contains(&2));
     }
+    Ok(())
+}
+
+/// Each variant is stored like a struct of its name, so upcasters and other readers see no enum.
+#[test]
+fn each_variant_of_an_enum_has_its_own_name() -> Result<()> {
+    #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    enum Plain {
+        PaidIn { cents: u64 },
+        Renamed(String),
+        Closed,
+    }
+    #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Moved { to: u8 },
+        Stopped,
+    }
+    fn stored<T: Clone + PartialEq + Send + Sync + 'static>(
+        all: &Registry,
+        event: &T,
+    ) -> Result<String> {
+        let (name, packet) = all.encode(&Payload::new(event.clone()))?;
+        let back = all.decode(name, &packet.media_type, &packet.data)?;
+        assert!(back.get() == Some(event) && all.name_of(&back)? == name);
+        Ok(format!("{name} {}", String::from_utf8_lossy(&packet.data)))
+    }
+
+    let all = Registry::default()
+        .register_enum::<Plain>()?
+        .register_tagged_enum::<Tagged>("type", &["Moved"])?;
+    assert_eq!(stored(&all, &Plain::PaidIn { cents: 5 })?, r#"paid_in {"cents":5}"#);
+    assert_eq!(stored(&all, &Plain::Renamed("a".into()))?, r#"renamed "a""#);
+    assert_eq!(stored(&all, &Plain::Closed)?, "closed null");
+    assert_eq!(stored(&all, &Tagged::Moved { to: 1 })?, r#"Moved {"to":1}"#);
+    refused(stored(&all, &Tagged::Stopped), "unknown payload type provided: Stopped");
+    refused(Registry::default().register_enum::<Tagged>(), "register_tagged_enum");
+    refused(all.register::<u8>("closed"), "already registered: closed");
+    Ok(())
+}
+
+#[test]
+fn an_event_that_could_not_be_loaded_is_not_stored() -> Result<()> {
+    let all = Registry::default().register::<(f64, Option<u8>)>("measured")?;
+    all.encode(&Payload::new((1.5, None::<u8>)))?;
+    refused(all.encode(&Payload::new((f64::NAN, Some(1_u8)))), "could not be loaded again");
     Ok(())
 }

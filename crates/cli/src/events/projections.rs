@@ -17,11 +17,11 @@ use quire_events::db::{Cluster, Database};
 use quire_events::http::lags::Listed;
 use quire_events::poison::{Poison, State};
 use quire_events::projections::Error;
-use quire_events::projections::admin::{self, Generation, Status};
+use quire_events::projections::admin::{self, Generation, Passed, Status};
 
 use super::checkpoints::all_checkpoints;
 use crate::data::database::ClusterArgs;
-use crate::process::say;
+use crate::process::{note, say, shell_word};
 
 /// Beginning of the name of a consumer's checkpoint.
 const CONSUMER: &str = "reactor:";
@@ -78,6 +78,8 @@ enum ProjectionsCommand {
         #[arg(long, value_name = "TEXT")]
         why: String,
     },
+    /// Do without the events that an older build has passed, instead of rebuilding
+    Accept(Target),
     /// Empty a projection now; readers see partial results until it has caught up
     Reset(Target),
     /// Build a projection again while the old copy stays in use, and then swap them
@@ -105,15 +107,33 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
     let mut output = Output::stdout(args.mode);
     match &args.command {
         ProjectionsCommand::List { database } => {
-            let db = open(database);
-            let all = [admin::list(&db).await?, admin::list_reactors(&db).await?].concat();
-            list(&mut output, &all, &all_checkpoints(Arc::new(db), CONSUMER).await?)
+            let db = Arc::new(open(database));
+            let projections = admin::list(&*db).await?;
+            let all = [projections.clone(), admin::list_reactors(&*db).await?].concat();
+            list(&mut output, &all, &all_checkpoints(db.clone(), CONSUMER).await?)?;
+            for Status { name, .. } in &projections {
+                warn_of_passed(&*db, database, name).await?;
+            }
+            Ok(())
         }
         ProjectionsCommand::Status(Target { database, name }) => {
             let db = Arc::new(open(database));
             let status = admin::status(&*db, name).await?;
             list(&mut output, &[status], &all_checkpoints(db.clone(), CONSUMER).await?)?;
-            list_failures(&mut output, &*db, name).await
+            list_failures(&mut output, &*db, name).await?;
+            match admin::standing_back(&*db, name).await? {
+                0 => {}
+                count => note(format_args!(
+                    "projectors that stand back for a build with more types of events: {count}"
+                )),
+            }
+            warn_of_passed(&*db, database, name).await
+        }
+        ProjectionsCommand::Accept(Target { database, name }) => {
+            let accepted = admin::accept_passed(&open(database), name).await?;
+            let count: u64 = accepted.iter().map(|it| it.events + it.doubtful).sum();
+            say(format_args!("{name}: {} no longer reported", events(count)));
+            Ok(())
         }
         ProjectionsCommand::Retry { target, event: Some(event), .. } => {
             admin::retry_event(&open(&target.database), &target.name, *event).await?;
@@ -202,6 +222,40 @@ async fn list_failures(output: &mut Output<'_>, db: &dyn Database, name: &str) -
         return Ok(());
     }
     output.table(&["generation", "aggregate", "event", "type", "state", "attempts", "error"], &rows)
+}
+
+/// Names the events that a projection lacks, and the two ways on.
+async fn warn_of_passed(db: &dyn Database, database: &str, name: &str) -> Result<()> {
+    let all = admin::passed(db, name).await?;
+    for Passed { generation, kind, events: passed, doubtful, .. } in &all {
+        let lacking = format!("warning: generation {generation} of {name}");
+        if *passed > 0 {
+            note(format_args!(
+                "{lacking} lacks {} of the type {kind}, which an older build did not handle",
+                events(*passed)
+            ));
+        }
+        if *doubtful > 0 {
+            note(format_args!(
+                "{lacking} lacks {} of the type {kind}, unless your build on quire-events 0.16 or \
+                 earlier handled that type",
+                events(*doubtful)
+            ));
+        }
+    }
+    if !all.is_empty() {
+        let name = shell_word(name);
+        note(format_args!(
+            "to bring them in, stop the older build and run `quire projections rebuild {database} \
+             {name}`; if nothing that you need is missing, run `quire projections accept {database} \
+             {name}`"
+        ));
+    }
+    Ok(())
+}
+
+fn events(count: u64) -> String {
+    format!("{count} event{}", if count == 1 { "" } else { "s" })
 }
 
 /// Fails if one of the failures of `new` stops its rebuild. A parked event does not.

@@ -17,6 +17,9 @@ use super::options::PoolOptions;
 /// | `postgres://user:password@host/shop` | `postgres` |
 /// | `mysql://user:password@host/shop` | `mysql` |
 ///
+/// A cluster's URL takes the client's options, such as `token_file`. `ca_file` needs the feature
+/// `cluster-tls`.
+///
 /// With the feature `postgres-tls`, a URL takes libpq's `sslmode`, `sslrootcert`, `sslcert` and
 /// `sslkey`. With `mysql-tls`, it takes `require_ssl=true` and `ssl-ca`. Without the feature, a URL
 /// that demands TLS is refused.

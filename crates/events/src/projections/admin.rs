@@ -4,6 +4,8 @@
 //! projectors do the work, now or at their next run.
 
 use super::error::Error;
+use super::instances::Instance;
+pub use super::passed::Passed;
 use super::reactors::{self, Reactor};
 use super::registration::{self, Registration};
 use crate::db::{Batch, Database, DbError, ReadLevel, Row, Statement, WriteId};
@@ -79,7 +81,8 @@ pub async fn list_reactors(db: &dyn Database) -> Result<Vec<Status>, Error> {
     Ok(all)
 }
 
-/// Returns the state of one projection or reactor.
+/// Returns the state of one projection or reactor. A lag of 0 does not mean that it has every
+/// event: also ask [`passed`].
 pub async fn status(db: &dyn Database, name: &str) -> Result<Status, Error> {
     match Consumer::find(db, name).await? {
         Consumer::Projection(projection) => describe(db, projection).await,
@@ -91,6 +94,33 @@ pub async fn status(db: &dyn Database, name: &str) -> Result<Status, Error> {
 /// first 1,000 of each state and generation.
 pub async fn poison(db: &dyn Database, name: &str) -> Result<Vec<Poison>, Error> {
     Consumer::find(db, name).await?.poison(db, None).await
+}
+
+/// Returns the events that a projection lacks because a build without their type has passed them.
+/// A [`rebuild`] brings them in. A reactor has none.
+pub async fn passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error> {
+    let Consumer::Projection(projection) = Consumer::find(db, name).await? else {
+        return Ok(Vec::new());
+    };
+    let mut all = projection.tallies(projection.active).list(db).await?;
+    if projection.building != 0 {
+        all.extend(projection.tallies(projection.building).list(db).await?);
+    }
+    Ok(all)
+}
+
+/// Lets a projection do without the events that [`passed`] reports now. Returns those.
+pub async fn accept_passed(db: &dyn Database, name: &str) -> Result<Vec<Passed>, Error> {
+    let (projection, all) = (load(db, name).await?, passed(db, name).await?);
+    let accept = |passed: &Passed| projection.tallies(passed.generation).accept(passed);
+    projection.request(db, all.iter().map(accept).collect::<Vec<_>>()).await?;
+    Ok(all)
+}
+
+/// Returns the number of projectors that stand back for one that handles more types.
+pub async fn standing_back(db: &dyn Database, name: &str) -> Result<usize, Error> {
+    let all = Instance::all(db, name).await?;
+    Ok(all.iter().filter(|one| all.iter().any(|other| other.outranks(&one.types))).count())
 }
 
 /// Has a stopped or parked event tried again.

@@ -3,6 +3,7 @@
 //! *Invariant*: a root keeps its new events until a save has succeeded.
 
 use std::any::Any;
+use std::fmt::Display;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -24,14 +25,14 @@ pub trait AggregateRoot: Default + Send + Sync {
 
 /// One aggregate with its unsaved events. It dereferences to its state.
 #[derive(Clone, Debug)]
-pub struct Root<A> {
-    id: AggregateId,
+pub struct Root<A, Id = AggregateId> {
+    id: Id,
     state: A,
     version: u64,
     pending: Vec<Message>,
 }
 
-impl<A> std::ops::Deref for Root<A> {
+impl<A, Id> std::ops::Deref for Root<A, Id> {
     type Target = A;
 
     fn deref(&self) -> &A {
@@ -39,15 +40,15 @@ impl<A> std::ops::Deref for Root<A> {
     }
 }
 
-impl<A: AggregateRoot> Root<A> {
+impl<A: AggregateRoot, Id: Clone + Display> Root<A, Id> {
     /// Makes an aggregate without events.
-    pub fn new(id: AggregateId) -> Root<A> {
+    pub fn new(id: Id) -> Root<A, Id> {
         Root { id, state: A::default(), version: 0, pending: Vec::new() }
     }
 
     /// Returns the id.
-    pub fn id(&self) -> AggregateId {
-        self.id
+    pub fn id(&self) -> Id {
+        self.id.clone()
     }
 
     /// Returns the version of the last event, saved or not.
@@ -68,11 +69,11 @@ impl<A: AggregateRoot> Root<A> {
     /// Like [`Root::record`], for a message with the caller's metadata.
     pub fn record_message(&mut self, message: &Message) {
         self.version += 1;
-        let (aggregate_id, version) = (self.id, self.version);
-        let message = message.with_aggregate(A::TYPE, aggregate_id, version);
+        let (id, version) = (self.id.to_string(), self.version);
+        let message = message.with_source(A::TYPE, &id, version);
         self.state.apply(Changed {
             aggregate_type: A::TYPE,
-            aggregate_id,
+            aggregate_id: AggregateId::standing_for(&id),
             version,
             message: &message,
         });
@@ -81,15 +82,18 @@ impl<A: AggregateRoot> Root<A> {
 }
 
 /// Loads and saves the aggregates of one type in one stream.
-pub struct Repository<A> {
+///
+/// An id is a UUID by default. `Repository<Order, u64>` has numbers instead. Any type can be an id
+/// if its text tells it from all others, and has at most 255 bytes.
+pub struct Repository<A, Id = AggregateId> {
     store: Arc<dyn EventStore>,
     stream: String,
-    of: PhantomData<A>,
+    of: PhantomData<(A, Id)>,
 }
 
-impl<A: AggregateRoot> Repository<A> {
+impl<A: AggregateRoot, Id: Clone + Display> Repository<A, Id> {
     /// Makes a repository. The stream must exist before the first call.
-    pub fn new(store: Arc<dyn EventStore>, stream: &str) -> Result<Repository<A>, Error> {
+    pub fn new(store: Arc<dyn EventStore>, stream: &str) -> Result<Repository<A, Id>, Error> {
         match (stream, A::TYPE) {
             ("", _) => Err(Error::InvalidArgument("streamName")),
             (_, "") => Err(Error::InvalidArgument("aggregateType")),
@@ -99,7 +103,7 @@ impl<A: AggregateRoot> Repository<A> {
 
     /// Appends the root's new events. After an error the root still has them, and a call with the
     /// same root is safe, also after an unknown outcome.
-    pub async fn save(&self, root: &mut Root<A>) -> Result<(), Error> {
+    pub async fn save(&self, root: &mut Root<A, Id>) -> Result<(), Error> {
         while let Some(first) = root.pending.first() {
             match self.store.append_next(&self.stream, &root.pending).await {
                 Ok(()) => root.pending.clear(),
@@ -114,22 +118,28 @@ impl<A: AggregateRoot> Repository<A> {
 
     /// Returns true if an earlier save has stored this message as this version of its aggregate.
     async fn has(&self, message: &Message) -> Result<bool, Error> {
-        let Changed { aggregate_id, version, .. } = Changed::of(message)?;
-        let matcher = aggregate_matcher(A::TYPE, &aggregate_id.to_string());
-        let matcher = matcher.with(AGGREGATE_VERSION, Operator::Equals, version);
+        let change = Changed::of(message)?;
+        let matcher = aggregate_matcher(A::TYPE, change.id());
+        let matcher = matcher.with(AGGREGATE_VERSION, Operator::Equals, change.version);
         let stored = self.store.load(&self.stream, 1, Some(1), &matcher).await?.try_next().await?;
         Ok(stored.is_some_and(|(stored, _)| stored.uuid == message.uuid))
     }
 
     /// Loads an aggregate. One without events is [`Error::EmptyEventStream`].
-    pub async fn get(&self, id: AggregateId) -> Result<Root<A>, Error> {
-        let (matcher, mut root) = (aggregate_matcher(A::TYPE, &id.to_string()), Root::<A>::new(id));
+    pub async fn get(&self, id: Id) -> Result<Root<A, Id>, Error> {
+        self.find(id).await?.ok_or(Error::EmptyEventStream)
+    }
+
+    /// Loads an aggregate, or returns `None` if it has no events.
+    pub async fn find(&self, id: Id) -> Result<Option<Root<A, Id>>, Error> {
+        let matcher = aggregate_matcher(A::TYPE, &id.to_string());
+        let mut root = Root::<A, Id>::new(id);
         let mut events = self.store.load(&self.stream, 1, None, &matcher).await?;
         while let Some((message, _)) = events.try_next().await? {
             let change = Changed::of(&message)?;
             root.version = change.version;
             root.state.apply(change);
         }
-        if root.version == 0 { Err(Error::EmptyEventStream) } else { Ok(root) }
+        Ok((root.version > 0).then_some(root))
     }
 }

@@ -28,25 +28,25 @@ pub enum Error {
     #[error("goengine: an aggregate.ID must be a valid UUID")]
     InvalidAggregateId,
     /// The payload's Rust type, named here, is not in the registry.
-    #[error("goengine: payload is not registered")]
+    #[error("goengine: payload is not registered: {0}")]
     PayloadNotRegistered(&'static str),
     /// A stored event has this name, which is not in the registry.
-    #[error("goengine: unknown payload type provided")]
+    #[error("goengine: unknown payload type provided: {0}")]
     UnknownPayload(String),
     /// A payload cannot be encoded or decoded.
     #[error("goengine: {0}")]
     Payload(#[source] payload::Error),
     /// The store has no stream with this name.
-    #[error("goengine: unknown stream")]
+    #[error("goengine: unknown stream: {0}")]
     UnknownStream(String),
     /// The store has a stream with this name.
-    #[error("goengine: stream already exists")]
+    #[error("goengine: stream already exists: {0}")]
     StreamExists(String),
     /// Another stream or the application has a table with this name.
-    #[error("goengine: table already exists")]
+    #[error("goengine: table already exists: {0}")]
     TableExists(String),
-    /// The aggregate has no events.
-    #[error("goengine: unsupported empty event stream")]
+    /// The aggregate has no events. `Repository::find` returns `None` instead.
+    #[error("goengine: unsupported empty event stream: there is no aggregate with this id")]
     EmptyEventStream,
     /// Another writer has changed the aggregate. Load it again, and retry.
     #[error("goengine: the aggregate {aggregate} has reached version {version} already")]

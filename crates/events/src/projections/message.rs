@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::error::Error;
 use super::metadata::{Matcher, Metadata, Operator};
 use crate::db::WriteId;
-use crate::limits::{KEY_BYTES_MAX, check_name};
+use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, check_name};
 use crate::log::{Event, Source};
 use crate::payload::{Payload, Registry};
 
@@ -23,12 +23,19 @@ pub(super) const AGGREGATE_TYPE: &str = "_aggregate_type";
 pub(super) const AGGREGATE_ID: &str = "_aggregate_id";
 pub(super) const AGGREGATE_VERSION: &str = "_aggregate_version";
 
+/// The key that an aggregate has if its id is no UUID. It holds a hash of that id.
+const AGGREGATE_UUID: &str = "_aggregate_uuid";
+
 /// Makes a UUID of version 4.
 pub fn random_uuid() -> Uuid {
     uuid::Builder::from_random_bytes(WriteId::random().bytes()).into_uuid()
 }
 
-/// Id of an aggregate: a UUID. Its text is in lower case, with hyphens.
+fn hash_as_uuid(text: &str) -> Uuid {
+    uuid::Builder::from_custom_bytes(xxh3_128(text.as_bytes()).to_be_bytes()).into_uuid()
+}
+
+/// The usual id of an aggregate: a UUID. Its text is in lower case, with hyphens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AggregateId(pub Uuid);
 
@@ -36,6 +43,19 @@ impl AggregateId {
     /// Makes a new id.
     pub fn random() -> AggregateId {
         AggregateId(random_uuid())
+    }
+
+    /// Returns the id with exactly this text. A store finds an aggregate by its text, so an id must
+    /// have one spelling.
+    fn spelled(text: &str) -> Option<AggregateId> {
+        let id: Uuid = text.parse().ok()?;
+        (text == id.hyphenated().encode_lower(&mut Uuid::encode_buffer()))
+            .then_some(AggregateId(id))
+    }
+
+    /// Returns the UUID that stands for an id of any type.
+    pub(super) fn standing_for(text: &str) -> AggregateId {
+        AggregateId::spelled(text).unwrap_or_else(|| AggregateId(hash_as_uuid(text)))
     }
 }
 
@@ -82,7 +102,16 @@ impl Message {
     /// Returns a copy that is this version of an aggregate.
     #[must_use]
     pub fn with_aggregate(&self, kind: &str, id: AggregateId, version: u64) -> Message {
-        let metadata = self.metadata.with(AGGREGATE_TYPE, kind).with(AGGREGATE_ID, id.to_string());
+        self.with_source(kind, &id.to_string(), version)
+    }
+
+    /// Like [`Message::with_aggregate`], for an id of any type.
+    #[must_use]
+    pub fn with_source(&self, kind: &str, id: &str, version: u64) -> Message {
+        let mut metadata = self.metadata.with(AGGREGATE_TYPE, kind).with(AGGREGATE_ID, id);
+        if AggregateId::spelled(id).is_none() {
+            metadata = metadata.with(AGGREGATE_UUID, hash_as_uuid(id).to_string());
+        }
         Message { metadata: metadata.with(AGGREGATE_VERSION, version), ..self.clone() }
     }
 
@@ -110,7 +139,7 @@ impl Message {
             map.extend(event.id.clone().map(|id| ("_event_id".to_owned(), id.into())));
             let id =
                 event.id.clone().unwrap_or_else(|| crate::feed::Position::of(event).to_string());
-            uuid::Builder::from_custom_bytes(xxh3_128(id.as_bytes()).to_be_bytes()).into_uuid()
+            hash_as_uuid(&id)
         });
         Ok(Message { uuid, created_at: event.created_at, payload, metadata: Metadata::of(map) })
     }
@@ -151,7 +180,7 @@ fn is_storable(value: &Value, depth: usize) -> bool {
 pub struct Changed<'a> {
     /// Type of the aggregate.
     pub aggregate_type: &'a str,
-    /// Id of the aggregate.
+    /// Id of the aggregate. If that is no UUID, this is its hash: see [`Changed::id`].
     pub aggregate_id: AggregateId,
     /// Version of the aggregate after this change, from 1.
     pub version: u64,
@@ -164,11 +193,11 @@ impl<'a> Changed<'a> {
     pub fn of(message: &'a Message) -> Result<Changed<'a>, Error> {
         let metadata = &message.metadata;
         let id = field(metadata, AGGREGATE_ID, "string", Value::as_str)?;
-        let aggregate_id: AggregateId = id.parse()?;
-        // A store finds an aggregate by this text, so it must have one spelling.
-        if id != aggregate_id.0.hyphenated().encode_lower(&mut Uuid::encode_buffer()) {
+        if AggregateId::spelled(id).is_none() && metadata.value(AGGREGATE_UUID).is_null() {
             return Err(Error::InvalidAggregateId);
         }
+        check_name("the aggregate's id", id, NAME_BYTES_MAX).map_err(Error::Invalid)?;
+        let aggregate_id = AggregateId::standing_for(id);
         let version = field(metadata, AGGREGATE_VERSION, "int64", Value::as_i64)?;
         let version = u64::try_from(version).ok().filter(|version| *version > 0);
         let zero = "a changed event must have a version number greater than zero";
@@ -179,11 +208,13 @@ impl<'a> Changed<'a> {
         Ok(Changed { aggregate_type, aggregate_id, version, message })
     }
 
+    /// Returns the text of the aggregate's id, whatever its type is.
+    pub fn id(&self) -> &'a str {
+        self.message.metadata.value(AGGREGATE_ID).as_str().unwrap_or_default()
+    }
+
     pub(super) fn conflict(&self) -> Error {
-        Error::ConcurrencyConflict {
-            aggregate: self.aggregate_id.to_string(),
-            version: self.version,
-        }
+        Error::ConcurrencyConflict { aggregate: self.id().to_owned(), version: self.version }
     }
 }
 

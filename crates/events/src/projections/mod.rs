@@ -8,6 +8,7 @@
 //! | `query` | handlers of events: queries and projections |
 //! | `notify` | listeners, queues of notifications, and their workers |
 //! | `projector` | runs projections, and stores their state |
+//! | `instances`, `passed` | two builds side by side: which one works, and what the other has left out |
 //! | [`admin`] | status, retry, skip, reset and rebuild, for operators |
 //! | `metrics` | measurements |
 //!
@@ -17,10 +18,12 @@
 pub mod admin;
 mod aggregate;
 mod error;
+mod instances;
 mod message;
 mod metadata;
 mod metrics;
 mod notify;
+mod passed;
 mod projector;
 mod query;
 mod reactors;

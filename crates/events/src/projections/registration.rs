@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 
 use super::error::Error;
 use super::message::ProjectionNotification;
+use super::passed::Tallies;
 use crate::checkpoint::Checkpoint;
 use crate::db::{Batch, Database, DbError, Dialect, ReadLevel, Row, Statement, WriteId};
 use crate::log::dropped;
@@ -108,6 +109,10 @@ impl Registration {
 
     pub(super) fn checkpoint(&self, generation: u64, part: &str) -> Checkpoint {
         Checkpoint::new(format!("projection:{generation}:{}", self.name), part)
+    }
+
+    pub(super) fn tallies(&self, generation: u64) -> Tallies<'_> {
+        Tallies { of: self, generation }
     }
 
     pub(super) fn poisons(&self, generation: u64) -> Poisons {

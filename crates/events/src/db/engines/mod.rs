@@ -12,6 +12,8 @@ mod pooled;
 pub(super) mod postgres;
 #[cfg(feature = "postgres-tls")]
 mod postgres_tls;
+#[cfg(feature = "postgres")]
+mod postgres_values;
 #[cfg(feature = "sqlite")]
 pub(super) mod sqlite;
 #[cfg(any(feature = "mysql-tls", feature = "postgres-tls"))]

@@ -9,13 +9,11 @@
 
 use std::collections::HashMap;
 use std::error::Error as _;
-use std::fmt::Write as _;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::BytesMut;
 use futures::TryStreamExt as _;
 use futures::future::{BoxFuture, join_all, poll_fn};
 use tokio::task::AbortHandle;
@@ -23,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::types::{Format, FromSql, IsNull, ToSql, Type, to_sql_checked};
+use tokio_postgres::types::Type;
 use tokio_postgres::{AsyncMessage, Client, Config, NoTls, RowStream, SimpleQueryMessage, Socket};
 
 use super::pool::{Connection, Connector, is_bad_certificate, judge};
@@ -332,63 +330,6 @@ impl Connection for Open {
     async fn read(&mut self, query: Statement) -> Result<Vec<Row>, DbError> {
         let result = self.read_all(&query).await;
         self.forget_if_refused(result)
-    }
-}
-
-impl ToSql for Value {
-    fn to_sql(&self, to: &Type, out: &mut BytesMut) -> Result<IsNull, BoxError> {
-        match (self, to) {
-            (Value::Null, _) => Ok(IsNull::Yes),
-            (Value::Integer(number), &Type::UNKNOWN) => {
-                Ok(write!(out, "{number}").map(|()| IsNull::No)?)
-            }
-            (Value::Real(number), &Type::UNKNOWN) => {
-                Ok(write!(out, "{number:e}").map(|()| IsNull::No)?)
-            }
-            (Value::Integer(number), &Type::BOOL) => (*number != 0).to_sql(to, out),
-            (Value::Integer(number), &Type::INT2) => i16::try_from(*number)?.to_sql(to, out),
-            (Value::Integer(number), &Type::INT4) => i32::try_from(*number)?.to_sql(to, out),
-            (Value::Integer(number), _) => number.to_sql_checked(to, out),
-            (Value::Real(number), &Type::FLOAT4) => (*number as f32).to_sql(to, out),
-            (Value::Real(number), _) => number.to_sql_checked(to, out),
-            (Value::Text(text), _) => text.to_sql_checked(to, out),
-            (Value::Blob(blob), _) => (&blob[..]).to_sql_checked(to, out),
-        }
-    }
-
-    fn accepts(_: &Type) -> bool {
-        true
-    }
-
-    /// Only the text format is the same for all types that the server may infer.
-    fn encode_format(&self, to: &Type) -> Format {
-        if *to == Type::UNKNOWN { Format::Text } else { Format::Binary }
-    }
-
-    to_sql_checked!();
-}
-
-impl FromSql<'_> for Value {
-    fn from_sql(of: &Type, raw: &[u8]) -> Result<Value, BoxError> {
-        Ok(match *of {
-            Type::BOOL => i64::from(bool::from_sql(of, raw)?).into(),
-            Type::INT2 => i64::from(i16::from_sql(of, raw)?).into(),
-            Type::INT4 => i32::from_sql(of, raw)?.into(),
-            Type::INT8 => i64::from_sql(of, raw)?.into(),
-            Type::FLOAT4 => f64::from(f32::from_sql(of, raw)?).into(),
-            Type::FLOAT8 => f64::from_sql(of, raw)?.into(),
-            Type::BYTEA => raw.into(),
-            _ if <String as FromSql>::accepts(of) => String::from_sql(of, raw)?.into(),
-            _ => return Err(format!("cast the type {of} to bigint, float8 or text").into()),
-        })
-    }
-
-    fn from_sql_null(_: &Type) -> Result<Value, BoxError> {
-        Ok(Value::Null)
-    }
-
-    fn accepts(_: &Type) -> bool {
-        true
     }
 }
 

@@ -109,7 +109,11 @@ impl<P: Projection> AggregateProjector<P> {
         let Some(_running) = stop.run_until_cancelled(self.core.running.lock()).await else {
             return Ok(());
         };
-        self.core.storage.create_projection().await?;
+        self.core.while_present(self.catch_up(stop)).await
+    }
+
+    async fn catch_up(&self, stop: &CancellationToken) -> Result<(), Error> {
+        self.core.register().await?;
         let tended = self.core.tend(stop).await;
         let (run, handler) = self.begin(stop);
         let mut workers = self.processor.start(handler);
@@ -132,6 +136,10 @@ impl<P: Projection> AggregateProjector<P> {
         let Some(_running) = stop.run_until_cancelled(self.core.running.lock()).await else {
             return Ok(());
         };
+        self.core.while_present(self.listen(listener, stop)).await
+    }
+
+    async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {
         self.core.register_patiently(stop).await?;
         let (run, handler) = self.begin(stop);
         let mut workers = self.processor.start(handler);

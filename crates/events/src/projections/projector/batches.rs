@@ -20,6 +20,7 @@ use crate::log::dropped;
 use crate::payload::Registry;
 use crate::poison::{Orders, Poison};
 use crate::projections::error::Error;
+use crate::projections::instances::Presence;
 use crate::projections::message::Message;
 use crate::projections::query::{Effects, Projection, ProjectionStateSerialization, handle};
 
@@ -30,6 +31,7 @@ pub(super) struct Job<'a, P> {
     pub(super) source: &'a Source,
     pub(super) options: &'a ProjectorOptions,
     pub(super) wanted: Wanted<'a>,
+    pub(super) presence: &'a Presence,
     pub(super) stop: &'a CancellationToken,
 }
 
@@ -164,7 +166,7 @@ impl<P: Projection> Job<'_, P> {
         message: Option<&Message>,
         no: u64,
     ) -> Result<(), Error> {
-        if tx.is_lost() {
+        if tx.is_lost() || self.presence.stands_back() {
             return Err(Error::ProjectionFailedToLock);
         }
         tx.acquire_state().await?;

@@ -19,6 +19,7 @@ use crate::feed::SqlFeed;
 use crate::payload::Registry;
 use crate::poison::{self, Attempt, State};
 use crate::projections::error::{Error, outlast};
+use crate::projections::instances::{Presence, Types};
 use crate::projections::message::ProjectionNotification;
 use crate::projections::notify::delay_or_default;
 use crate::projections::query::{
@@ -52,6 +53,7 @@ pub(super) struct Core<P> {
     pub(super) options: ProjectorOptions,
     registry: Arc<Registry>,
     source: Source,
+    presence: Presence,
     /// Attempts after which an event is parked, or 0.
     pub(super) park_after: AtomicU32,
     /// Held during a run.
@@ -101,8 +103,15 @@ impl<P: Projection> Core<P> {
         }
         options.retry_delay = delay_or_default(options.retry_delay);
         let (running, asked) = (Mutex::default(), Notify::new());
+        let presence = Presence::new(
+            storage.db().clone(),
+            &storage.name,
+            storage.types.clone(),
+            &options.lease,
+        );
         Ok(Arc::new(Core {
             projection,
+            presence,
             storage,
             registry,
             source: options.loader.clone().map_or(source, Source::Loader),
@@ -115,9 +124,31 @@ impl<P: Projection> Core<P> {
         }))
     }
 
-    /// Registers the projection, and waits for the database if necessary. A stop ends the wait.
+    /// Registers the projection, this projector, and the types that it handles.
+    pub(super) async fn register(&self) -> Result<(), Error> {
+        self.storage.create_projection().await?;
+        self.presence.enter().await?;
+        let projection = self.storage.registration().await?;
+        let tallies = projection.tallies(projection.active);
+        Ok(tallies.join(&**self.storage.db(), &self.storage.types).await.map(drop)?)
+    }
+
+    /// Does `work` as a projector that the others count as running.
+    pub(super) async fn while_present(
+        &self,
+        work: impl Future<Output = Result<(), Error>>,
+    ) -> Result<(), Error> {
+        let done = tokio::select! {
+            done = work => done,
+            never = self.presence.stay() => match never {},
+        };
+        self.presence.leave().await;
+        done
+    }
+
+    /// Like [`Core::register`], but waits for the database if necessary. A stop ends the wait.
     pub(super) async fn register_patiently(&self, stop: &CancellationToken) -> Result<(), Error> {
-        let register = outlast(|| self.storage.create_projection());
+        let register = outlast(|| self.register());
         stop.run_until_cancelled(register).await.unwrap_or(Ok(()))
     }
 
@@ -171,8 +202,18 @@ impl<P: Projection> Core<P> {
             self.attempted.store(current.active, Ordering::SeqCst);
             current.active
         });
+
+        // The head was read first. So this look sees each projector that began before those events.
+        self.presence.look().await?;
+        if self.presence.stands_back() {
+            let is_current = self.storage.is_current(&current, generation, notification).await?;
+            return Ok(if is_current { Outcome::Done } else { Outcome::Later });
+        }
+        let db = &**self.storage.db();
+        let foreign = current.tallies(generation).join(db, &self.storage.types).await?;
+
         let mut tx = self.storage.acquire_in(generation, current, notification).await?;
-        let outcome = self.work(&mut tx, notification, stop).await;
+        let outcome = self.work(&mut tx, notification, &foreign, stop).await;
         if building.is_some() && matches!(outcome, Ok(Outcome::Ignored)) {
             self.is_interrupted.store(true, Ordering::SeqCst);
         }
@@ -182,17 +223,23 @@ impl<P: Projection> Core<P> {
         outcome
     }
 
+    /// `foreign` are the types that only other builds handle.
     async fn work(
         &self,
         tx: &mut ProjectorTransaction<'_>,
         notification: Option<&ProjectionNotification>,
+        foreign: &Types,
         stop: &CancellationToken,
     ) -> Result<Outcome, Error> {
-        let Core { projection, registry, source, options, storage, .. } = self;
+        let Core { projection, registry, source, options, storage, presence, .. } = self;
         let aggregate_type = storage.aggregate_type.as_deref();
         let wanted = Wanted { notification, aggregate_type, after: 0, last: tx.projection.head };
-        let orders = tx.poisons().orders(&**storage.db()).await?;
-        match (Job { projection, registry, source, options, wanted, stop }).run(tx, &orders).await?
+        let mut orders = tx.poisons().orders(&**storage.db()).await?;
+        // A parked event stays parked until a build that handles it comes back.
+        orders.due.retain(|parked| !foreign.contains(&parked.kind));
+        match (Job { projection, registry, source, options, wanted, presence, stop })
+            .run(tx, &orders)
+            .await?
         {
             None => Ok(Outcome::Done),
             Some(failure) => self.resolve(tx, failure, notification).await,
@@ -389,23 +436,29 @@ impl<P: Projection> Core<P> {
         }
     }
 
-    /// Deletes the rows of an outdated generation.
-    async fn remove(&self, of: &Registration, generation: u64) -> Result<(), Error> {
-        let (db, some) =
-            (self.storage.db(), format!("name = ?1 AND part >= ?2 LIMIT {REMOVED_AT_ONCE}"));
-        let delete = of.checkpoint(generation, "").bind(match db.dialect() {
+    async fn remove_rows(&self, name: &str) -> Result<(), DbError> {
+        let (db, some) = (self.storage.db(), format!("name = ?1 LIMIT {REMOVED_AT_ONCE}"));
+        let delete = Statement::new(match db.dialect() {
             Dialect::MariaDb => format!("DELETE FROM ev_checkpoint WHERE {some}"),
             _ => format!(
                 "DELETE FROM ev_checkpoint WHERE name = ?1 AND part IN \
                  (SELECT part FROM ev_checkpoint WHERE {some})"
             ),
         });
-        while db
-            .write(&WriteId::random(), delete.clone().into())
-            .await?
-            .iter()
-            .any(|it| it.rows > 0)
-        {}
+        loop {
+            let done = db.write(&WriteId::random(), delete.clone().bind(name).into()).await?;
+            if done.iter().all(|it| it.rows == 0) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Deletes the rows of an outdated generation.
+    async fn remove(&self, of: &Registration, generation: u64) -> Result<(), Error> {
+        let (db, tallies) = (self.storage.db(), of.tallies(generation));
+        for name in [of.checkpoint(generation, "").name, tallies.marks_name(), tallies.name()] {
+            self.remove_rows(&name).await?;
+        }
         let (mut effects, poisons) = (Effects::new(generation), of.poisons(generation));
         let forget = Statement::new("DELETE FROM ev_checkpoint WHERE name IN (?1, ?2, ?3)");
         let forget = forget.bind(of.settled_past_stops(generation).name);

@@ -19,7 +19,9 @@ use crate::lease::Lease;
 use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, check_name};
 use crate::poison::{self, Poisons};
 use crate::projections::error::Error;
+use crate::projections::instances::Types;
 use crate::projections::message::ProjectionNotification;
+use crate::projections::passed::Step;
 use crate::projections::query::Projection;
 use crate::projections::registration::Registration;
 use crate::projections::store::SqlEventStore;
@@ -48,8 +50,7 @@ pub struct ProjectorStorage {
     feed: SqlFeed,
     pub(super) name: String,
     pub(super) aggregate_type: Option<String>,
-    /// True if only UUIDs are ids of aggregates, as in an event store.
-    needs_uuids: bool,
+    pub(super) types: Types,
     can_rebuild: bool,
     options: ProjectorOptions,
     /// The workers of this process wait for each other here, instead of failing at the lease. A
@@ -65,6 +66,8 @@ pub struct ProjectorTransaction<'a> {
     pub(super) checkpoint: Checkpoint,
     lease: Lease,
     pub(super) stored: ProjectionRawState,
+    /// See [`Step::mark`].
+    mark: u64,
     /// True if this transaction may have set the lock field.
     has_marked: bool,
     /// True between a handler's success and its commit. A close then leaves the lock field set.
@@ -87,8 +90,7 @@ impl ProjectorStorage {
         check("projectionName", projection.name(), KEY_BYTES_MAX)?;
         check("streamName", projection.from_stream(), NAME_BYTES_MAX)?;
         let feed = store.feed_unchecked(projection.from_stream())?;
-        let storage = ProjectorStorage::on(feed, projection, aggregate_type, options)?;
-        Ok(ProjectorStorage { needs_uuids: true, ..storage })
+        ProjectorStorage::on(feed, projection, aggregate_type, options)
     }
 
     pub(super) fn on(
@@ -102,7 +104,7 @@ impl ProjectorStorage {
         Ok(ProjectorStorage {
             feed,
             name: projection.name().to_owned(),
-            needs_uuids: false,
+            types: projection.handled().iter().map(|name| (*name).to_owned()).collect(),
             aggregate_type: aggregate_type.map(str::to_owned),
             can_rebuild: projection.can_rebuild(),
             options: options.clone(),
@@ -142,8 +144,7 @@ impl ProjectorStorage {
     pub async fn load_state(&self, aggregate_id: &str) -> Result<ProjectionRawState, Error> {
         loop {
             let projection = self.registration().await?;
-            let stored =
-                self.read(&projection.checkpoint(projection.active, aggregate_id)).await?.0;
+            let stored = self.read(&projection, projection.active, aggregate_id).await?.0;
             // After a swap, the rows of the old generation may be gone already.
             if stored.state.is_some() || self.registration().await?.active == projection.active {
                 return Ok(stored);
@@ -204,10 +205,6 @@ impl ProjectorStorage {
         }
     }
 
-    fn is_id(&self, id: &str) -> bool {
-        if self.needs_uuids { id.parse::<uuid::Uuid>().is_ok() } else { !id.is_empty() }
-    }
-
     pub(super) async fn acquire_in(
         &self,
         generation: u64,
@@ -216,7 +213,7 @@ impl ProjectorStorage {
     ) -> Result<ProjectorTransaction<'_>, Error> {
         let part = match (&self.aggregate_type, notification) {
             (None, _) => "",
-            (Some(_), Some(it)) if self.is_id(&it.aggregate_id) => &it.aggregate_id,
+            (Some(_), Some(it)) if !it.aggregate_id.is_empty() => &it.aggregate_id,
             (Some(_), _) => return Err(Error::NoProjectionRequired),
         };
         let slot = (xxh3_64(part.as_bytes()) % LEASES as u64) as usize;
@@ -226,7 +223,7 @@ impl ProjectorStorage {
         let _turn = _turn.map_err(|_| Error::ProjectionFailedToLock)?;
         let checkpoint = projection.checkpoint(generation, part);
         // The first look saves the writes of a lease if there is nothing to do.
-        let (stored, marks) = self.read(&checkpoint).await?;
+        let (stored, marks) = self.read(&projection, generation, part).await?;
         self.report_lag(&projection, generation, stored.scanned_to);
         self.check(&stored, &marks, notification)?;
         if stored.scanned_to == 0
@@ -245,6 +242,7 @@ impl ProjectorStorage {
             checkpoint,
             lease,
             stored,
+            mark: 0,
             has_marked: false,
             is_uncommitted: false,
             _turn,
@@ -259,6 +257,25 @@ impl ProjectorStorage {
         }
     }
 
+    /// True when there is no event to look at, so that a projector which stands back is done.
+    pub(super) async fn is_current(
+        &self,
+        of: &Registration,
+        generation: u64,
+        notification: Option<&ProjectionNotification>,
+    ) -> Result<bool, Error> {
+        let (part, wanted) = match (&self.aggregate_type, notification) {
+            (Some(_), Some(it)) if of.has_aggregate(&**self.db(), &it.aggregate_id).await? => {
+                (it.aggregate_id.as_str(), it.no.min(of.head))
+            }
+            (Some(_), _) => return Ok(true),
+            (None, _) => ("", of.head),
+        };
+        let (stored, marks) = self.read(of, generation, part).await?;
+        let waits_for_operator = marks.has_failed && self.aggregate_type.is_some();
+        Ok(waits_for_operator || stored.scanned_to.max(of.last_dropped) >= wanted)
+    }
+
     /// Reports the lag of a stream's active generation. That of aggregates needs a long query.
     fn report_lag(&self, projection: &Registration, generation: u64, scanned_to: u64) {
         if self.aggregate_type.is_none() && generation == projection.active {
@@ -267,15 +284,28 @@ impl ProjectorStorage {
         }
     }
 
-    async fn read(&self, checkpoint: &Checkpoint) -> Result<(ProjectionRawState, Marks), Error> {
+    async fn read(
+        &self,
+        of: &Registration,
+        generation: u64,
+        part: &str,
+    ) -> Result<(ProjectionRawState, Marks), Error> {
         let sql = "SELECT position, scanned_to, state, failed, locked, (SELECT head FROM ev_log \
-                   WHERE id = (SELECT log_id FROM ev_projection WHERE name = ?3)) \
+                   WHERE id = (SELECT log_id FROM ev_projection WHERE name = ?3)), \
+                   (SELECT MAX(scanned_to) FROM ev_checkpoint WHERE name = ?4 AND part IN ('', ?2)) \
                    FROM ev_checkpoint WHERE name = ?1 AND part = ?2";
-        let query = checkpoint.bind(sql.to_owned()).bind(&self.name);
+        let query = of.checkpoint(generation, part).bind(sql.to_owned()).bind(&self.name);
+        let query = query.bind(of.tallies(generation).marks_name());
         let Some(mut row) = self.db().read_one(query).await? else { return Ok(Default::default()) };
         let (position, scanned_to, state) = (row.take(0)?, row.take(1)?, row.take(2)?);
         let has_failed = row.take::<Option<Bytes>>(3)?.is_some();
-        let marks = Marks { has_failed, is_locked: row.take::<i64>(4)? != 0, head: row.take(5)? };
+        let counted_to = row.take::<Option<u64>>(6)?.unwrap_or(scanned_to);
+        let marks = Marks {
+            has_failed,
+            is_locked: row.take::<i64>(4)? != 0,
+            head: row.take(5)?,
+            counted_to,
+        };
         Ok((ProjectionRawState { position, scanned_to, state }, marks))
     }
 
@@ -305,13 +335,15 @@ struct Marks {
     is_locked: bool,
     /// Head of the stream at the same moment.
     head: u64,
+    /// See [`Step::mark`].
+    counted_to: u64,
 }
 
 impl ProjectorTransaction<'_> {
     /// Returns the committed progress. With the lock field, the first call sets that field.
     pub async fn acquire_state(&mut self) -> Result<&ProjectionRawState, Error> {
         if self.storage.options.lock_field && !std::mem::replace(&mut self.has_marked, true) {
-            self.write(self.update("locked = 1, failed = NULL"), Vec::new()).await?;
+            self.write(vec![self.update("locked = 1, failed = NULL")], Vec::new()).await?;
         }
         Ok(&self.stored)
     }
@@ -326,11 +358,17 @@ impl ProjectorTransaction<'_> {
         new.scanned_to = new.scanned_to.max(new.position);
         let update = self.update("position = ?4, scanned_to = ?5, state = ?6, failed = NULL");
         let update = update.bind(new.position).bind(new.scanned_to).bind(new.state.clone());
-        let written = self.write(update, effects).await;
+        let (part, from) = (&self.checkpoint.part, self.stored.scanned_to);
+        let step = Step { part, mark: self.mark, from, to: new.scanned_to };
+        let tallies = self.projection.tallies(self.generation);
+        let mut own = vec![update];
+        own.extend(tallies.count(self.storage.db().dialect(), &self.storage.types, &step));
+        let written = self.write(own, effects).await;
         // Refused effects are the handler's failure, and the operator learns of that anyway.
         self.is_uncommitted &= !matches!(written, Ok(()) | Err(Error::ProjectionHandler(_)));
         written?;
         self.storage.report_lag(&self.projection, self.generation, new.scanned_to);
+        self.mark = new.scanned_to;
         self.stored = new;
         Ok(())
     }
@@ -342,12 +380,12 @@ impl ProjectorTransaction<'_> {
 
     /// Like [`ProjectorTransaction::persist_failure`], with further statements.
     pub(super) async fn fail(&self, error: &str, also: Vec<Statement>) -> Result<(), Error> {
-        self.write(self.update("failed = ?4").bind(poison::storable(error)), also).await
+        self.write(vec![self.update("failed = ?4").bind(poison::storable(error))], also).await
     }
 
     /// Runs statements under the fence, and leaves the checkpoint as it is.
     pub(super) async fn note(&self, statements: Vec<Statement>) -> Result<(), Error> {
-        self.write(self.update("position = position"), statements).await
+        self.write(vec![self.update("position = position")], statements).await
     }
 
     pub(super) fn poisons(&self) -> Poisons {
@@ -381,7 +419,9 @@ impl ProjectorTransaction<'_> {
         notification: Option<&ProjectionNotification>,
     ) -> Result<(), Error> {
         let marks;
-        (self.stored, marks) = self.storage.read(&self.checkpoint).await?;
+        (self.stored, marks) =
+            self.storage.read(&self.projection, self.generation, &self.checkpoint.part).await?;
+        self.mark = marks.counted_to;
         if marks.is_locked {
             if !marks.has_failed {
                 self.persist_failure(DIED).await?;
@@ -399,7 +439,7 @@ impl ProjectorTransaction<'_> {
         self.checkpoint.bind(sql).bind(self.stored.scanned_to).expect(1)
     }
 
-    async fn write(&self, update: Statement, effects: Vec<Statement>) -> Result<(), Error> {
+    async fn write(&self, updates: Vec<Statement>, effects: Vec<Statement>) -> Result<(), Error> {
         let (db, has_effects) = (self.storage.db(), !effects.is_empty());
         let mut statements = vec![
             self.lease.fence().check(db.dialect()),
@@ -407,7 +447,7 @@ impl ProjectorTransaction<'_> {
         ];
         statements
             .extend((self.stored.scanned_to == 0).then(|| self.checkpoint.create(db.dialect())));
-        statements.push(update);
+        statements.extend(updates);
         let own = statements.len();
         statements.extend(effects);
         let Err(error) = db.write(&WriteId::random(), statements.into()).await else {

@@ -62,7 +62,11 @@ impl<P: Projection> StreamProjector<P> {
         let Some(_running) = stop.run_until_cancelled(self.0.running.lock()).await else {
             return Ok(());
         };
-        self.0.storage.create_projection().await?;
+        self.0.while_present(self.catch_up(stop)).await
+    }
+
+    async fn catch_up(&self, stop: &CancellationToken) -> Result<(), Error> {
+        self.0.register().await?;
         // A rebuild comes first, because it may be the repair of a generation that fails.
         let tended = self.0.tend(stop).await;
         process(&self.0, None, stop).await.and(tended)
@@ -77,6 +81,10 @@ impl<P: Projection> StreamProjector<P> {
         let Some(_running) = stop.run_until_cancelled(self.0.running.lock()).await else {
             return Ok(());
         };
+        self.0.while_present(self.listen(listener, stop)).await
+    }
+
+    async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {
         self.0.register_patiently(stop).await?;
         // Notifications that come during the work become one.
         let (sender, mut due) = tokio::sync::watch::channel(Due::default());

@@ -218,7 +218,7 @@ impl SqlEventStore {
         let (mut statements, mut owners) = (vec![log.raise_head(count)], vec![None]);
         for ((index, message), later) in messages.iter().enumerate().zip((0..count).rev()) {
             statements.extend(message.check()?.map(|it| {
-                let (kind, id) = (it.aggregate_type.to_owned(), it.aggregate_id.to_string());
+                let (kind, id) = (it.aggregate_type.to_owned(), it.id().to_owned());
                 log.check_version(&Source { kind, id, version: Some(it.version) }, is_next)
             }));
             let mut insert = Statement::new(sql.clone()).bind(log.id()).bind(later);

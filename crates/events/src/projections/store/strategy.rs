@@ -55,7 +55,7 @@ pub trait PersistenceStrategy: MessageFactory + Send + Sync + 'static {
             data.into(),
             meta.into(),
             changed.map(|it| it.aggregate_type).into(),
-            changed.map(|it| it.aggregate_id.to_string()).into(),
+            changed.map(|it| it.id()).into(),
             changed.map(|it| it.version).into(),
             to_micros(message.created_at).into(),
             media_type.into(),

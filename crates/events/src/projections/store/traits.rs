@@ -34,6 +34,16 @@ pub trait EventStore: ReadOnlyEventStore {
     /// Creates an empty stream.
     async fn create(&self, stream: &str) -> Result<(), Error>;
 
+    /// Creates an empty stream, unless it exists. Any number of processes may call this at once.
+    async fn create_if_missing(&self, stream: &str) -> Result<(), Error> {
+        match self.create(stream).await {
+            Err(Error::StreamExists(_)) => Ok(()),
+            // The faster process may have made the stream's table.
+            Err(Error::TableExists(_)) if self.has_stream(stream).await? => Ok(()),
+            created => created,
+        }
+    }
+
     /// Appends up to 500 messages: all, or none. The versions of each aggregate must increase.
     async fn append_to(&self, stream: &str, messages: &[Message]) -> Result<(), Error>;
 

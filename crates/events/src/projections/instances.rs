@@ -1,0 +1,212 @@
+//! The running projectors of one projection, each with the types that it handles.
+//!
+//! During a deployment, an old build would move the checkpoint past events that only the new build
+//! handles. So a projector *stands back* while another one handles all its types and more.
+//!
+//! Each projector has a row while it runs. As long as all rows have the same types, nobody writes
+//! to them, so an idle database stays idle. Beside another build, each projector counts up in its
+//! row, and removes a row of other types that has stopped counting.
+//!
+//! *Invariant*: a wrong guess about who is alive loses nothing unseen: see `passed.rs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::message::random_uuid;
+use crate::checkpoint::{Checkpoint, IS_NAMED};
+use crate::db::{Database, DbError, ReadLevel, Row, Statement, WriteId};
+use crate::lease::{LeaseOptions, TTL_MAX};
+
+/// Looks at the rows in one time to live.
+const LOOKS_PER_TTL: u32 = 4;
+
+/// Rows with the same types above which a new projector removes them. Killed projectors leave
+/// theirs behind, and a running one writes its own again.
+const SAME_ROWS_MAX: usize = 100;
+
+/// Longest wait for the removal of the own row. Without that, others wait for the time to live.
+const LEAVE_MAX: Duration = Duration::from_secs(2);
+
+pub(super) type Types = BTreeSet<String>;
+
+/// The row of one projector.
+pub(super) struct Instance {
+    id: String,
+    beats: u64,
+    ttl: Duration,
+    pub(super) types: Types,
+}
+
+impl Instance {
+    pub(super) async fn all(db: &dyn Database, projection: &str) -> Result<Vec<Instance>, DbError> {
+        let sql = "SELECT part, position, scanned_to, state FROM ev_checkpoint WHERE name = ?1";
+        let rows =
+            db.read(ReadLevel::Linearizable, Statement::new(sql).bind(rows_name(projection)));
+        rows.await?.into_iter().map(Instance::from_row).collect()
+    }
+
+    fn from_row(mut row: Row) -> Result<Instance, DbError> {
+        let (id, beats, ttl) = (row.take(0)?, row.take(1)?, Duration::from_millis(row.take(2)?));
+        let types = serde_json::from_slice(&row.take::<Bytes>(3)?).unwrap_or_default();
+        Ok(Instance { id, beats, ttl, types })
+    }
+
+    /// True when a projector of `types` has to stand back for this one.
+    pub(super) fn outranks(&self, types: &Types) -> bool {
+        self.types.len() > types.len() && self.types.is_superset(types)
+    }
+}
+
+fn rows_name(projection: &str) -> String {
+    format!("projection:running:{projection}")
+}
+
+/// One projector among the others.
+pub(super) struct Presence {
+    db: Arc<dyn Database>,
+    projection: String,
+    types: Types,
+    id: String,
+    options: LeaseOptions,
+    stands_back: AtomicBool,
+}
+
+/// A count of another projector, and for how long this one has seen no other.
+struct Silence {
+    beats: u64,
+    length: Duration,
+}
+
+impl Presence {
+    pub(super) fn new(
+        db: Arc<dyn Database>,
+        projection: &str,
+        types: Types,
+        options: &LeaseOptions,
+    ) -> Presence {
+        let ttl = if options.ttl.is_zero() { LeaseOptions::DEFAULT_TTL } else { options.ttl };
+        Presence {
+            db,
+            projection: projection.to_owned(),
+            types,
+            id: random_uuid().to_string(),
+            options: LeaseOptions { ttl: ttl.min(TTL_MAX), ..options.clone() },
+            stands_back: AtomicBool::new(false),
+        }
+    }
+
+    /// The result of the last look.
+    pub(super) fn stands_back(&self) -> bool {
+        self.stands_back.load(Ordering::Relaxed)
+    }
+
+    /// Reads the rows, and decides whether to stand back.
+    pub(super) async fn look(&self) -> Result<Vec<Instance>, DbError> {
+        let all = Instance::all(&*self.db, &self.projection).await?;
+        let wider = all.iter().find(|other| other.outranks(&self.types));
+        let projection = &self.projection;
+        match (self.stands_back.swap(wider.is_some(), Ordering::Relaxed), wider) {
+            (false, Some(wider)) => {
+                let types: Vec<_> = wider.types.difference(&self.types).collect();
+                tracing::info!(
+                    projection,
+                    ?types,
+                    "a projector stands back for one that also handles these types"
+                );
+            }
+            (true, None) => tracing::info!(projection, "a projector no longer stands back"),
+            _ => {}
+        }
+        Ok(all)
+    }
+
+    /// Writes the own row.
+    pub(super) async fn enter(&self) -> Result<(), DbError> {
+        let all = self.look().await?;
+        let same: Vec<_> = all.iter().filter(|other| other.types == self.types).collect();
+        let mut statements = Vec::new();
+        if same.len() > SAME_ROWS_MAX {
+            statements.extend(same.iter().take(SAME_ROWS_MAX).map(|other| self.remove(other)));
+        }
+        statements.extend(self.beat());
+        self.write(statements).await
+    }
+
+    /// Keeps the own row, and removes those of dead projectors.
+    pub(super) async fn stay(&self) -> Infallible {
+        let LeaseOptions { ttl, clock } = &self.options;
+        let mut silences = BTreeMap::new();
+        loop {
+            clock.sleep_until(clock.monotonic() + *ttl / LOOKS_PER_TTL).await;
+            if let Err(error) = self.tend(&mut silences).await {
+                tracing::debug!(%error, projection = self.projection, "a projector cannot see the others");
+                // The others could not reach the database either.
+                silences.clear();
+            }
+        }
+    }
+
+    async fn tend(&self, silences: &mut BTreeMap<String, Silence>) -> Result<(), DbError> {
+        let all = self.look().await?;
+        let others: Vec<_> = all.iter().filter(|other| other.types != self.types).collect();
+        if others.is_empty() && all.iter().any(|row| row.id == self.id) {
+            return Ok(());
+        }
+
+        // A silence is counted in looks, not by the clock. So a wait for the database is none.
+        let mut statements = self.beat();
+        let before = std::mem::take(silences);
+        for other in others {
+            let length = match before.get(&other.id) {
+                Some(last) if last.beats == other.beats => {
+                    last.length + self.options.ttl / LOOKS_PER_TTL
+                }
+                _ => Duration::ZERO,
+            };
+            if length >= other.ttl {
+                statements.push(self.remove(other));
+            }
+            silences.insert(other.id.clone(), Silence { beats: other.beats, length });
+        }
+        self.write(statements).await
+    }
+
+    /// Removes the own row, so that an older build goes on at once.
+    pub(super) async fn leave(&self) {
+        let row = self.row(&self.id);
+        if !matches!(tokio::time::timeout(LEAVE_MAX, row.remove(&*self.db)).await, Ok(Ok(()))) {
+            tracing::debug!(projection = self.projection, "a projector has left its row behind");
+        }
+    }
+
+    fn beat(&self) -> Vec<Statement> {
+        let row = self.row(&self.id);
+        let update = row.bind(format!(
+            "UPDATE ev_checkpoint SET position = position + 1, scanned_to = ?3, state = ?4 WHERE {IS_NAMED}"
+        ));
+        let types = serde_json::json!(self.types).to_string().into_bytes();
+        vec![
+            row.create(self.db.dialect()),
+            update.bind(quire_base::millis(self.options.ttl)).bind(types),
+        ]
+    }
+
+    /// The row stays if its projector has counted up meanwhile.
+    fn remove(&self, other: &Instance) -> Statement {
+        let delete = format!("DELETE FROM ev_checkpoint WHERE {IS_NAMED} AND position = ?3");
+        self.row(&other.id).bind(delete).bind(other.beats)
+    }
+
+    fn row(&self, id: &str) -> Checkpoint {
+        Checkpoint::new(rows_name(&self.projection), id)
+    }
+
+    async fn write(&self, statements: Vec<Statement>) -> Result<(), DbError> {
+        self.db.write(&WriteId::random(), statements.into()).await.map(drop)
+    }
+}
