@@ -85,7 +85,7 @@ pub struct Style {
     pub null: Option<String>,
     /// Table of the mode `insert`.
     pub table: Option<String>,
-    /// Puts `'` before each text for which [`is_formula`] is true, in `csv`, `tabs` and `list`.
+    /// Puts `'` before each text for which [`needs_guard`] is true, in `csv`, `tabs` and `list`.
     pub guards_formulas: bool,
 }
 
@@ -93,6 +93,17 @@ pub struct Style {
 /// tell the guard from a `'` of the text.
 pub fn is_formula(text: &[u8]) -> bool {
     text.iter().find(|byte| **byte != b'\'').is_some_and(|first| b"=+-@\t\r".contains(first))
+}
+
+/// True for a formula, unless it is a phone number. That has no letter, so it can name no function
+/// and no cell.
+pub fn needs_guard(text: &[u8]) -> bool {
+    const PHONE_DIGITS_MIN: usize = 7;
+    let is_phone_number = text.strip_prefix(b"+").is_some_and(|number| {
+        number.iter().all(|byte| b"0123456789 ()./-".contains(byte))
+            && number.iter().filter(|byte| byte.is_ascii_digit()).count() >= PHONE_DIGITS_MIN
+    });
+    is_formula(text) && !is_phone_number
 }
 
 pub struct Output<'w> {
@@ -205,7 +216,7 @@ impl<'w> Output<'w> {
         let fields = row.iter().map(|value| match value {
             _ if self.mode == Mode::Quote => literal::value(value, true).into_bytes(),
             Value::Text(text) | Value::Iso8601(text)
-                if self.style.guards_formulas && is_formula(text.as_bytes()) =>
+                if self.style.guards_formulas && needs_guard(text.as_bytes()) =>
             {
                 field(&Value::Text([b"'", text.as_bytes()].concat().into()))
             }

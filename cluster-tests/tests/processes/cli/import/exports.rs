@@ -80,9 +80,10 @@ async fn any_table_comes_back_equal() -> Result<()> {
 async fn a_text_is_no_formula_unless_the_export_is_exact() -> Result<()> {
     let cluster = CLUSTER.get().await?;
     let create = "CREATE TABLE t(\"=a\" TEXT, n INT);
-        INSERT INTO t VALUES('=1+1',-1),('+1',NULL),('-a',2),('@b,c',3),(NULL,NULL)";
+        INSERT INTO t VALUES('=1+1',-1),('+1',NULL),('+55 (12) 3923-5555',4),('-a',2),('@b,c',3),(NULL,NULL)";
     run(&cluster, &["sql", "formulas", create])?;
-    let guarded = "\"'=a\",n\r\n'=1+1,-1\r\n'+1,\r\n'-a,2\r\n\"'@b,c\",3\r\n\\N,\r\n";
+    let guarded =
+        "\"'=a\",n\r\n'=1+1,-1\r\n'+1,\r\n+55 (12) 3923-5555,4\r\n'-a,2\r\n\"'@b,c\",3\r\n\\N,\r\n";
     assert_eq!(run(&cluster, &["export", "formulas", "--table=t"])?, guarded);
     let exact = run(&cluster, &["export", "formulas", "--table=t", "--exact"])?;
     assert_eq!(exact, guarded.replace('\'', ""));

@@ -12,7 +12,7 @@
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 
-use crate::output::table::is_formula;
+use crate::output::table::{is_formula, needs_guard};
 use quire_base::codec::hexadecimal;
 use quire_base::sql::lexer::is_any;
 use quire_client::Value;
@@ -281,7 +281,7 @@ pub struct Style {
 pub fn write_header(out: &mut String, columns: &[Column], style: Style) {
     let Style { separator, guards } = style;
     for Column { name, .. } in columns {
-        let guard = if guards && is_formula(name.as_bytes()) { "'" } else { "" };
+        let guard = if guards && needs_guard(name.as_bytes()) { "'" } else { "" };
         put_text(out, &format!("{guard}{name}"), !is_word(name));
         out.push(separator);
     }
@@ -326,7 +326,7 @@ pub fn write_row(out: &mut String, columns: &[Column], row: &[Value], style: Sty
             }
             ValueRef::Blob(blob) => write!(out, "x'{}'", hexadecimal(blob)),
             ValueRef::Text(bytes) => {
-                let guard = if guards && is_formula(bytes) { "'" } else { "" };
+                let guard = if guards && needs_guard(bytes) { "'" } else { "" };
                 let text = [guard, &String::from_utf8_lossy(bytes)].concat();
                 let is_quoted =
                     needs_quotes(&text) || is_null_word(&text, column) || !comes_back(&text, false);
