@@ -25,6 +25,9 @@ use quire_base::DatabaseName;
 
 const COMMITS_MAX: u64 = 25;
 
+/// By this factor each stretch of a search is longer than the one before it.
+const SEARCH_GROWTH: u64 = 8;
+
 /// Longest wait for the newest commits to reach the archive.
 const FLUSH_MAX: Duration = Duration::from_secs(3);
 
@@ -71,10 +74,12 @@ struct Commit {
     tables: Option<Vec<TableChange>>,
 }
 
+/// With `table`, lists only the commits that have changed its rows.
 pub(crate) async fn list(
     member: &Arc<Member>,
     name: &DatabaseName,
     wanted: Wanted,
+    table: Option<&str>,
 ) -> Result<Listing, Failure> {
     let store = member.existing(name).await?;
     let version = store.applied().version;
@@ -88,10 +93,10 @@ pub(crate) async fn list(
         let _ = timeout(FLUSH_MAX, flush_all(member, std::slice::from_ref(archive))).await;
     }
 
-    let mut found = read(member, archive, wanted).await;
+    let mut found = read(member, archive, wanted, table).await;
     if found.as_ref().is_err_and(is_outdated) {
         // The archiver has merged some of the listed files.
-        found = read(member, archive, wanted).await;
+        found = read(member, archive, wanted, table).await;
     }
     let noted = |error| Listing { note: Some(format!("{error:#}")), ..Listing::default() };
     Ok(Listing { archive: Some(health(member, archive)), version, ..found.unwrap_or_else(noted) })
@@ -105,7 +110,12 @@ fn health(member: &Member, archive: &Archive) -> ArchiveHealth {
     }
 }
 
-async fn read(member: &Member, archive: &Archive, wanted: Wanted) -> Result<Listing> {
+async fn read(
+    member: &Member,
+    archive: &Archive,
+    wanted: Wanted,
+    table: Option<&str>,
+) -> Result<Listing> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let place = Place::parse(&archive.destination).await?;
     let lines = Directory::list(directory_of(&place, &cluster, archive.id)).await?.lines();
@@ -115,17 +125,28 @@ async fn read(member: &Member, archive: &Archive, wanted: Wanted) -> Result<List
 
     let turn = ReplayTurn::wait(member).await.context(TOO_SLOW)?;
     let data_dir = member.config().data_dir.clone();
-    let work = move || async move { timeout(REPLAY_MAX, replay(&lines, wanted, &data_dir)).await };
+    let table = table.map(str::to_owned);
+    let work = move || async move {
+        timeout(REPLAY_MAX, replay(&lines, wanted, table.as_deref(), &data_dir)).await
+    };
     turn.run(work).await?.ok().context(TOO_SLOW)?
 }
 
-async fn replay(lines: &[Line], wanted: Wanted, data_dir: &Path) -> Result<Listing> {
+async fn replay(
+    lines: &[Line],
+    wanted: Wanted,
+    table: Option<&str>,
+    data_dir: &Path,
+) -> Result<Listing> {
     let last = match wanted {
         Wanted::Until(version) => Walk::newest(lines, version),
         Wanted::Around { ms } => Walk::newest(lines, version_near(lines, ms).unwrap_or(u64::MAX)),
         Wanted::RowsOf(version) => Some(version),
     };
     let Some(last) = last else { return Ok(Listing::default()) };
+    if let Some(table) = table {
+        return search(lines, last, table, data_dir).await;
+    }
     let wants_rows = matches!(wanted, Wanted::RowsOf(_));
     let walk = Walk::plan(lines, last, if wants_rows { 1 } else { COMMITS_MAX }).await?;
 
@@ -145,4 +166,51 @@ async fn replay(lines: &[Line], wanted: Wanted, data_dir: &Path) -> Result<Listi
     commits.reverse();
     let next = commits.last().and_then(|oldest| Walk::newest(lines, oldest.version - 1));
     Ok(Listing { commits, next, ..Listing::default() })
+}
+
+/// Finds the newest commits of one table up to the version `last`.
+///
+/// A walk runs forwards, so the search goes back in stretches. These grow, because a table with few
+/// commits needs long ones, and a busy table must not get them. When the time is up, the listing's
+/// `next` says where to go on.
+async fn search(lines: &[Line], last: u64, table: &str, data_dir: &Path) -> Result<Listing> {
+    let began = Instant::now();
+    let scratch = quire_backup::scratch::directory(Some(data_dir));
+    let mut listing = Listing { next: Some(last), ..Listing::default() };
+    let mut length = None;
+
+    while let Some(end) = listing.next
+        && (listing.commits.len() as u64) < COMMITS_MAX
+        && began.elapsed() < REPLAY_MAX / 4
+    {
+        let mut found = Vec::new();
+        let mut visit = |Step { version, time_ms, pages, connection, sql, tables }| {
+            ensure!(length.is_none() || began.elapsed() < REPLAY_MAX / 2, TOO_SLOW);
+            let tables = rows::compare(&connection, tables, Room::NONE);
+            if tables.iter().any(|change| change.name.eq_ignore_ascii_case(table)) {
+                found.push(Commit { version, time_ms, pages, sql, tables: Some(tables) });
+            }
+            Ok(())
+        };
+        let stretch = async {
+            let walk = Walk::plan(lines, end, COMMITS_MAX).await?.of_table(table, length);
+            walk.run(&scratch, &mut visit).await?;
+            anyhow::Ok(walk.start())
+        };
+        let start = match stretch.await {
+            Ok(start) => start,
+            // The next page begins with this stretch, and so meets a lasting error again.
+            Err(error) if length.is_some() && !is_outdated(&error) => break,
+            Err(error) => return Err(error),
+        };
+        listing.commits.extend(found.into_iter().rev());
+        listing.next = Walk::newest(lines, start);
+        length = Some((end - start).saturating_mul(SEARCH_GROWTH));
+    }
+
+    if let Some(first_left_out) = listing.commits.get(COMMITS_MAX as usize) {
+        listing.next = Some(first_left_out.version);
+        listing.commits.truncate(COMMITS_MAX as usize);
+    }
+    Ok(listing)
 }

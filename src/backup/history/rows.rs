@@ -43,7 +43,9 @@ impl Room {
 
 #[derive(Default, Serialize)]
 pub(super) struct TableChange {
-    name: String,
+    pub(super) name: String,
+    /// True if a virtual table keeps its data in this table. Its rows are only counted.
+    is_shadow: bool,
     /// False if the table is new, has other columns, or cannot be read. The counts are then 0.
     is_compared: bool,
     inserted: u64,
@@ -116,7 +118,9 @@ fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result
 
     // `before` and `after` are the places of the two versions among the columns of the query.
     let mut rows = Vec::new();
-    let may_list = !name.eq_ignore_ascii_case(ERASABLE_KEYS);
+    let shadow = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND type = 'shadow'";
+    let is_shadow = connection.prepare(shadow)?.exists([name])?;
+    let may_list = !is_shadow && !name.eq_ignore_ascii_case(ERASABLE_KEYS);
     let mut collect = |query: &str, before: Option<&Range<usize>>, after: Option<&Range<usize>>| {
         let mut statement = connection.prepare(query)?;
         let mut found = statement.query([])?;
@@ -144,6 +148,7 @@ fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result
     let name = name.to_owned();
     Ok(TableChange {
         name,
+        is_shadow,
         is_compared: true,
         inserted,
         updated,

@@ -61,6 +61,51 @@ async fn a_commit_shows_exactly_its_rows() -> Result<()> {
     Ok(())
 }
 
+/// A shop's sessions fill its history. The few commits of another table are still found: those that
+/// split a page, those that change only an overflow page, and those after a VACUUM has moved it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_history_of_one_table_has_each_of_its_commits() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut http =
+        archived(&cluster, "CREATE TABLE gone(n); CREATE TABLE t(n); CREATE TABLE visit(n)")
+            .await?;
+    let mut expected = Vec::new();
+    for sql in [
+        "INSERT INTO t SELECT zeroblob(20000) FROM generate_series(1, 9)",
+        "UPDATE t SET n = CAST(zeroblob(19999) || 'x' AS BLOB) WHERE rowid = 9",
+        "DELETE FROM t WHERE rowid = 1",
+    ] {
+        expected.insert(0, commit(&mut http, sql).await?["version"].take());
+        for _ in 0..30 {
+            http.rows("shop", "INSERT INTO visit VALUES(1)").await?;
+        }
+        if expected.len() == 2 {
+            http.rows("shop", "DROP TABLE gone").await?;
+            http.rows("shop", "VACUUM").await?;
+        }
+    }
+
+    let mut versions = async |table: &str| {
+        let (mut found, mut until) = (Vec::new(), Some(u64::MAX));
+        while let Some(version) = until {
+            let page =
+                http.ok(&format!("GET /db/shop/commits?table={table}&until={version}"), "").await?;
+            found.extend(
+                page["commits"]
+                    .as_array()
+                    .context("commits")?
+                    .iter()
+                    .map(|it| it["version"].clone()),
+            );
+            until = page["next"].as_u64();
+        }
+        anyhow::Ok(found)
+    };
+    assert_eq!(versions("t").await?, expected);
+    assert_eq!((versions("visit").await?.len(), versions("typo").await?.len()), (90, 0));
+    Ok(())
+}
+
 /// The pages must have each commit once. The next owner of the name must see none of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn pages_list_each_commit_of_the_live_database() -> Result<()> {

@@ -15,7 +15,7 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
         (None, Some(time)) => Wanted::Around { ms: number("around_ms", &time)? },
         _ => return Err(Problem::bad("BAD_REQUEST", "give either until or around_ms")),
     };
-    answer(&call, &name, wanted).await
+    answer(&call, &name, wanted, call.option("table").as_deref()).await
 }
 
 pub(super) async fn show(
@@ -23,7 +23,7 @@ pub(super) async fn show(
     call: HttpRequest,
 ) -> Answer {
     let name = admit(&call).await?;
-    answer(&call, &name, Wanted::RowsOf(number("a version", &version)?)).await
+    answer(&call, &name, Wanted::RowsOf(number("a version", &version)?), None).await
 }
 
 async fn admit(call: &HttpRequest) -> Result<DatabaseName, Problem> {
@@ -36,6 +36,12 @@ fn number(what: &str, text: &str) -> Result<u64, Problem> {
     text.parse().map_err(|_| Problem::bad("BAD_REQUEST", format!("{what} must be a whole number")))
 }
 
-async fn answer(call: &HttpRequest, name: &DatabaseName, wanted: Wanted) -> Answer {
-    call.at_leader(|| async { Ok(json(&commits::list(call.member(), name, wanted).await?)) }).await
+async fn answer(
+    call: &HttpRequest,
+    name: &DatabaseName,
+    wanted: Wanted,
+    table: Option<&str>,
+) -> Answer {
+    let list = || async { Ok(json(&commits::list(call.member(), name, wanted, table).await?)) };
+    call.at_leader(list).await
 }

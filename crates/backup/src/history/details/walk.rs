@@ -47,6 +47,10 @@ pub struct Walk<'a> {
     line: &'a Line,
     from: u64,
     to: u64,
+    /// The version of the backup that the replay begins with.
+    earliest: u64,
+    /// If set, only the commits that may have changed this table are visited.
+    table: Option<&'a str>,
 }
 
 impl<'a> Walk<'a> {
@@ -84,7 +88,26 @@ impl<'a> Walk<'a> {
         );
 
         let steps = (WALKED_BYTES_MAX / bytes.max(1)).min(steps_max).max(1);
-        Ok(Walk { line, from: to.saturating_sub(steps).max(backup.to), to })
+        Ok(Walk {
+            line,
+            from: to.saturating_sub(steps).max(backup.to),
+            to,
+            earliest: backup.to,
+            table: None,
+        })
+    }
+
+    /// Leaves out the commits that have not touched `table`. These cost little, so the caller can
+    /// give the walk another `length`.
+    pub fn of_table(self, table: &'a str, length: Option<u64>) -> Walk<'a> {
+        let from =
+            length.map_or(self.from, |length| self.to.saturating_sub(length).max(self.earliest));
+        Walk { from, table: Some(table), ..self }
+    }
+
+    /// Returns the version before the first commit.
+    pub fn start(&self) -> u64 {
+        self.from
     }
 
     /// Gives each commit to `visit`, the oldest first. This blocks its thread.
@@ -99,6 +122,7 @@ impl<'a> Walk<'a> {
         std::fs::copy(rebuilt.file.path(), earlier.path())?;
 
         let mut pages = BTreeSet::new();
+        let mut watched = self.table.map(|name| Watched::at(&mut rebuilt, name)).transpose()?;
         let (segments, _) = self.line.chain(self.from, self.to);
         for Piece { file, to } in segments {
             let mut each = |_: &segment::Head, record: Record<'_>| {
@@ -108,7 +132,10 @@ impl<'a> Walk<'a> {
                 rebuilt.apply(&record, &file.place)?;
                 add_pages(&mut pages, &record)?;
                 if record.is_last {
-                    visit(describe(&mut rebuilt, &earlier, &pages)?)?;
+                    let touched = watched.as_mut().map(|it| it.follow(&mut rebuilt, &pages));
+                    if touched.transpose()?.unwrap_or(true) {
+                        visit(describe(&mut rebuilt, &earlier, &pages)?)?;
+                    }
                     copy_pages(&rebuilt, &earlier, &pages)?;
                     pages.clear();
                 }
@@ -121,6 +148,48 @@ impl<'a> Walk<'a> {
         ensure!(rebuilt.version == self.to, "the archive lacks version {}", rebuilt.version + 1);
         rebuilt.finish()
     }
+}
+
+/// The pages of one table. A commit that changes its rows changes one of these, even if it only adds
+/// a page below them.
+struct Watched<'a> {
+    name: &'a str,
+    pages: BTreeSet<PageNo>,
+    schema_cookie: [u8; 4],
+}
+
+impl<'a> Watched<'a> {
+    fn at(rebuilt: &mut Rebuilt, name: &'a str) -> Result<Watched<'a>> {
+        let connection = connect(rebuilt)?;
+        connection.execute_batch("CREATE VIRTUAL TABLE temp.pages USING dbstat(main)")?;
+        let mut select = connection.prepare(
+            "SELECT pageno FROM temp.pages WHERE name =
+               (SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE)",
+        )?;
+        let pages = select.query_map([name], |row| row.get(0))?.collect::<Result<_, _>>()?;
+        Ok(Watched { name, pages, schema_cookie: schema_cookie(rebuilt)? })
+    }
+
+    /// Moves on to the next commit. Returns true if that may have changed the table.
+    fn follow(&mut self, rebuilt: &mut Rebuilt, changed: &BTreeSet<PageNo>) -> Result<bool> {
+        let has_same_schema = schema_cookie(rebuilt)? == self.schema_cookie;
+        if has_same_schema && self.pages.is_disjoint(changed) {
+            return Ok(false);
+        }
+        *self = Watched::at(rebuilt, self.name)?;
+        Ok(true)
+    }
+}
+
+/// Returns the field of SQLite's header that counts the changes of the schema.
+fn schema_cookie(rebuilt: &mut Rebuilt) -> Result<[u8; 4]> {
+    const OFFSET: u64 = 40;
+    let mut cookie = [0; 4];
+    rebuilt.flush()?;
+    if rebuilt.pages > 0 {
+        rebuilt.file.as_file().read_exact_at(&mut cookie, OFFSET)?;
+    }
+    Ok(cookie)
 }
 
 fn describe(

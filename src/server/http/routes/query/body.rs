@@ -13,6 +13,7 @@ use crate::server::http::request::{HttpRequest, as_text};
 use crate::server::http::sink::Excerpt;
 use crate::server::http::statement::{bind, check_all_bound, check_script};
 use crate::sqlite::{Value, tokens};
+use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
 
 use super::layout::{Layout, NDJSON};
@@ -91,7 +92,11 @@ pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     let statements = statements.finish()?;
 
     // Some PRAGMAs act outside of the transaction.
-    let has_pragma = || statements.iter().any(|it| Verb::of(&it.sql) == Verb::Pragma);
+    let ends_with_it = |text| {
+        sql::pragma_argument(text).is_some_and(|(name, _)| is_any(name, &["defer_foreign_keys"]))
+    };
+    let has_pragma =
+        || statements.iter().any(|it| Verb::of(&it.sql) == Verb::Pragma && !ends_with_it(&it.sql));
     if body.dry_run && (key.is_some() || has_pragma()) {
         return Err(wrong("a dry run takes neither an Idempotency-Key nor a PRAGMA"));
     }
@@ -153,9 +158,14 @@ impl<'a> Statements<'a> {
 
         let named = named.iter().map(|(name, value)| (name.as_str(), value)).collect();
         let mut positional = positional.into_iter();
-        for piece in sql::pieces(script) {
+        let frame = transaction_frame(script);
+        for (place, piece) in sql::pieces(script).enumerate() {
+            if frame.is_some_and(|frame| frame.contains(&place)) {
+                continue;
+            }
             if sql::control(piece.text).is_some() {
-                let why = "a request is one transaction: leave out BEGIN, COMMIT and SAVEPOINT";
+                let why = "a request is one transaction: leave out BEGIN, COMMIT and SAVEPOINT, \
+                           except for one pair around all statements";
                 return Err(Problem::bad("SQL_INPUT_ERROR", why));
             }
             let values = bind(piece.text, &mut positional, &named)?;
@@ -196,6 +206,23 @@ impl<'a> Statements<'a> {
         }
         Ok(self.all)
     }
+}
+
+/// Returns the places of a BEGIN and a COMMIT that only say what holds for each request. Settings
+/// may stand before the BEGIN, as they do in a dump.
+fn transaction_frame(script: &str) -> Option<[usize; 2]> {
+    const BEGIN: &[&str] =
+        &["BEGIN", "DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT", "TRANSACTION", ";"];
+    let texts = sql::pieces(script).map(|piece| piece.text);
+    let mut rest = texts.enumerate().skip_while(|(_, text)| Verb::of(text) == Verb::Pragma);
+
+    // After a forgotten semicolon, a BEGIN or a COMMIT includes another statement.
+    let is_begin =
+        |text| Verb::of(text) == Verb::Begin && sql::tokens(text).all(|word| is_any(word, BEGIN));
+    let is_commit = |text| Verb::of(text) == Verb::Commit && sql::is_bare_end(text);
+    let (first, _) = rest.next().filter(|(_, text)| is_begin(text))?;
+    let (last, _) = rest.last().filter(|(_, text)| is_commit(text))?;
+    Some([first, last])
 }
 
 fn value(json: Json, base64: &GeneralPurpose) -> Result<Value, Problem> {
