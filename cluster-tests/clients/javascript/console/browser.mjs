@@ -28,7 +28,7 @@ export const browser = await chromium.launch({
   executablePath: execSync("command -v chromium", { encoding: "utf8" }).trim(),
   args: ["--disable-background-networking", "--disable-component-update"],
 });
-export const page = await browser.newPage({ viewport: DESKTOP, locale: "en-US" });
+export const page = await (await browser.newContext({ viewport: DESKTOP, locale: "en-US" })).newPage();
 export const faults = [];
 page.on("console", (message) => ["error", "warning"].includes(message.type()) && faults.push(message.text()));
 page.on("pageerror", (error) => faults.push(error.message));
@@ -113,7 +113,8 @@ export async function play(parts) {
   try {
     for (const part of parts) {
       await part();
-      assert.deepEqual([await page.title(), await page.locator("img").count(), faults], ["Quire", 0, []], part.name);
+      assert.match(await page.title(), /Quire$/, part.name);
+      assert.deepEqual([await page.locator("img").count(), faults], [0, []], part.name);
     }
   } catch (error) {
     console.error(faults, (await page.locator("body").innerText()).slice(-3000));

@@ -241,7 +241,7 @@ async function cascadesAreNamed() {
   assert.deepEqual(await sql("SELECT * FROM player"), []);
 
   await undo(await newest());
-  await sees("are as they were");
+  await sees("are undone");
   assert.deepEqual(await sql(FAMILY), before);
 }
 
@@ -258,7 +258,7 @@ async function undoIsExact() {
   const before = [await sql(all), await sql("SELECT * FROM twins")];
   await sql(`DELETE FROM ${NAME}; DELETE FROM twins; INSERT INTO ${NAME}(id) VALUES(5)`);
   await undo(await newest());
-  await sees("are as they were");
+  await sees("are undone");
   assert.deepEqual([await sql(all), await sql("SELECT * FROM twins")], before);
 }
 
@@ -269,7 +269,7 @@ async function undoKeepsRowidsAndTypes() {
   const commit = await newest();
   await sql("INSERT INTO ev_charger VALUES('later', 0)");
   await undo(commit);
-  await sees(`version ${commit} are as they were`);
+  await sees(`version ${commit} are undone`);
   const rows = await sql("SELECT rowid || ' ' || k FROM ev_charger ORDER BY k");
   assert.deepEqual(rows.flat(), ["-9007199254740993 a", "2 b", "1 later"]);
   await visit({ page: "Data", table: "ev_charger" });
@@ -281,18 +281,35 @@ async function undoKeepsRowidsAndTypes() {
 }
 
 async function undoKeepsLaterWrites() {
-  for (const [mistake, later] of [
-    ["UPDATE person SET age = 5", "UPDATE person SET age = 6"],
-    ["INSERT INTO team VALUES(2)", "INSERT INTO player VALUES('d', 2)"],
-    ["DELETE FROM seat WHERE n = 1", "INSERT INTO seat VALUES(1)"],
-    ["DELETE FROM note", "CREATE TRIGGER ages AFTER INSERT ON note BEGIN UPDATE person SET age = age + 1; END"],
+  for (const [mistake, later, row, why] of [
+    ["UPDATE person SET age = 5", "UPDATE person SET age = 6", "person rowid = 1", "age has changed since"],
+    ["INSERT INTO team VALUES(2)", "INSERT INTO player VALUES('d', 2)", "team id = 2", "Other rows refer to it"],
+    ["DELETE FROM seat WHERE n = 1", "INSERT INTO seat VALUES(1)", "seat rowid = 1", "UNIQUE constraint failed"],
   ]) {
     await sql(mistake);
     const commit = await newest();
     await sql(later);
-    await undo(commit);
+    await visit({ page: "History", commit });
+    await press("Undo this commit…");
+    await cell(row);
+    await refused(why);
+    assert.equal(await main.locator("dialog button", { hasText: "Undo" }).count(), 0);
+  }
+
+  // These come while the dialog is open.
+  for (const later of [
+    "INSERT INTO note(id) VALUES(1)",
+    "CREATE TRIGGER ages AFTER INSERT ON note BEGIN UPDATE person SET age = age + 1; END",
+  ]) {
+    await sql("DELETE FROM note");
+    const commit = await newest();
+    await visit({ page: "History", commit });
+    await press("Undo this commit…");
+    await ready("Undo");
+    await sql(later);
+    await press("Undo");
     await refused("Nothing was saved");
-    assert.equal(await newest(), commit + 1, mistake);
+    assert.equal(await newest(), commit + 1, later);
   }
 
   await sql("INSERT INTO twins SELECT value, 0 FROM generate_series(1, 10001)");

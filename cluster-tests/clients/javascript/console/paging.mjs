@@ -33,6 +33,16 @@ async function million() {
 
   await press("Count all");
   await sees("1,000,000 rows");
+
+  // No count gets an answer, and the rows still come.
+  await page.route("**/query", (route) => (route.request().postData().includes("count(*)") ? null : route.continue()));
+  await visit({ page: "Data", table: "million", facet: "half" });
+  assert.equal((await column(1)).length, 50);
+  await page.unrouteAll();
+  await page.reload();
+  await sees("in the first 10,000 rows");
+  await press("Count in all rows");
+  await sees("1 500,000");
 }
 
 /** Pages end among NULLs, among equal values, at a shortened value, and between keys that differ only in case. */

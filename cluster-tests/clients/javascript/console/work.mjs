@@ -28,6 +28,22 @@ async function begin() {
   await look("data");
 }
 
+async function anotherTabIsSignedIn() {
+  assert.equal(await page.title(), "Track · Data · shop · Quire");
+  const other = await page.context().newPage();
+  await other.goto(page.url());
+  await other.getByText("3,503 rows").waitFor();
+  assert.equal(await other.evaluate(() => JSON.stringify(globalThis.localStorage)), "{}");
+  await other.close();
+}
+
+async function signingOutEndsAllTabs() {
+  const other = await page.context().newPage();
+  await other.goto(page.url());
+  await other.getByRole("button", { name: "Sign out" }).click();
+  for (const tab of [other, page]) await tab.getByLabel("Token").waitFor();
+}
+
 async function findInvoices() {
   const [[email]] = await sql("SELECT Email FROM Customer WHERE CustomerId = 23");
   await follow("Customer");
@@ -97,7 +113,7 @@ async function undoDelete() {
   await press("Undo this commit…");
   await sees('INSERT INTO "InvoiceLine"');
   await press("Undo");
-  await sees("are as they were before it");
+  await sees("are undone");
   assert.deepEqual(await sql(LINES), lines);
   assert.deepEqual(await sql("SELECT Milliseconds FROM Track WHERE TrackId = 100"), [[11]]);
 
@@ -107,4 +123,4 @@ async function undoDelete() {
   assert.deepEqual((await call("POST", `/db/${words.at(-1)}/query`, { sql: LINES })).rows, lines);
 }
 
-await play([begin, findInvoices, correctOne, exportThem, undoDelete]);
+await play([begin, anotherTabIsSignedIn, findInvoices, correctOne, exportThem, undoDelete, signingOutEndsAllTabs]);

@@ -77,6 +77,15 @@ async fn an_edit_or_an_undo_changes_only_what_it_has_shown() -> Result<()> {
     succeed(&mut browser("edits.mjs", &format!("http://{}", cluster.address(1)))).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(any(lacks = "chromium", lacks = "javascript"), ignore = "needs chromium and javascript")]
+async fn rows_are_found_and_a_mistake_is_undone_in_a_database_in_use() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    control(cluster.dir(1), "database create shop")?;
+    control(cluster.dir(1), &format!("archive on shop {}", cluster.scratch("archive")))?;
+    succeed(&mut browser("daily.mjs", &format!("http://{}", cluster.address(1)))).await
+}
+
 fn bytes_read_by_this_thread() -> Result<u64> {
     let counters = fs::read_to_string("/proc/thread-self/io")?;
     Ok(counters.lines().find_map(|line| line.strip_prefix("rchar: ")).context("rchar")?.parse()?)

@@ -1,4 +1,4 @@
-// Calls the node's public routes, with the user's token. The token lives as long as the tab.
+// Calls the node's public routes, with the user's token. The token lives as long as the console's tabs.
 
 /** @import { Value } from "./values.mjs" */
 
@@ -26,7 +26,7 @@ import { Sql } from "./sql.mjs";
  */
 
 /** @typedef {{ sql: Sql, expect_changes?: number, expect_total_changes?: number }} Statement */
-/** @typedef {{ row_limit?: number, value_limit?: number, dry_run?: boolean, key?: string }} Options */
+/** @typedef {{ row_limit?: number, value_limit?: number, dry_run?: boolean, key?: string, args?: object }} Options */
 
 /** A write is sent this often before the user is asked. */
 const ATTEMPTS_MAX = 4;

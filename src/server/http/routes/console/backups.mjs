@@ -2,6 +2,10 @@
 
 import { call, json, pathOf } from "./api.mjs";
 import { action, bar, download, element, heading, note, span, table, warning } from "./dom.mjs";
+import { counted, duration, figure } from "./values.mjs";
+
+/** A cluster of tenants has thousands. Those with trouble come first. */
+const ARCHIVES_SHOWN = 100;
 
 /**
  * @typedef {object} Schedule
@@ -11,6 +15,18 @@ import { action, bar, download, element, heading, note, span, table, warning } f
  * @property {number} keep
  * @property {number | null} succeeded_at
  * @property {string | null} error
+ */
+
+/**
+ * @typedef {object} Archive
+ * @property {string} database
+ * @property {string} destination
+ * @property {number} keep_seconds
+ * @property {number | null} version
+ * @property {number} lag_seconds
+ * @property {boolean} is_dropped
+ * @property {string | null} error
+ * @property {string | null} concern
  */
 
 /**
@@ -54,8 +70,26 @@ function schedules(all) {
     it.succeeded_at ? new Date(it.succeeded_at * 1000).toLocaleString() : "never",
     span(it.error ?? "", "bad"),
   ]);
-  if (rows.length === 0) return warning("No backups are scheduled: see `quire backup schedule --help`.");
+  if (rows.length === 0) return note("None. See `quire backup schedule --help`.");
   return table(["Database", "Destination", "Every, s", "Keeps", "Last success", "Error"], rows);
+}
+
+/** @param {Archive[]} all */
+function archives(all) {
+  if (all.length === 0) return [note("None. See `quire archive on --help`.")];
+  const troubleOf = (/** @type {Archive} */ it) => it.error ?? it.concern ?? "";
+  const rows = [...all.filter(troubleOf), ...all.filter((it) => !troubleOf(it))]
+    .slice(0, ARCHIVES_SHOWN)
+    .map((it) => [
+      it.database,
+      it.destination,
+      figure(it.version ?? ""),
+      duration(it.lag_seconds),
+      figure(it.keep_seconds / 86_400),
+      span(troubleOf(it), "bad"),
+    ]);
+  const rest = all.length > rows.length ? [note(`Not shown: ${counted(all.length - rows.length, "archive")}.`)] : [];
+  return [table(["Database", "Destination", "Has version", "Lag", "Keeps, days", "Trouble"], rows), ...rest];
 }
 
 /** @param {import("./api.mjs").Page} page */
@@ -65,6 +99,12 @@ export async function backups({ main, database, caller, signal }) {
     main.append(heading(`Copy ${database}`), ...parts);
   }
   if (!caller.is_admin) return main.append(note("Restores and schedules need the role admin on all databases."));
-  main.append(...restoring(), heading("Schedules"));
-  main.append(schedules((await json("/schedules", { signal })).schedules));
+  main.append(...restoring());
+
+  /** @type {[{ archives: Archive[] }, { schedules: Schedule[] }]} */
+  const [archived, scheduled] = await Promise.all([json("/archives", { signal }), json("/schedules", { signal })]);
+  const running = archived.archives.filter((it) => !it.is_dropped);
+  if (running.length + scheduled.schedules.length === 0)
+    main.append(warning("No database has an archive or a schedule of backups."));
+  main.append(heading("Archives"), ...archives(running), heading("Schedules"), schedules(scheduled.schedules));
 }

@@ -47,7 +47,7 @@ function describe({ child, from, parent }, event, action, number) {
 }
 
 /** @param {string} action */
-const acts = (action) => !["NO ACTION", "RESTRICT"].includes(action);
+export const acts = (action) => !["NO ACTION", "RESTRICT"].includes(action);
 
 /**
  * Returns a sentence for each foreign key that has rows to act on, and the tables that may change.

@@ -2,19 +2,22 @@
 
 /** @import { Page } from "./api.mjs" */
 /** @import { Schema } from "./schema.mjs" */
+/** @import { Part, Share, Step } from "./undo.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { json, pathOf } from "./api.mjs";
 import { bar, button, dialog, element, fill, heading, note, span, table, warning } from "./dom.mjs";
 import { presentParents } from "./parents.mjs";
+import { checked, distinctChanges, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
 import { commitButton, sqlText } from "./review.mjs";
 import { readSchema } from "./schema.mjs";
-import { obstacle, undoing } from "./undo.mjs";
+import { writesAfter } from "./triggers.mjs";
+import { obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
 import { counted, difference, time } from "./values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
 /** @typedef {{ inserted: number, updated: number, deleted: number }} Counts */
-/** @typedef {Counts & { name: string, is_compared: boolean, definition: string, columns: string[], rows: RowChange[] }} TableChange */
+/** @typedef {Counts & { name: string, is_shadow?: boolean, is_compared: boolean, definition: string, columns: string[], rows: RowChange[] }} TableChange */
 /** @typedef {{ version: number, time_ms: number, sql: string | null, tables: TableChange[] | null }} Commit */
 
 /**
@@ -69,30 +72,95 @@ export function restoreAdvice(database, version) {
 }
 
 /**
+ * Warns of each virtual table that the commit has changed, and that no trigger changes back.
+ * @param {Schema} schema
+ * @param {Commit} commit
+ * @param {Step[]} steps
+ */
+function staleTables(schema, commit, steps) {
+  const written = writesAfter(schema, distinctChanges(steps)).map((it) => it.table);
+  const isChanged = (/** @type {string} */ name) =>
+    commit.tables?.some((it) => it.is_shadow && it.name.slice(0, it.name.lastIndexOf("_")) === name);
+  const stale = schema.tables.filter((it) => it.type === "virtual" && isChanged(it.name) && !written.includes(it));
+  return stale.map(({ name }) =>
+    warning(`The commit also changed the virtual table ${name}, which the undo leaves as it is.`),
+  );
+}
+
+/**
+ * @param {Page} page
+ * @param {Schema} schema
+ * @param {Commit} commit
+ * @param {Step[]} all
+ */
+async function reviewUndo(page, schema, commit, all) {
+  const { steps, blocked } = await sortOut(page, all);
+  const obstacles = await showBlocked(page, blocked);
+  if (steps.length === 0)
+    return [
+      ...obstacles,
+      note("Nothing is left to undo here. The command at the end of the page makes a copy of the old rows."),
+    ];
+
+  const rows = counted(steps.length, "row");
+  const undo = commitButton(page, {
+    position: schema.position,
+    statements: checked(schema, steps),
+    verb: blocked.length > 0 ? `Undo the other ${rows}` : "Undo",
+    success:
+      blocked.length > 0
+        ? `Version ${commit.version} is undone in ${rows}, and stays in ${counted(blocked.length, "row")}.`
+        : `The changes of version ${commit.version} are undone.`,
+    mismatch: "Nothing was saved. A row has changed since this dialog was opened. Open it again to see which one.",
+  });
+  return [
+    ...obstacles,
+    ...staleTables(schema, commit, steps),
+    ...(await presentParents(page, schema, commit)),
+    ...(await showTriggers(page, schema, steps)),
+    sqlText(steps.map((it) => it.sql)),
+    note("This is one new transaction, and later commits stay."),
+    undo,
+  ];
+}
+
+/** @type {(name: string, share: Share) => string} */
+function describeShare(name, { inserted, deleted, columns }) {
+  const pieces = [inserted && "the inserted rows", deleted && "the deleted rows", columns.join(", ")];
+  return ` Leave to the triggers: ${pieces.filter(Boolean).join(" and ")} of ${name}`;
+}
+
+/**
  * @param {Page} page
  * @param {Schema} schema
  * @param {Commit} commit
  */
 function askToUndo(page, schema, commit) {
-  const statements = undoing(schema, commit);
-  const undo = commitButton(page, {
-    position: schema.position,
-    statements,
-    verb: "Undo",
-    success: `The rows of version ${commit.version} are as they were before it.`,
-    mismatch:
-      "Nothing was saved. One of these rows has changed since, or a trigger or a foreign key would write to another " +
-      "row. Use the command at the end of the page.",
+  const parts = partsOf(schema, commit);
+  /** @type {Set<Part>} */
+  const left = new Set(parts.filter((it) => it.share));
+  // If the triggers of two tables write to each other, someone has still made the first change.
+  if (undoing(schema, parts, left).length === 0) left.clear();
+
+  const place = element("div");
+  const show = () => {
+    // An earlier review may still be at work, and must not fill the new one.
+    const output = element("div", { className: "stack" });
+    place.replaceChildren(output);
+    fill(output, () => reviewUndo(page, schema, commit, undoing(schema, parts, left)));
+  };
+  const choices = parts.flatMap((part) => {
+    if (!part.share) return [];
+    const box = element("input", { type: "checkbox", checked: left.has(part) });
+    box.onchange = () => {
+      if (box.checked) left.add(part);
+      else left.delete(part);
+      show();
+    };
+    return [element("label", {}, box, describeShare(part.table.name, part.share))];
   });
-  const effect = note(
-    "This is one new transaction, and later commits stay. It fails if it would change any other row.",
-  );
-  const output = element("div", { className: "stack" });
-  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, output);
-  fill(output, async () => {
-    const parents = await presentParents(page, schema, commit);
-    return [...parents, sqlText(statements.map((it) => it.sql)), effect, undo];
-  });
+  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...choices, place);
+  show();
 }
 
 /** @param {Page} page */
@@ -119,7 +187,7 @@ export async function commit(page) {
     title,
     ...(why ? [warning(`The console cannot undo this commit, because ${why}.`)] : []),
     ...(found.sql ? [element("pre", {}, found.sql)] : []),
-    ...(found.tables ?? []).flatMap(rowsOf),
+    ...ownTables(found).flatMap(rowsOf),
     ...advice,
   ];
 }

@@ -4,9 +4,7 @@
 /** @import { Row } from "./paging.mjs" */
 /** @import { Column, ForeignKey, Schema, Table } from "./schema.mjs" */
 
-import { count } from "./api.mjs";
 import {
-  action,
   bar,
   button,
   dialog,
@@ -22,31 +20,12 @@ import {
 } from "./dom.mjs";
 import { openInEditor } from "./editor.mjs";
 import { exportButtons, readWhole } from "./export.mjs";
-import { conditionsOf, filterBar, firstPage, placeOfRows } from "./filters.mjs";
+import { addRowCounts, facets, total } from "./facets.mjs";
+import { filterBar, firstPage, placeOfRows } from "./filters.mjs";
 import { readPage, valuesOf, wholeQuery } from "./paging.mjs";
 import { addRow, mayEdit, openRow } from "./row.mjs";
-import { primaryKey, readColumns, readSchema } from "./schema.mjs";
-import { integer, quoted, sql, where } from "./sql.mjs";
-import { counted, shown } from "./values.mjs";
-
-/** More rows are counted only on request. */
-const COUNTED_MAX = 10_000;
-
-/** Names of a column that says what its row is, the best first. */
-const LABELS = ["name", "title", "label", "username", "email"];
-
-/**
- * Returns an expression for the name of the parent row.
- * @param {ForeignKey} key
- */
-function labelOf({ from, parent, to }) {
-  const label = LABELS.flatMap((name) => parent.columns.filter((it) => it.name.toLowerCase() === name)).at(0);
-  // Only a primary key is sure to have an index.
-  const isIndexed = to.length === 1 && to[0] === primaryKey(parent)[0];
-  if (!label || !isIndexed || label.name === to[0]) return sql`NULL`;
-  return sql`(SELECT substr(p.${quoted(label.name)}, 1, 100) FROM ${quoted(parent.name)} AS p
-    WHERE p.${quoted(to[0])} = +t.${quoted(from[0])})`;
-}
+import { labelOf, readColumns, readSchema } from "./schema.mjs";
+import { shown } from "./values.mjs";
 
 /**
  * @param {string} database
@@ -77,22 +56,6 @@ function header(place, { name, type, keyPlace }) {
   if (className === "ascending") sorted.set("descending", "");
   const details = [keyPlace > 0 ? "key" : "", type.toLowerCase()].filter(Boolean).join(" · ");
   return element("span", {}, link(name, sorted, { id: `sort-${name}`, className }), element("small", {}, details));
-}
-
-/**
- * @param {Page} page
- * @param {Table} table
- */
-function total(page, table) {
-  const output = element("div", { className: "bar faint" });
-  const rows = sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(page.place, table))}`;
-  const countAll = async () => [counted(await count(page, sql`SELECT count(*) ${rows}`), "row")];
-  fill(output, async () => {
-    const found = await count(page, sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT ${integer(COUNTED_MAX + 1)})`);
-    if (found <= COUNTED_MAX) return [counted(found, "row")];
-    return [`more than ${counted(COUNTED_MAX, "row")}`, action("Count all", output, countAll, "quiet")];
-  });
-  return output;
 }
 
 /**
@@ -136,7 +99,7 @@ const turn = (text, place) => (place ? link(text, place, { id: text, className: 
 async function browse(page, schema, table) {
   const { database, place } = page;
   await readColumns(page, table);
-  const keys = schema.foreignKeys.filter((it) => it.child === table);
+  const keys = table.foreignKeys;
   const { rows, from, previous, next } = await readPage(page, table, keys.map(labelOf));
 
   const lines = rows.map((row, at) => [
@@ -151,12 +114,17 @@ async function browse(page, schema, table) {
       target.closest("tr")?.querySelector("button")?.click();
   };
 
+  const { controls, lists } = facets(page, table, rows);
+  const filters = filterBar(page, table);
+  filters.append(controls);
+
   const output = element("div");
   const range =
     rows.length > 0 ? `Rows ${(from + 1).toLocaleString()} to ${(from + rows.length).toLocaleString()}` : "No rows";
   return [
     bar(element("h1", {}, table.name), total(page, table), tools(page, schema, table, output)),
-    filterBar(page, table),
+    filters,
+    ...lists,
     output,
     shownRows,
     bar(
@@ -180,9 +148,10 @@ export async function data(page) {
     window.history.replaceState(null, "", `#${place}`);
   }
 
-  const links = schema.tables.map(({ name }) => ({
-    name,
-    item: menuLink(name, { page: "Data", database, table: name }, name === wanted),
+  const links = schema.tables.map((table) => ({
+    table,
+    name: table.name,
+    item: menuLink(table.name, { page: "Data", database, table: table.name }, table.name === wanted),
   }));
   const section = element("section", { className: "browser" });
   main.className = "split";
@@ -191,4 +160,5 @@ export async function data(page) {
   if (!table) return section.append(failure(`There is no table ${wanted} in ${database}.`));
   // The user must be able to remove a filter that fails.
   await fill(section, () => browse(page, schema, table).catch((error) => [filterBar(page, table), failure(error)]));
+  addRowCounts(page, links);
 }

@@ -179,10 +179,14 @@ export function dialog(main, title, ...children) {
  * Shows an outcome, even if the user has left its page.
  * @param {string} text
  * @param {"good" | "bad"} kind
+ * @param {Child[]} more
  */
-export function announce(text, kind) {
+export function announce(text, kind, ...more) {
   const message = note(text, `notice ${kind}`);
-  message.append(button("×", () => message.remove(), { ariaLabel: "Dismiss", className: "quiet" }));
+  message.append(
+    ...more,
+    button("×", () => message.remove(), { ariaLabel: "Dismiss", className: "quiet" }),
+  );
   document.querySelector("footer")?.replaceChildren(message);
   if (kind === "good") setTimeout(() => message.remove(), ANNOUNCED_MS);
 }

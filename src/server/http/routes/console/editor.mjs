@@ -22,8 +22,9 @@ import {
   tableList,
 } from "./dom.mjs";
 import { exportButtons, readWhole } from "./export.mjs";
+import { Parameters } from "./parameters.mjs";
 import { readSchema } from "./schema.mjs";
-import { Sql } from "./sql.mjs";
+import { Sql, sql, tokens } from "./sql.mjs";
 import { counted, duration, isShortened, shown } from "./values.mjs";
 
 const LIMITS = { row_limit: 1000, value_limit: 2000 };
@@ -34,11 +35,26 @@ const RESULTS_SHOWN = 50;
 const HISTORY_MAX = 50;
 const REMEMBERED_CHARACTERS_MAX = 20_000;
 
+/** @typedef {{ text: string, args: Record<string, unknown> }} Typed SQL, and the values of its parameters. */
+
 /**
  * The text of each database outlives a change of page. It never moves to another database.
  * @type {Map<string, string>}
  */
 const drafts = new Map();
+
+/** @param {string} database */
+const readDraft = (database) => drafts.get(database) ?? sessionStorage.getItem(`draft ${database}`) ?? "";
+
+/**
+ * A short text also outlives a reload.
+ * @param {string} database
+ * @param {string} text
+ */
+function saveDraft(database, text) {
+  drafts.set(database, text);
+  sessionStorage.setItem(`draft ${database}`, text.length > REMEMBERED_CHARACTERS_MAX ? "" : text);
+}
 
 /**
  * SQL can hold secrets, so the history lives only as long as the token.
@@ -61,8 +77,8 @@ function remember(database, text) {
  * @param {string} text
  */
 export function openInEditor(database, text) {
-  remember(database, drafts.get(database) ?? "");
-  drafts.set(database, text);
+  remember(database, readDraft(database));
+  saveDraft(database, text);
   go({ page: "SQL", database });
 }
 
@@ -80,7 +96,7 @@ function summary({ columns, rows, rows_left_out: leftOut, changes, total_changes
 /**
  * @param {Page} page
  * @param {Result} result
- * @param {string | null} query Its SQL, if it can run again by itself.
+ * @param {Sql | null} query Its SQL, if it can run again by itself.
  */
 function showResult(page, result, query) {
   const { statement, columns, rows } = result;
@@ -90,7 +106,7 @@ function showResult(page, result, query) {
   const read = async () => {
     if (result.rows_left_out === 0 && !rows.flat().some(isShortened)) return result;
     if (query === null) throw new Error("This result is shortened. To export all of it, run one SELECT by itself.");
-    return readWhole(page, new Sql([query]));
+    return readWhole(page, query);
   };
   const output = element("div");
   title.append(...exportButtons(page.database, output, read));
@@ -110,7 +126,7 @@ function showResult(page, result, query) {
 /**
  * @param {Page} page
  * @param {Result[]} results
- * @param {string | null} query
+ * @param {Sql | null} query
  * @returns {HTMLElement[]}
  */
 function showResults(page, results, query) {
@@ -122,28 +138,29 @@ function showResults(page, results, query) {
 
 /**
  * @param {Page} page
- * @param {string} text
+ * @param {Typed} typed
  */
-async function runOnce(page, text) {
+async function runOnce(page, { text, args }) {
   try {
-    return await run(page, text, { ...LIMITS, key: randomKey() });
+    return await run(page, text, { ...LIMITS, args, key: randomKey() });
   } catch (error) {
     // The node takes no key for a VACUUM. A second one does no harm.
     const isVacuum = error instanceof Problem && error.code === "KEY_INVALID" && /\bVACUUM\b/i.test(text);
     if (!isVacuum) throw error;
-    return run(page, text, LIMITS);
+    return run(page, text, { ...LIMITS, args });
   }
 }
 
 /**
  * @param {Page} page
  * @param {AbortSignal} signal
- * @param {string} text
+ * @param {Typed} typed
  */
-async function execute(page, signal, text) {
+async function execute(page, signal, typed) {
+  const { text, args } = typed;
   remember(page.database, text);
   const began = performance.now();
-  const { results } = await runOnce({ ...page, signal }, text).catch((error) => {
+  const { results } = await runOnce({ ...page, signal }, typed).catch((error) => {
     if (error instanceof Problem && error.code === "KEY_FORGOTTEN") throw error;
     if (!mayHaveRun(error)) throw new Error(`${messageOf(error)}\nNothing was changed.`);
     const cause = signal.aborted ? "The SQL was cancelled" : `The outcome is unknown (${messageOf(error)})`;
@@ -152,14 +169,53 @@ async function execute(page, signal, text) {
     throw new Error(doubt);
   });
   const took = duration((performance.now() - began) / 1000);
-  const query = results.length === 1 && results[0].changes === null ? text : null;
+  const query = results.length === 1 && results[0].changes === null ? new Sql([text], args) : null;
   return [note(`${counted(results.length, "statement")} in ${took}`), ...showResults(page, results, query)];
 }
 
+/**
+ * Runs the query of a link. Anyone can send a link, so the node must refuse it if it writes.
+ * @type {typeof execute}
+ */
+async function runLinked(page, signal, { text, args }) {
+  const query = new Sql([text], args);
+  const { results } = await run({ ...page, signal }, [sql`PRAGMA query_only = ON`, query], LIMITS);
+  return showResults(page, results.slice(1), query);
+}
+
+/** @param {string} text */
+function isOneQuery(text) {
+  const words = tokens(text).map((it) => it.toUpperCase());
+  const writes = words.some((it) => ["INTO", "UPDATE", "DELETE"].includes(it));
+  return ["SELECT", "WITH", "VALUES"].includes(words[0]) && !writes && !words.slice(0, -1).includes(";");
+}
+
+/**
+ * Puts the SQL into the URL. That happens only on request, because a browser stores its URLs.
+ * @param {string} database
+ * @param {string} text
+ * @param {Parameters} parameters
+ */
+async function share(database, text, parameters) {
+  const place = new URLSearchParams([
+    ["page", "SQL"],
+    ["database", database],
+    ["sql", text],
+    ...parameters.entriesFor(text),
+  ]);
+  window.history.replaceState(null, "", `#${place}`);
+  // Without HTTPS, a page has no clipboard.
+  const isCopied = await navigator.clipboard?.writeText(location.href).then(
+    () => true,
+    () => false,
+  );
+  announce(isCopied ? "The link to this SQL is copied." : "The address bar now has the link to this SQL.", "good");
+}
+
 /** @type {typeof execute} */
-async function explain(page, signal, text) {
+async function explain(page, signal, { text, args }) {
   // The node refuses an item with several statements. In a script, the later ones would run.
-  const { results } = await run({ ...page, signal }, [new Sql([`EXPLAIN QUERY PLAN ${text}`])]).catch((error) => {
+  const { results } = await run({ ...page, signal }, [new Sql([`EXPLAIN QUERY PLAN ${text}`], args)]).catch((error) => {
     throw error instanceof Problem && error.code === "SQL_MANY_STATEMENTS"
       ? new Error("Select one statement to explain.")
       : error;
@@ -206,7 +262,7 @@ function tableItem({ name, columns }, input) {
 
 /** @param {Page} page */
 export async function editor(page) {
-  const { main, database } = page;
+  const { main, database, place } = page;
   const { tables } = await readSchema(page);
   const input = element("textarea", {
     rows: 8,
@@ -215,14 +271,25 @@ export async function editor(page) {
     ariaLabel: "SQL",
     className: "first",
   });
-  input.value = drafts.get(database) ?? "";
-  input.oninput = () => drafts.set(database, input.value);
+  const linked = place.get("sql");
+  if (linked !== null && linked !== readDraft(database)) remember(database, readDraft(database));
+  input.value = linked ?? readDraft(database);
+  const parameters = new Parameters(place);
+  parameters.show(input.value);
+  input.oninput = () => {
+    saveDraft(database, input.value);
+    parameters.show(input.value);
+    // A reload must not bring the link's text back.
+    if (location.hash.includes("&sql="))
+      window.history.replaceState(null, "", `#${new URLSearchParams({ page: "SQL", database })}`);
+  };
   const listTables = () => tableList(tables.map((it) => tableItem(it, input)));
 
   const followSchema = async () => {
     // Without an answer, the earlier names stay.
     const now = await readSchema(page).catch(() => ({ tables }));
-    if (JSON.stringify(now.tables) === JSON.stringify(tables)) return;
+    const [before, after] = [tables, now.tables].map((all) => all.map((it) => it.definition).join());
+    if (before === after) return;
     tables.splice(0, tables.length, ...now.tables);
     main.querySelector("#tables")?.replaceWith(listTables());
   };
@@ -237,12 +304,17 @@ export async function editor(page) {
     running = new AbortController();
     cancel.disabled = false;
     const text = input.value.slice(input.selectionStart, input.selectionEnd) || input.value;
-    await fill(output, () => work(page, AbortSignal.any([page.signal, running.signal]), text));
+    const typed = { text, args: parameters.valuesFor(text) };
+    await fill(output, () => work(page, AbortSignal.any([page.signal, running.signal]), typed));
     cancel.disabled = true;
     await followSchema();
   };
   input.onkeydown = (event) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) start(execute);
+  };
+
+  parameters.made.onkeydown = (event) => {
+    if (event.key === "Enter" && event.target instanceof HTMLInputElement && !event.repeat) start(execute);
   };
 
   // A quick write has ended before the second click of a double click.
@@ -255,8 +327,10 @@ export async function editor(page) {
     button("Explain", () => start(explain)),
     cancel,
     button("Earlier", () => showHistory(page, input)),
+    button("Link", () => share(database, input.value, parameters)),
     span("Ctrl+Enter runs the selection, or all, as one transaction. Tab completes.", "faint"),
   );
   main.className = "split";
-  main.append(listTables(), element("section", {}, withCompletion(input, tables), buttons, output));
+  main.append(listTables(), element("section", {}, withCompletion(input, tables), parameters.made, buttons, output));
+  if (linked !== null && isOneQuery(linked)) start(runLinked);
 }

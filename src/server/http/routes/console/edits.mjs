@@ -72,7 +72,7 @@ export function insertion(table, values) {
 /**
  * @param {Table} table
  * @param {Expected} row
- * @param {Values} changed
+ * @param {Map<string, Value | Sql>} changed
  */
 export function update(table, row, changed) {
   const settings = [...changed].map(([name, value]) => sql`${quoted(name)} = ${value}`);

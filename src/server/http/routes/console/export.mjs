@@ -13,6 +13,8 @@ import { counted } from "./values.mjs";
 
 const ROWS_MAX = 200_000;
 
+const PHONE_DIGITS_MIN = 7;
+
 const TOO_LARGE = `The console exports at most ${counted(ROWS_MAX, "row")} and 64 MiB. Use \`quire export\` for more.`;
 
 /**
@@ -30,22 +32,35 @@ export async function readWhole(page, query) {
   throw new Error(TOO_LARGE);
 }
 
-/** @param {Value} value */
-function csvField(value) {
+/**
+ * True if a spreadsheet would run a text as a formula. A phone number has no letter, so it can name no
+ * function and no cell. `quire export` has the same rule.
+ * @param {string} text
+ */
+function needsGuard(text) {
+  const isPhoneNumber = /^\+[\d ()./-]+$/.test(text) && text.replace(/\D/g, "").length >= PHONE_DIGITS_MIN;
+  return /^'*[=+\-@\t\r]/.test(text) && !isPhoneNumber;
+}
+
+/**
+ * @param {Value} value
+ * @param {boolean} isExact
+ */
+function csvField(value, isExact) {
   if (value === null) return "";
   // Without its point, an import would take 1e21 for a code, and keep it as a text.
   if (typeof value !== "string") return literal(value).replace(/^(-?\d+)e/, "$1.0e");
-  // A spreadsheet would run such a text as a formula.
-  const guard = /^'*[=+\-@\t\r]/.test(value) ? "'" : "";
+  const guard = !isExact && needsGuard(value) ? "'" : "";
   return `"${guard}${value.replaceAll('"', '""')}"`;
 }
 
-/** @param {Value[]} row */
-function csvLine(row) {
-  // A reader would skip an empty line.
-  const mark = row.every((value) => value === null) ? "\\N" : "";
-  return `${mark}${row.map(csvField).join(",")}\r\n`;
-}
+/** @type {(result: Result, isExact: boolean) => string[]} */
+const toCsv = ({ columns, rows }, isExact) =>
+  [columns, ...rows].map((row) => {
+    // A reader would skip an empty line.
+    const mark = row.every((value) => value === null) ? "\\N" : "";
+    return `${mark}${row.map((value) => csvField(value, isExact)).join(",")}\r\n`;
+  });
 
 /** @param {Result} result */
 function toJsonArray({ columns, rows }) {
@@ -58,11 +73,17 @@ function toJsonArray({ columns, rows }) {
   return ["[\n", objects.join(",\n"), "\n]\n"];
 }
 
-/** @type {Record<string, (result: Result) => string[]>} */
-const FORMATS = {
-  CSV: ({ columns, rows }) => [columns, ...rows].map(csvLine),
-  JSON: toJsonArray,
-};
+/** @type {{ format: string, extension: string, hint: string, write: (result: Result) => string[] }[]} */
+const FORMATS = [
+  {
+    format: "CSV",
+    extension: "csv",
+    hint: "For a spreadsheet: a formula gets a ' in front",
+    write: (it) => toCsv(it, false),
+  },
+  { format: "Exact CSV", extension: "csv", hint: "For a program: each text as it is", write: (it) => toCsv(it, true) },
+  { format: "JSON", extension: "json", hint: "An array of objects", write: toJsonArray },
+];
 
 /**
  * @param {string} name
@@ -70,17 +91,14 @@ const FORMATS = {
  * @param {() => Promise<Result>} read
  */
 export function exportButtons(name, output, read) {
-  return Object.entries(FORMATS).map(([format, write]) => {
+  return FORMATS.map(({ format, extension, hint, write }) => {
     const save = async () => {
       forgetSuccess();
       const result = await read();
-      download(`${name}.${format.toLowerCase()}`, new Blob(write(result)));
+      download(`${name}.${extension}`, new Blob(write(result)));
       announce(`Exported ${counted(result.rows.length, "row")}.`, "good");
       return [];
     };
-    return Object.assign(action(format, output, save), {
-      ariaLabel: `Export as ${format}`,
-      title: `Export as ${format}`,
-    });
+    return Object.assign(action(format, output, save), { ariaLabel: `Export as ${format}`, title: hint });
   });
 }

@@ -2,61 +2,20 @@
 
 /** @import { Page } from "./api.mjs" */
 /** @import { Column, Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
 /** @import { Value } from "./values.mjs" */
 
-import { bar, element, form, go, link, select } from "./dom.mjs";
-import { holdsText } from "./schema.mjs";
-import { joined, literal, quoted, sql } from "./sql.mjs";
-import { isShortened, readNumber } from "./values.mjs";
+import { bar, button, element, form, go, link, select } from "./dom.mjs";
+import { OPERATOR_NAMES, condition, takesDay, takesValue, wordConditions } from "./matching.mjs";
+import { literal, quoted, sql } from "./sql.mjs";
+import { isShortened } from "./values.mjs";
 
 /** @typedef {[column: string, operator: string, value: Value]} Filter */
 
 /** The operator of a link. Its value has a type, whereas the others have what the user has typed. */
 const EXACT = "is";
 
-/** What a user may mean as a number, such as 1,5 or $3. */
-const ODD_NUMBER = /^\s*[-+\p{Sc}]*\d[\d.,\s\p{Sc}%]*$/u;
-
-/** @type {(column: Sql, text: string) => Sql} */
-const contains = (column, text) => sql`instr(lower(${column}), lower(${text})) > 0`;
-
-/**
- * `value` is the typed text, or the number that it spells. Most columns may hold either.
- * @typedef {(column: Sql, value: Value, text: string) => Sql} Operator
- */
-
-// In SQLite, each text is above each number, so '2021-05-01' >= 2025. The next two compare a text with the typed
-// text instead. `+` keeps the column's type from making that a number, and the terms without it can use an index.
-
-/** @type {(sign: Sql) => Operator} */
-const below = (sign) => (column, value, text) =>
-  value === text
-    ? sql`(${column} >= '' AND ${column} ${sign} ${text})`
-    : sql`(${column} ${sign} ${value} OR ${column} >= '' AND +${column} ${sign} ${text})`;
-
-/** @type {(sign: Sql) => Operator} */
-const above = (sign) => (column, value, text) =>
-  value === text
-    ? sql`${column} ${sign} ${text}`
-    : sql`(${column} ${sign} ${value} AND (+${column} < '' OR +${column} ${sign} ${text}))`;
-
-/** @type {Record<string, Operator>} */
-const OPERATORS = {
-  "=": (column, value, text) => (value === text ? sql`${column} = ${text}` : sql`${column} IN (${value}, ${text})`),
-  "≠": (column, value, text) => sql`(${OPERATORS["="](column, value, text)}) IS NOT 1`,
-  contains: (column, _, text) => contains(column, text),
-  "starts with": (column, _, text) => sql`instr(lower(${column}), lower(${text})) = 1`,
-  "<": below(sql`<`),
-  "≤": below(sql`<=`),
-  ">": above(sql`>`),
-  "≥": above(sql`>=`),
-  "is NULL": (column) => sql`${column} IS NULL`,
-  "is not NULL": (column) => sql`${column} IS NOT NULL`,
-};
-
-/** @param {string} operator */
-const takesValue = (operator) => !operator.endsWith("NULL");
+/** @type {(name: string, value: Value) => string} */
+export const exactFilter = (name, value) => JSON.stringify([name, EXACT, value]);
 
 /** @type {(place: URLSearchParams) => Filter[]} */
 const filtersOf = (place) => place.getAll("where").map((text) => JSON.parse(text));
@@ -80,21 +39,9 @@ export function columnOf(table, name) {
 export function conditionsOf(place, table) {
   const conditions = filtersOf(place).map(([name, operator, value]) => {
     const column = columnOf(table, name);
-    if (operator === EXACT) return sql`t.${quoted(name)} IS ${value}`;
-    if (!Object.hasOwn(OPERATORS, operator)) throw new Error(`There is no filter ${operator}.`);
-    const text = String(value);
-    const number = holdsText(column) ? null : readNumber(text);
-    if (!holdsText(column) && "<≤>≥".includes(operator) && number === null && ODD_NUMBER.test(text))
-      throw new Error(`${text} is no number here. Write it like 1234.5, with at most 64 bits.`);
-    return OPERATORS[operator](sql`t.${quoted(name)}`, number ?? text, text);
+    return operator === EXACT ? sql`t.${quoted(name)} IS ${value}` : condition(column, operator, String(value));
   });
-
-  const search = place.get("search");
-  if (search) {
-    const columns = table.columns.map((it) => contains(sql`t.${quoted(it.name)}`, search));
-    conditions.push(sql`(${joined(columns, " OR ")})`);
-  }
-  return conditions;
+  return [...conditions, ...wordConditions(table, place.get("search") ?? "")];
 }
 
 /**
@@ -107,7 +54,7 @@ export function conditionsOf(place, table) {
 export function placeOfRows(database, table, columns, values) {
   if (values.some((value) => value === null || isShortened(value))) return null;
   const place = new URLSearchParams({ page: "Data", database, table: table.name });
-  for (const [at, name] of columns.entries()) place.append("where", JSON.stringify([name, EXACT, values[at]]));
+  for (const [at, name] of columns.entries()) place.append("where", exactFilter(name, values[at]));
   return place;
 }
 
@@ -121,15 +68,69 @@ export function firstPage(place) {
 /**
  * @param {URLSearchParams} place
  * @param {string} filter
+ * @param {() => void} edit
  */
-function chip(place, filter) {
+function chip(place, filter, edit) {
   /** @type {Filter} */
   const [name, operator, value] = JSON.parse(filter);
   const operand = operator === EXACT ? literal(value) : value;
   const text = takesValue(operator) ? `${name} ${operator} ${operand}` : `${name} ${operator}`;
   const without = firstPage(place);
   without.delete("where", filter);
-  return element("span", { className: "chip" }, text, link("×", without, { ariaLabel: `Remove the filter ${text}` }));
+  return element(
+    "span",
+    { className: "chip" },
+    button(text, edit, { className: "quiet", title: "Change this filter" }),
+    link("×", without, { ariaLabel: `Remove the filter ${text}` }),
+  );
+}
+
+/**
+ * Returns a filter as a user would type it.
+ * @param {Filter} filter
+ * @returns {[column: string, operator: string, text: string]}
+ */
+function asTyped([name, operator, value]) {
+  if (operator !== EXACT) return [name, operator, String(value)];
+  return value === null ? [name, "is NULL", ""] : [name, "=", typeof value === "string" ? value : literal(value)];
+}
+
+/**
+ * Makes the form that adds a filter, and a function that lets it change one instead.
+ * @param {URLSearchParams} place
+ * @param {Table} table
+ */
+function filterForm(place, table) {
+  const names = table.columns.map((it) => it.name);
+  const [column, operator] = [select("Column", names), select("Operator", OPERATOR_NAMES)];
+  const value = element("input", { id: "filter", placeholder: "Value", ariaLabel: "Value", size: 12 });
+  const submit = element("button", {}, "Filter");
+  const fitValue = () => {
+    value.disabled = !takesValue(operator.value);
+    value.type = takesDay(operator.value) ? "date" : "text";
+  };
+  operator.onchange = fitValue;
+
+  let replaced = "";
+  const apply = () => {
+    const next = firstPage(place);
+    next.delete("where", replaced);
+    next.append("where", JSON.stringify([column.value, operator.value, value.value]));
+    go(next);
+  };
+  /** @param {string} filter */
+  const edit = (filter) => {
+    const [name, sign, text] = asTyped(JSON.parse(filter));
+    [column.value, operator.value, replaced] = [name, sign, filter];
+    fitValue();
+    value.value = text;
+    submit.textContent = "Change";
+    (value.disabled ? operator : value).focus();
+  };
+
+  const made = form(apply, column, operator, value, submit);
+  made.classList.add("filter");
+  return { made, edit };
 }
 
 /**
@@ -144,21 +145,6 @@ export function filterBar({ place }, table) {
     next.set("search", search.value);
     go(next);
   };
-
-  const column = select(
-    "Column",
-    table.columns.map((it) => it.name),
-  );
-  const operator = select("Operator", Object.keys(OPERATORS));
-  const value = element("input", { id: "filter", placeholder: "Value", ariaLabel: "Value", size: 12 });
-  operator.onchange = () => (value.disabled = !takesValue(operator.value));
-  const addFilter = () => {
-    const next = firstPage(place);
-    next.append("where", JSON.stringify([column.value, operator.value, value.value]));
-    go(next);
-  };
-
-  const adding = form(addFilter, column, operator, value, element("button", {}, "Filter"));
-  adding.classList.add("filter");
-  return bar(form(applySearch, search), adding, ...place.getAll("where").map((it) => chip(place, it)));
+  const { made, edit } = filterForm(place, table);
+  return bar(form(applySearch, search), made, ...place.getAll("where").map((it) => chip(place, it, () => edit(it))));
 }

@@ -21,6 +21,7 @@ import {
   table,
   warning,
 } from "./dom.mjs";
+import { readSchema } from "./schema.mjs";
 import { figure, time } from "./values.mjs";
 
 /** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string, line: string }} Span */
@@ -35,14 +36,26 @@ const commitLink = (database, version) =>
 
 /** @param {Commit} commit */
 function changesOf({ sql, tables }) {
-  const lines = (tables ?? []).filter((it) => it.is_compared || !sql).map((it) => bar(it.name, ...countsOf(it)));
+  // The tables behind a search index say nothing beside the rows that they index.
+  const hasOwn = tables?.some((it) => !it.is_shadow);
+  const listed = (tables ?? []).filter((it) => (it.is_compared || !sql) && !(it.is_shadow && hasOwn));
+  const lines = listed.map((it) => bar(it.name, ...countsOf(it)));
   if (!tables) lines.push(bar(span("Open it to see its rows.", "faint")));
   if (sql) lines.unshift(bar(code(sql)));
   return lines.length > 0 ? element("div", {}, ...lines) : span("No rows of your tables", "faint");
 }
 
-/** @param {string} database */
-function jumps(database) {
+/**
+ * @param {Record<string, string>} here The place of the newest commits.
+ * @param {string[]} tables
+ */
+function jumps(here, tables) {
+  const options = [...new Set([...tables, here.table])]
+    .filter(Boolean)
+    .map((it) => new Option(it, it, false, it === here.table));
+  const chooser = element("select", { id: "table", ariaLabel: "Table" }, new Option("All tables", ""), ...options);
+  chooser.onchange = () =>
+    go({ page: "History", database: here.database, ...(chooser.value && { table: chooser.value }) });
   const version = element("input", {
     type: "number",
     min: "1",
@@ -51,17 +64,21 @@ function jumps(database) {
     ariaLabel: "Version",
   });
   const moment = element("input", { type: "datetime-local", step: "1", required: true, ariaLabel: "Local time" });
-  const toVersion = () => go({ page: "History", database, until: version.value });
-  const toTime = () => go({ page: "History", database, around_ms: String(new Date(moment.value).getTime()) });
+  const toVersion = () => go({ ...here, until: version.value });
+  const toTime = () => go({ ...here, around_ms: String(new Date(moment.value).getTime()) });
   return bar(
+    chooser,
     form(toVersion, version, element("button", {}, "Go to version")),
     form(toTime, moment, element("button", {}, "Go to time")),
   );
 }
 
 /** @param {Page} page */
-async function recent({ database, place, signal }) {
-  const options = new URLSearchParams([...place].filter(([name]) => ["until", "around_ms"].includes(name)));
+async function recent(page) {
+  const { database, place, signal } = page;
+  const only = place.get("table");
+  const here = { page: "History", database, ...(only && { table: only }) };
+  const options = new URLSearchParams([...place].filter(([name]) => ["until", "around_ms", "table"].includes(name)));
   /** @type {Listing} */
   const {
     archive,
@@ -85,15 +102,16 @@ async function recent({ database, place, signal }) {
     ];
 
   const rows = commits.map((it) => [commitLink(database, it.version), changesOf(it), span(time(it.time_ms), "moment")]);
-  parts.push(
-    jumps(database),
-    rows.length > 0 ? table(["Commit", "Changes", "Time"], rows) : note("The archive has no commit up to here."),
-  );
+  const names = (await readSchema(page)).tables.filter((it) => it.type === "table").map((it) => it.name);
+  const none = only
+    ? `No commit ${next === null ? "up to here" : `after version ${next}`} has changed ${only}.`
+    : "The archive has no commit up to here.";
+  parts.push(jumps(here, names), rows.length > 0 ? table(["Commit", "Changes", "Time"], rows) : note(none));
   if (next === null)
     return [...parts, note("Open a commit to see its rows, and to undo it. The archive has no older commits.")];
-  const oldest = commits[commits.length - 1].version;
-  if (next < oldest - 1) parts.push(warning(`The archive lacks the commits ${next + 1} to ${oldest - 1}.`));
-  const older = link("Older", { page: "History", database, until: String(next) }, { id: "older", className: "button" });
+  const oldest = commits.at(-1)?.version ?? 0;
+  if (!only && next < oldest - 1) parts.push(warning(`The archive lacks the commits ${next + 1} to ${oldest - 1}.`));
+  const older = link("Older", { ...here, until: String(next) }, { id: "older", className: "button" });
   return [...parts, bar(older, span("Open a commit to see its rows, and to undo it.", "faint"))];
 }
 

@@ -10,6 +10,7 @@ import { editor } from "./editor.mjs";
 import { events } from "./events.mjs";
 import { history } from "./history.mjs";
 import { measure } from "./rates.mjs";
+import { askOtherTabs, signInEverywhere, signOutEverywhere } from "./tabs.mjs";
 
 /** @type {Map<string, (page: import("./api.mjs").Page) => Promise<void>>} */
 const PAGES = new Map([
@@ -46,17 +47,12 @@ function signIn(main, ...before) {
     autocomplete: "off",
     className: "first",
   });
-  const submit = () => {
-    // The history of SQL may be another user's.
-    sessionStorage.clear();
-    token.set(input.value);
-    location.reload();
-  };
   const fields = form(
-    submit,
+    () => signInEverywhere(input.value),
     element("label", {}, "Token ", input),
     element("button", { className: "primary" }, "Sign in"),
   );
+  fields.classList.add("sign-in");
   main.replaceChildren(...before, fields, note("`quire user token NAME` makes a token."));
 }
 
@@ -126,17 +122,13 @@ function menu(page, database, caller, tab) {
   chooser.id = "database";
   chooser.ariaLabel = "Database";
   chooser.onchange = () => go({ page, database: chooser.value, ...(tab && { tab }) });
-  const signOut = () => {
-    sessionStorage.clear();
-    location.reload();
-  };
   return [
     chooser,
     ...suggestions,
     element("nav", { className: "tabs", ariaLabel: "Pages" }, ...links),
     span(caller.user ?? "", "faint user"),
     themeButton(),
-    button("Sign out", signOut, { hidden: !token.get(), className: "quiet" }),
+    button("Sign out", signOutEverywhere, { hidden: !token.get(), className: "quiet" }),
   ];
 }
 
@@ -146,7 +138,8 @@ function menu(page, database, caller, tab) {
  * @param {AbortSignal} signal
  */
 async function build(header, main, signal) {
-  if (needsToken && !token.get()) return signIn(main);
+  document.title = "Quire";
+  if (needsToken && !token.get()) return askOtherTabs().then(() => signIn(main));
   try {
     const place = new URLSearchParams(location.hash.slice(1));
     const caller = await callerWith("", signal);
@@ -162,6 +155,8 @@ async function build(header, main, signal) {
       place.set("database", database);
       window.history.replaceState(null, "", `#${place}`);
     }
+    const subject = place.has("commit") ? `Version ${place.get("commit")}` : place.get("table");
+    if (!signal.aborted) document.title = [subject, page, database, "Quire"].filter(Boolean).join(" · ");
     header.append(...menu(page, database, caller, place.get("tab")));
     if (!PAGES.has(page)) throw new Error(`There is no page ${page}. Choose one above.`);
     if (database && !names.includes(database) && page !== "Cluster") {

@@ -17,6 +17,7 @@ import {
   failure,
   fill,
   forgetSuccess,
+  link,
   messageOf,
   note,
   reload,
@@ -40,6 +41,7 @@ const ROW_HAS_CHANGED =
  * @property {Statement[]} statements
  * @property {string} verb The text of the button.
  * @property {string} success
+ * @property {string} [table] The success then links to the commits of this table.
  * @property {string} mismatch What to say if a statement changes another number of rows.
  */
 
@@ -67,8 +69,8 @@ function refusal(error, mismatch) {
  * @param {Commit} commit
  */
 export function commitButton(
-  { database, signal },
-  { position, statements, verb, success, mismatch },
+  { database, signal, caller },
+  { position, statements, verb, success, mismatch, table },
   className = "primary",
 ) {
   const write = new Write(database, position, statements);
@@ -99,7 +101,12 @@ export function commitButton(
       ];
     }
     isUnsettled = false;
-    announce(success, "good");
+    const hasHistory = table !== undefined && caller.roles[database] === "admin";
+    announce(
+      success,
+      "good",
+      ...(hasHistory ? [" ", link("Show its commit", { page: "History", database, table })] : []),
+    );
     if (!signal.aborted) reload();
     return [];
   };
@@ -157,7 +164,7 @@ async function effects(page, edit, words) {
   if (rehearsed instanceof HTMLElement) return [rehearsed, ...warnings, sqlText([statement])];
 
   const others = rehearsed.total_changes - 1;
-  const triggers = [...found.tables].flatMap((it) => it.triggers);
+  const triggers = [...found.tables].flatMap((it) => it.triggers.map(({ name }) => name));
   const ofTriggers = triggers.length > 0 ? ` These tables have the triggers ${triggers.join(", ")}.` : "";
   const total =
     others > 0
@@ -168,7 +175,7 @@ async function effects(page, edit, words) {
   const title = others > 0 && triggers.length > 0 ? "Before the triggers run" : "As SQLite will store it";
   const stored = values.length > 0 ? [grid(["Column", title], values, "rows")] : [];
   const statements = [{ sql: statement, expect_changes: 1, expect_total_changes: rehearsed.total_changes }];
-  const commit = { position, statements, mismatch: ROW_HAS_CHANGED, ...words };
+  const commit = { position, statements, mismatch: ROW_HAS_CHANGED, table: table.name, ...words };
   if (others > 0 && table.triggers.length > 0) commit.success += " Its triggers may have changed it again.";
   // The warnings stand first, so that no long value pushes them out of sight.
   return [

@@ -3,7 +3,7 @@
 /** @import { Page } from "./api.mjs" */
 
 import { run } from "./api.mjs";
-import { sql } from "./sql.mjs";
+import { quoted, sql } from "./sql.mjs";
 
 /**
  * @typedef {object} Column
@@ -24,7 +24,8 @@ import { sql } from "./sql.mjs";
  * @property {string} definition That statement, with its indexes and triggers.
  * @property {Column[]} columns For a view or a virtual table, only after `readColumns`.
  * @property {KeyPart[]} key Tells rows apart, in their stored order. Empty if nothing does.
- * @property {string[]} triggers
+ * @property {{ name: string, definition: string }[]} triggers
+ * @property {ForeignKey[]} foreignKeys Those by which it refers to other tables.
  * @property {boolean} isOfEvents True for the tables of event logs, whose rows depend on each other.
  */
 
@@ -53,7 +54,7 @@ const DEFINITIONS = sql`SELECT tbl_name, type, name, sql FROM sqlite_schema WHER
  * SQLite ignores the case of a name, but only for ASCII.
  * @param {string} name
  */
-const folded = (name) => name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+export const folded = (name) => name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
 
 /** @param {Table} table */
 export function primaryKey({ columns }) {
@@ -108,9 +109,35 @@ export async function readSchema(page) {
     if (!table) continue;
     table.definition += `${definition};\n`;
     if (type === "table" || type === "view") table.creation = definition;
-    if (type === "trigger") table.triggers.push(name);
+    if (type === "trigger") table.triggers.push({ name, definition });
   }
-  return { tables, foreignKeys: tables.flatMap((table) => foreignKeysOf(table, byName)), position };
+  for (const table of tables) table.foreignKeys = foreignKeysOf(table, byName);
+  return { tables, foreignKeys: tables.flatMap((table) => table.foreignKeys), position };
+}
+
+/** Names of a column that says what its row is, the best first. */
+const LABELS = ["name", "title", "label", "username", "email"];
+
+/**
+ * Returns the column of the parent that is shown beside a value of a foreign key.
+ * @param {ForeignKey} key
+ */
+export function labelColumn({ parent, to }) {
+  const label = LABELS.flatMap((name) => parent.columns.filter((it) => it.name.toLowerCase() === name)).at(0);
+  // Only a primary key is sure to have an index.
+  const isIndexed = to.length === 1 && to[0] === primaryKey(parent)[0];
+  return isIndexed && label?.name !== to[0] ? label?.name : undefined;
+}
+
+/**
+ * Returns an expression for the label of the parent of the row `t`.
+ * @param {ForeignKey} key
+ */
+export function labelOf(key) {
+  const label = labelColumn(key);
+  if (label === undefined) return sql`NULL`;
+  return sql`(SELECT substr(p.${quoted(label)}, 1, 100) FROM ${quoted(key.parent.name)} AS p
+    WHERE p.${quoted(key.to[0])} = +t.${quoted(key.from[0])})`;
 }
 
 /**

@@ -8,16 +8,20 @@ export const INTEGER = /^-?\d+$/;
 const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/;
 
 export class Sql {
-  /** @param {(string | { value: Value })[]} parts */
-  constructor(parts) {
+  /**
+   * @param {(string | { value: Value })[]} parts
+   * @param {Record<string, unknown>} [named] For a user's own SQL, the values of its parameters.
+   */
+  constructor(parts, named) {
     this.parts = parts;
+    this.named = named;
   }
 
   /** Returns the statement as it is sent. A float is a parameter, because SQLite may round a literal. */
   bound() {
     const sql = this.parts.map((part) => (typeof part === "string" ? part : "?")).join("");
     const values = this.parts.filter((part) => typeof part !== "string").map((part) => part.value);
-    return { sql, args: values.map(toJson) };
+    return { sql, args: this.named ?? values.map(toJson) };
   }
 
   /** Returns the statement as the user sees it. */
@@ -85,3 +89,14 @@ export const integer = (number) => ({ number: String(number) });
 
 /** @param {Sql[]} conditions */
 export const where = (conditions) => (conditions.length > 0 ? sql`\nWHERE ${joined(conditions, "\n  AND ")}` : sql``);
+
+const COMMENT = /--[^\n]*|\/\*[^]*?(?:\*\/|$)/;
+const IN_QUOTES = /'(?:[^']|'')*'?|"(?:[^"]|"")*"?|`(?:[^`]|``)*`?|\[[^\]]*\]?/;
+const WORD = /[:@?]?[\w$\u0080-\uffff]+/;
+const TOKEN = new RegExp([COMMENT, IN_QUOTES, WORD, /\S/].map((it) => it.source).join("|"), "g");
+
+/**
+ * Splits SQL into words, quoted texts, parameters and signs, without its comments.
+ * @param {string} text
+ */
+export const tokens = (text) => (text.match(TOKEN) ?? []).filter((it) => !/^(--|\/\*)/.test(it));

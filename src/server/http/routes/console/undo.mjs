@@ -1,19 +1,42 @@
 // Makes the transaction that takes back the rows of one commit.
 //
-// Invariant: each statement must change exactly one row, counting triggers and foreign keys. So an
-// undo never overwrites a later change, and never has an effect that its SQL does not show.
+// Triggers run during an undo, as they do during an edit. So the undo leaves to them what they look after:
+// taking back a counter that a trigger then corrects as well would count twice.
+//
+// Invariant: each statement changes one row, and only while the columns that the commit has changed still
+// have its values. No foreign key acts. So only a trigger can overwrite a later change, and the dialog shows that.
 
-/** @import { Statement } from "./api.mjs" */
-/** @import { Commit, TableChange } from "./commit.mjs" */
+/** @import { Commit, RowChange, TableChange } from "./commit.mjs" */
 /** @import { Values } from "./edits.mjs" */
 /** @import { Schema, Table } from "./schema.mjs" */
 /** @import { Sql } from "./sql.mjs" */
+/** @import { Change, Verb, Write } from "./triggers.mjs" */
 /** @import { Value } from "./values.mjs" */
 
+import { acts } from "./cascades.mjs";
 import { deletion, insertion, update } from "./edits.mjs";
 import { primaryKey } from "./schema.mjs";
-import { quoted, sql } from "./sql.mjs";
+import { joined, quoted, sql } from "./sql.mjs";
+import { writesAfter } from "./triggers.mjs";
 import { isSame } from "./values.mjs";
+
+/**
+ * One statement of an undo. `expected` has the key of its row, and the values that the row must still have.
+ * @typedef {Change & { sql: Sql, expected: Values }} Step
+ */
+
+/**
+ * The part of a table's changes that the triggers of other tables look after.
+ * @typedef {{ inserted: boolean, deleted: boolean, columns: string[] }} Share
+ */
+
+/** @typedef {{ table: Table, change: TableChange, share: Share | null }} Part */
+
+/** @type {Share} */
+const NO_SHARE = { inserted: false, deleted: false, columns: [] };
+
+/** @param {Commit} commit */
+export const ownTables = (commit) => (commit.tables ?? []).filter((it) => !it.is_shadow);
 
 /**
  * Returns the reason why a commit cannot be undone, or null.
@@ -23,7 +46,8 @@ import { isSame } from "./values.mjs";
 export function obstacle(schema, commit) {
   if (commit.sql) return "it did more than change rows";
   if (!commit.tables?.length) return "it changed no rows of your tables";
-  for (const { name, is_compared: isCompared, definition, rows, inserted, updated, deleted } of commit.tables) {
+  if (ownTables(commit).length === 0) return "it changed only a virtual table";
+  for (const { name, is_compared: isCompared, definition, rows, inserted, updated, deleted } of ownTables(commit)) {
     const table = schema.tables.find((it) => it.name === name && it.type === "table");
     if (!table) return `${name} is gone, or is part of a virtual table`;
     if (table.isOfEvents) return `${name} belongs to the event logs, whose readers have seen it`;
@@ -32,6 +56,60 @@ export function obstacle(schema, commit) {
     if (table.creation !== definition) return `${name} has another definition now`;
   }
   return null;
+}
+
+/** @type {(columns: string[], row: RowChange) => string[]} */
+const changedIn = (columns, { before, after }) =>
+  before && after ? columns.filter((_, at) => !isSame(before[at], after[at])) : [];
+
+/** @type {(writes: Write[], table: Table, verb: Verb) => Write[]} */
+const writesTo = (writes, table, verb) => writes.filter((it) => it.table === table && it.verb === verb);
+
+/**
+ * @param {Table} table
+ * @param {TableChange} change
+ * @param {Write[]} done What the triggers of other tables may have written in the commit.
+ * @param {Write[]} undone What they may write in the undo.
+ * @returns {Share | null}
+ */
+function shareOf(table, { inserted, deleted, columns, rows }, done, undone) {
+  const changed = new Set(rows.flatMap((row) => changedIn(columns, row)));
+  const kept = writesTo(undone, table, "UPDATE").flatMap((it) => it.columns);
+  const share = {
+    // Such rows are a log, which should keep the mistake, or a copy, which a trigger removes again.
+    inserted: inserted > 0 && writesTo(done, table, "INSERT").length > 0,
+    deleted: deleted > 0 && writesTo(done, table, "DELETE").length > 0 && writesTo(undone, table, "INSERT").length > 0,
+    columns: [...changed].filter((name) => kept.includes(name)),
+  };
+  return share.inserted || share.deleted || share.columns.length > 0 ? share : null;
+}
+
+/**
+ * Returns the changed tables of a commit, with the children first.
+ * @param {Schema} schema
+ * @param {Commit} commit One without an obstacle.
+ * @returns {Part[]}
+ */
+export function partsOf(schema, commit) {
+  const parts = childrenFirst(schema).flatMap((table) => {
+    const change = ownTables(commit).find((it) => it.name === table.name);
+    return change ? [{ table, change }] : [];
+  });
+  /** @type {(ofInserted: Verb, ofDeleted: Verb) => Write[]} */
+  const writes = (ofInserted, ofDeleted) => {
+    const changes = parts.flatMap(({ table, change: { inserted, updated, deleted } }) => {
+      /** @type {[number, Verb][]} */
+      const counts = [
+        [inserted, ofInserted],
+        [updated, "UPDATE"],
+        [deleted, ofDeleted],
+      ];
+      return counts.filter(([rows]) => rows > 0).map(([, verb]) => ({ table, verb }));
+    });
+    return writesAfter(schema, changes).filter((it) => it.origin !== it.table);
+  };
+  const [done, undone] = [writes("INSERT", "DELETE"), writes("DELETE", "INSERT")];
+  return parts.map(({ table, change }) => ({ table, change, share: shareOf(table, change, done, undone) }));
 }
 
 /**
@@ -71,53 +149,91 @@ function rowidFor(schema, table, values, old) {
 }
 
 /**
+ * Returns further conditions, which keep a statement from a row whose children a foreign key would change.
  * @param {Schema} schema
  * @param {Table} table
- * @param {TableChange} change
+ * @param {string[] | null} columns Those that change, or null if the row is deleted.
  */
-function statementsOf(schema, table, { columns, rows }) {
-  const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
-  /** @type {(values: Value[]) => Values} */
-  const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
-
-  const updates = [];
-  const deletions = [];
-  const insertions = [];
-  for (const { rowid, before, after } of rows) {
-    /** @type {(values: Values) => Values} */
-    const withRowid = (values) => (hiddenRowid ? values.set(hiddenRowid, { number: String(rowid) }) : values);
-    if (before && after) {
-      const changed = new Map([...named(before)].filter((_, at) => !isSame(before[at], after[at])));
-      updates.push(update(table, { values: withRowid(named(after)) }, changed));
-    } else if (after) {
-      // In a table that refers to itself, the later row is usually the child.
-      deletions.unshift(deletion(table, { values: withRowid(named(after)) }));
-    } else if (before) {
-      /** @type {Map<string, Value | Sql>} */
-      const values = named(before);
-      if (hiddenRowid) values.set(hiddenRowid, rowidFor(schema, table, named(before), { number: String(rowid) }));
-      insertions.push(insertion(table, values));
-    }
-  }
-  return { updates, deletions, insertions };
+function withoutChildren(schema, table, columns) {
+  const keys = schema.foreignKeys.filter(
+    ({ parent, to, onDelete, onUpdate }) =>
+      parent === table && (columns ? acts(onUpdate) && to.some((name) => columns.includes(name)) : acts(onDelete)),
+  );
+  const conditions = keys.map(({ child, from, to }) => {
+    const pairs = from.map((name, at) => sql`${quoted(table.name, to[at])} = ${quoted("quire child", name)}`);
+    return sql`\n  AND NOT EXISTS (SELECT 1 FROM ${quoted(child.name)} AS "quire child" WHERE ${joined(pairs, " AND ")})`;
+  });
+  return joined(conditions, "");
 }
 
 /**
  * @param {Schema} schema
- * @param {Commit} commit One without an obstacle.
- * @returns {Statement[]}
+ * @param {Table} table
+ * @param {TableChange} change
+ * @param {Share} share What to leave out.
  */
-export function undoing(schema, commit) {
-  const parts = childrenFirst(schema).flatMap((table) => {
-    const change = commit.tables?.find((it) => it.name === table.name);
-    return change ? [statementsOf(schema, table, change)] : [];
-  });
+function stepsOf(schema, table, { columns, rows }, share) {
+  const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
+  const identity = [...table.key.map((it) => it.name), ...primaryKey(table)];
+  /** @type {(values: Value[]) => Values} */
+  const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
+
+  // A column such as updated_at changes with each later write, which must not stand in the way. It only
+  // counts if the commit has changed nothing else.
+  const stamped = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE").flatMap(
+    (it) => it.columns,
+  );
+  const hasOtherChanges = rows.some((row) => changedIn(columns, row).some((name) => !stamped.includes(name)));
+  const isStamp = (/** @type {string} */ name) => hasOtherChanges && stamped.includes(name) && !identity.includes(name);
+
+  /** @type {Record<Verb, Step[]>} */
+  const steps = { UPDATE: [], DELETE: [], INSERT: [] };
+  for (const row of rows) {
+    const [old, now] = [named(row.before ?? []), named(row.after ?? [])];
+    const rowid = { number: String(row.rowid) };
+    if (hiddenRowid) now.set(hiddenRowid, rowid);
+
+    const changed = changedIn(columns, row).filter((name) => !share.columns.includes(name));
+    if (changed.length > 0) {
+      const expected = new Map(
+        [...now].filter(([name]) => identity.includes(name) || (changed.includes(name) && !isStamp(name))),
+      );
+      const settings = changed.map((name) => {
+        const [before, after] = [old.get(name) ?? null, now.get(name) ?? null];
+        return /** @type {const} */ ([
+          name,
+          isStamp(name) ? sql`iif(${quoted(name)} IS ${after}, ${before}, ${quoted(name)})` : before,
+        ]);
+      });
+      const statement = sql`${update(table, { values: expected }, new Map(settings))}${withoutChildren(schema, table, changed)}`;
+      steps.UPDATE.push({ table, verb: "UPDATE", sql: statement, expected });
+    } else if (!row.before && !share.inserted) {
+      const statement = sql`${deletion(table, { values: now })}${withoutChildren(schema, table, null)}`;
+      // In a table that refers to itself, the later row is usually the child.
+      steps.DELETE.unshift({ table, verb: "DELETE", sql: statement, expected: now });
+    } else if (!row.after && !share.deleted) {
+      /** @type {Map<string, Value | Sql>} */
+      const values = new Map(old);
+      if (hiddenRowid) values.set(hiddenRowid, rowidFor(schema, table, old, rowid));
+      const expected = hiddenRowid ? old.set(hiddenRowid, rowid) : old;
+      steps.INSERT.push({ table, verb: "INSERT", sql: insertion(table, values), expected });
+    }
+  }
+  return steps;
+}
+
+/**
+ * @param {Schema} schema
+ * @param {Part[]} parts
+ * @param {Set<Part>} leftToTriggers The parts whose shares are left out.
+ * @returns {Step[]}
+ */
+export function undoing(schema, parts, leftToTriggers) {
+  const all = parts.map((it) => stepsOf(schema, it.table, it.change, (leftToTriggers.has(it) && it.share) || NO_SHARE));
   // Updates let go of the rows that are then deleted, and deletions free the unique values of the old rows.
-  const all = [
-    ...parts.flatMap((it) => it.updates),
-    ...parts.flatMap((it) => it.deletions),
-    ...parts.reverse().flatMap((it) => it.insertions),
+  return [
+    ...all.flatMap((it) => it.UPDATE),
+    ...all.flatMap((it) => it.DELETE),
+    ...all.reverse().flatMap((it) => it.INSERT),
   ];
-  const checked = all.map((statement) => ({ sql: statement, expect_changes: 1, expect_total_changes: 1 }));
-  return [{ sql: sql`PRAGMA defer_foreign_keys = ON` }, ...checked];
 }

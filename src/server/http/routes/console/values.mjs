@@ -1,6 +1,7 @@
 // SQLite's values: how the page shows them, and how it reads a typed number.
 
 import { element, span } from "./dom.mjs";
+import { jsonbText } from "./jsonb.mjs";
 import { INTEGER, toHex } from "./sql.mjs";
 
 /** @typedef {{ base64: string, type?: "text" }} Bytes A blob, or a text that is not UTF-8. */
@@ -57,6 +58,8 @@ export function shown(value) {
       value.start === undefined ? [] : [" ", shown(value.start), typeof value.start === "string" ? "…" : ""];
     return element("span", {}, span(size(value.omitted), "badge"), ...start);
   }
+  const json = value.type ? null : jsonbText(value.base64);
+  if (json !== null) return element("span", {}, span("JSONB", "badge"), " ", shown(json));
   const rest = value.base64.length > BASE64_SHOWN_MAX ? "…" : "";
   return span(`x'${toHex(value.base64.slice(0, BASE64_SHOWN_MAX))}'${rest}${value.type ? " as text" : ""}`, "faint");
 }

@@ -1,0 +1,206 @@
+// Daily work in a database that is in use: it has triggers, a search index, and a running writer.
+//
+// Usage: node daily.mjs URL
+//
+// The database `shop` is empty, and has an archive.
+
+import assert from "node:assert/strict";
+import { cell, column, exported, follow, input, leave, look, main, openRow, page } from "./browser.mjs";
+import { play, press, refused, run, sees, sql, visit } from "./browser.mjs";
+
+const ids = async (condition) => (await sql(`SELECT id FROM usr WHERE ${condition}`)).map(([id]) => String(id));
+
+async function begin() {
+  await sql(`CREATE TABLE team(id INTEGER PRIMARY KEY, name, members); INSERT INTO team VALUES(1, 'Zürich', 0), (2, 'Oslo', 0);
+    CREATE TABLE usr(id INTEGER PRIMARY KEY, first, last, plan, team REFERENCES team, phone TEXT, joined DATETIME,
+      prefs, last_seen, updated_at);
+    CREATE TABLE audit(id INTEGER PRIMARY KEY, what); CREATE TABLE session(at);
+    CREATE VIRTUAL TABLE words USING fts5(first, last, plan, content = usr, content_rowid = id);
+    CREATE TRIGGER touch AFTER UPDATE ON usr BEGIN
+      UPDATE usr SET updated_at = strftime('%F %H:%M:%f') WHERE id = new.id; END;
+    CREATE TRIGGER joins AFTER INSERT ON usr BEGIN
+      INSERT INTO words(rowid, first, last, plan) VALUES(new.id, new.first, new.last, new.plan);
+      UPDATE "team" SET members = members + 1 WHERE id = new.team; END;
+    CREATE TRIGGER leaves AFTER DELETE ON usr BEGIN
+      INSERT INTO words(words, rowid, first, last, plan) VALUES('delete', old.id, old.first, old.last, old.plan);
+      UPDATE team SET members = members - 1 WHERE id = old.team; INSERT INTO audit(what) VALUES('left; ' || old.id); END;
+    CREATE TRIGGER reindexes AFTER UPDATE OF first, last, plan ON usr BEGIN
+      INSERT INTO words(words, rowid, first, last, plan) VALUES('delete', old.id, old.first, old.last, old.plan);
+      INSERT INTO words(rowid, first, last, plan) VALUES(new.id, new.first, new.last, new.plan); END;
+    INSERT INTO usr(id, first, last, plan, team, phone, joined, prefs)
+      SELECT value, iif(value % 10, 'Ann', 'Émile'), 'No' || value, iif(value % 4, 'pro', 'team'), 1 + (value > 5),
+        '+55 (12) 3923-5555', iif(value < 90, datetime('2021-01-01', (6 * value) || ' hours'), 1609459200 + value),
+        jsonb_object('tags', jsonb_array(value, 'a"b'))
+      FROM generate_series(1, 100)`);
+  await visit({ page: "Cluster" });
+  await sees("leads in term");
+}
+
+async function searchFindsWordsInAnyCase() {
+  for (const [search, condition] of [
+    ["ann no17 ", "id = 17"],
+    ["no2 éMILE", "id = 20"],
+    ["ZÜRICH team", "id = 4"],
+    ['"ann no17"', "0"],
+    ["É*", "0"],
+  ]) {
+    await visit({ page: "Data", table: "usr", search });
+    assert.deepEqual(await column(1), await ids(condition), search);
+  }
+}
+
+async function filtersKnowDaysAndCanBeChanged() {
+  for (const [operator, day, condition] of [
+    ["=", "2021-01-02", "id BETWEEN 4 AND 7"],
+    ["≤", "2021-01-02", "id <= 7"],
+    [">", "2021-01-22", "id IN (88, 89)"],
+    ["on day", "2021-01-01", "id <= 3 OR id >= 90"],
+    ["from day", "2021-01-22", "id BETWEEN 84 AND 89"],
+  ]) {
+    await visit({ page: "Data", table: "usr", where: JSON.stringify(["joined", operator, day]) });
+    assert.deepEqual(await column(1), await ids(condition), operator);
+  }
+  await press("joined from day 2021-01-22");
+  await input("Value").fill("2021-01-23");
+  await leave(() => press("Change"));
+  assert.deepEqual(await column(1), ["88", "89"]);
+  assert.equal(await page.getByLabel("Remove the filter").count(), 1);
+}
+
+async function facetsAndCountsLeadToRows() {
+  await visit({ page: "Data", table: "usr" });
+  await main.locator("#tables a", { hasText: /^100usr$/ }).waitFor();
+  await cell('JSONB {"tags":[1,"a\\"b"]}');
+  await follow("Count by plan");
+  await leave(() => input("Count by").selectOption("team"));
+  await follow("Zürich 5");
+  await sees("pro 4");
+  await look("facets");
+  await follow("team 1");
+  assert.deepEqual(await column(1), ["4"]);
+}
+
+async function csvKeepsPhoneNumbers() {
+  await visit({ page: "SQL" });
+  await run("SELECT phone AS it FROM usr WHERE id = 1 UNION ALL VALUES('+1+cmd|x'), ('=1234567')");
+  await cell("=1234567");
+  const lines = (guard) => `"it"\r\n"+55 (12) 3923-5555"\r\n"${guard}+1+cmd|x"\r\n"${guard}=1234567"\r\n`;
+  assert.deepEqual([await exported("CSV"), await exported("Exact CSV")], [lines("'"), lines("")]);
+}
+
+async function queriesHaveParametersAndLinks() {
+  await run("PRAGMA foreign_keys = ON; BEGIN; INSERT INTO session VALUES(1); COMMIT;");
+  await sees("1 row changed");
+  const query = "SELECT last, quote(:code), ':no' FROM usr WHERE id = :id -- :not";
+  await input("SQL").fill(query);
+  await page.reload();
+  await input(":code").fill("007");
+  await input(":id").fill("3");
+  await press("Link");
+  await sees("link to this SQL");
+  const link = page.url();
+  await page.goto("about:blank");
+  await page.goto(link);
+  for (const text of ["No3", "'007'"]) await cell(text);
+  await look("parameters");
+
+  // A link never writes.
+  await visit({ page: "SQL", sql: "DELETE FROM session" });
+  assert.equal(await input("SQL").inputValue(), "DELETE FROM session");
+  await run("SELECT 40 + count(*) FROM session");
+  await cell("41");
+}
+
+async function openNewestOfUsr(changes) {
+  await follow("History");
+  await leave(() => input("Table").selectOption("usr"));
+  const mistake = page.getByRole("row", { name: changes }).first();
+  await Promise.race([mistake.waitFor(), page.getByRole("link", { name: "Older" }).waitFor()]);
+  while ((await mistake.count()) === 0) {
+    await follow("Older");
+    await sees("Open a commit");
+  }
+  await leave(() => mistake.getByRole("link").click());
+  await press("Undo this commit…");
+}
+
+const INDEX_IS_SOUND = "INSERT INTO words(words, rank) VALUES('integrity-check', 1)";
+
+async function aWrongUpdateIsUndoneBesideAWriter() {
+  const plans = await sql("SELECT plan FROM usr");
+  await sql("UPDATE usr SET plan = 'free'");
+  await sql("UPDATE usr SET plan = 'gold' WHERE id = 7");
+  const seen = new Map();
+  let isWriting = true;
+  const writer = (async () => {
+    for (let round = 0; isWriting; round++) {
+      for (let visits = 0; visits < 9; visits++) await sql("INSERT INTO session VALUES(?)", round);
+      await sql("UPDATE usr SET last_seen = ? WHERE id = ?", round, 1 + (round % 100));
+      seen.set(1 + (round % 100), round);
+    }
+  })();
+
+  await openNewestOfUsr("usr 100 updated");
+  await sees("1 row cannot be undone");
+  await cell("usr id = 7");
+  await sees("plan has changed since");
+  await sees("reindexes will bring words up to date");
+  await sees(/touch will write \d+ rows of usr/);
+  await look("undo");
+  await press("Undo the other 99 rows");
+  await sees("is undone in 99 rows, and stays in 1 row");
+  isWriting = false;
+  await writer;
+
+  assert.deepEqual(await sql("SELECT plan FROM usr"), plans.with(6, ["gold"]));
+  assert.deepEqual(new Map(await sql("SELECT id, last_seen FROM usr WHERE last_seen NOT NULL")), seen);
+  await sql(INDEX_IS_SOUND);
+}
+
+/** The undo must not take back the counter, because the trigger does that. The log keeps the mistake. */
+async function triggersLookAfterTheirOwnRows() {
+  const before = await sql("SELECT * FROM usr");
+  await sql("DELETE FROM usr WHERE id <= 2");
+  await sql("INSERT INTO usr(id, team) VALUES(101, 1)");
+  await openNewestOfUsr("usr 2 deleted");
+  await sees("Leave to the triggers: members of team");
+  await sees("joins will write 2 rows of team");
+  await look("undo-triggers");
+  await press("Undo");
+  await sees("are undone");
+  assert.deepEqual(await sql("SELECT * FROM usr WHERE id <= 100"), before);
+  assert.deepEqual(await sql("SELECT members, (SELECT count(*) FROM audit) FROM team WHERE id = 1"), [[6, 2]]);
+  await sql(INDEX_IS_SOUND);
+}
+
+async function anEditLinksToItsCommit() {
+  await visit({ page: "Data", table: "team" });
+  await openRow();
+  await input("name").fill("Bern");
+  await press("Review…");
+  await leave(() => press("Save"));
+  await follow("Show its commit");
+  assert.match(await main.locator("tbody tr").first().innerText(), /team\s+1 updated/);
+  await look("history-of-a-table");
+}
+
+async function backupsShowTheArchive() {
+  await follow("Backups");
+  await page.getByRole("row", { name: /^shop .*archive/ }).waitFor();
+  await refused("Archives");
+  assert.equal(await main.locator(".notice").count(), 0);
+  await look("archives");
+}
+
+await play([
+  begin,
+  searchFindsWordsInAnyCase,
+  filtersKnowDaysAndCanBeChanged,
+  facetsAndCountsLeadToRows,
+  csvKeepsPhoneNumbers,
+  queriesHaveParametersAndLinks,
+  aWrongUpdateIsUndoneBesideAWriter,
+  triggersLookAfterTheirOwnRows,
+  anEditLinksToItsCommit,
+  backupsShowTheArchive,
+]);

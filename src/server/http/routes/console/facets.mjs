@@ -1,0 +1,151 @@
+// The counts of the page Data: the rows of each table, the rows that match, and *facets*, which are
+// the most frequent values of a column.
+//
+// Invariant: no count is asked for before the rows have arrived, and none reads more than a fixed number
+// of matching rows unless the user asks.
+
+/** @import { Page } from "./api.mjs" */
+/** @import { Row } from "./paging.mjs" */
+/** @import { Table } from "./schema.mjs" */
+/** @import { Sql } from "./sql.mjs" */
+/** @import { Value } from "./values.mjs" */
+
+import { count, run } from "./api.mjs";
+import { action, bar, element, fill, go, link, span } from "./dom.mjs";
+import { columnOf, conditionsOf, exactFilter, firstPage } from "./filters.mjs";
+import { labelOf } from "./schema.mjs";
+import { integer, quoted, sql, where } from "./sql.mjs";
+import { counted, isShortened, shown } from "./values.mjs";
+
+/** More rows are counted only on request. */
+const COUNTED_MAX = 10_000;
+
+const TABLES_COUNTED_MAX = 200;
+const VALUES_SHOWN = 12;
+const SUGGESTED_MAX = 5;
+
+/** @param {Value} value */
+const numberOf = (value) => Number(/** @type {{ number: string }} */ (value).number);
+
+/** @type {(rows: Sql) => Sql} */
+const boundedCount = (rows) => sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT ${integer(COUNTED_MAX + 1)})`;
+
+/** @type {(place: URLSearchParams, table: Table) => Sql} */
+const matching = (place, table) => sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(place, table))}`;
+
+/**
+ * @param {Page} page
+ * @param {Table} table
+ */
+export function total(page, table) {
+  const output = element("div", { className: "bar faint" });
+  const rows = matching(page.place, table);
+  const countAll = async () => [counted(await count(page, sql`SELECT count(*) ${rows}`), "row")];
+  fill(output, async () => {
+    const found = await count(page, boundedCount(rows));
+    if (found <= COUNTED_MAX) return [counted(found, "row")];
+    return [`more than ${counted(COUNTED_MAX, "row")}`, action("Count all", output, countAll, "quiet")];
+  });
+  return output;
+}
+
+/**
+ * Adds the number of rows to each entry of the list of tables. A view may be slow, and gets none.
+ * @param {Page} page
+ * @param {{ table: Table, item: HTMLElement }[]} entries
+ */
+export async function addRowCounts(page, entries) {
+  const stored = entries.filter(({ table }) => table.type === "table").slice(0, TABLES_COUNTED_MAX);
+  const queries = stored.map(({ table }) => boundedCount(sql`FROM ${quoted(table.name)}`));
+  // The list works without its numbers.
+  const answer = queries.length > 0 ? await run(page, queries).catch(() => null) : null;
+  for (const [at, { rows }] of (answer?.results ?? []).entries()) {
+    const found = numberOf(rows[0][0]);
+    const text = found > COUNTED_MAX ? `${COUNTED_MAX.toLocaleString()}+` : found.toLocaleString();
+    stored[at].item.prepend(element("span", { className: "count", ariaHidden: "true" }, text));
+  }
+}
+
+/**
+ * Makes the link that adds a value to the filters, or removes it from them.
+ * @param {URLSearchParams} place
+ * @param {string} name
+ * @param {Value[]} row The value, its count, and its label.
+ */
+function valueLink(place, name, [value, rows, label]) {
+  const text = element("span", {}, shown(label ?? value), " ", span(numberOf(rows).toLocaleString(), "faint"));
+  if (isShortened(value)) return element("span", { className: "chip" }, text);
+  const [filter, next] = [exactFilter(name, value), firstPage(place)];
+  const isChosen = place.has("where", filter);
+  if (isChosen) next.delete("where", filter);
+  else next.append("where", filter);
+  return link(text, next, { className: "chip", ariaCurrent: isChosen ? "true" : null });
+}
+
+/**
+ * @param {Page} page
+ * @param {Table} table
+ * @param {string} name
+ */
+function facet(page, table, name) {
+  const { place } = page;
+  const output = element("div", { className: "bar" });
+  const key = table.foreignKeys.find((it) => it.from.length === 1 && it.from[0] === name);
+
+  /** @type {(limit: number) => Promise<Node[]>} */
+  const read = async (limit) => {
+    const column = quoted(columnOf(table, name).name);
+    const counts = sql`SELECT ${column}, count(*) AS "quire rows", sum(count(*)) OVER () AS "quire total"
+      FROM (SELECT t.${column} ${matching(place, table)} LIMIT ${integer(limit)})
+      GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${integer(VALUES_SHOWN + 1)}`;
+    const query = sql`SELECT ${column}, "quire rows", ${key ? labelOf(key) : sql`NULL`}, "quire total"
+      FROM (${counts}) AS t ORDER BY 2 DESC, 1`;
+    const { rows } = (await run(page, [query], { value_limit: 100 })).results[0];
+
+    const parts = rows.slice(0, VALUES_SHOWN).map((row) => valueLink(place, name, row));
+    if (rows.length > VALUES_SHOWN) parts.push(span("and rarer values", "faint"));
+    if (rows.length > 0 && numberOf(rows[0][3]) === limit) {
+      const all = action("Count in all rows", output, () => read(-1), "quiet");
+      parts.push(span(`in the first ${counted(limit, "row")}`, "faint"), all);
+    }
+    return parts;
+  };
+  fill(output, () => read(COUNTED_MAX));
+
+  const without = new URLSearchParams(place);
+  without.delete("facet", name);
+  const remove = link("×", without, { ariaLabel: `Stop counting by ${name}` });
+  return element("div", { className: "facet" }, element("strong", {}, name, " ", remove), output);
+}
+
+/**
+ * Returns the columns whose values repeat among the shown rows. That needs no query.
+ * @param {Table} table
+ * @param {Row[]} rows
+ */
+function suggested(table, rows) {
+  return table.columns.filter(({ name }) => {
+    const distinct = new Set(rows.map((row) => JSON.stringify(row.values.get(name)))).size;
+    return distinct > 1 && distinct <= Math.min(VALUES_SHOWN, rows.length / 2);
+  });
+}
+
+/**
+ * Returns the controls that add a facet, and the facets of the URL.
+ * @param {Page} page
+ * @param {Table} table
+ * @param {Row[]} rows
+ */
+export function facets(page, table, rows) {
+  const chosen = page.place.getAll("facet");
+  /** @param {string} name */
+  const placeWith = (name) => new URLSearchParams([...page.place, ["facet", name]]);
+  const isFree = (/** @type {{ name: string }} */ { name }) => !chosen.includes(name);
+
+  const options = table.columns.filter(isFree).map(({ name }) => new Option(name, name));
+  const chooser = element("select", { ariaLabel: "Count by" }, new Option("Count by…"), ...options);
+  chooser.onchange = () => go(placeWith(chooser.value));
+  const offers = suggested(table, rows).filter(isFree).slice(0, SUGGESTED_MAX);
+  const links = offers.map(({ name }) => link(name, placeWith(name), { ariaLabel: `Count by ${name}` }));
+  return { controls: bar(chooser, ...links), lists: chosen.map((name) => facet(page, table, name)) };
+}

@@ -1,0 +1,198 @@
+// Tries an undo without committing it, to find the rows that stand in its way and what triggers would write.
+
+/** @import { Page, Statement } from "./api.mjs" */
+/** @import { Schema, Table } from "./schema.mjs" */
+/** @import { Sql } from "./sql.mjs" */
+/** @import { Write } from "./triggers.mjs" */
+/** @import { Step } from "./undo.mjs" */
+
+import { Problem, run } from "./api.mjs";
+import { bar, element, heading, link, note, span, table as grid, warning } from "./dom.mjs";
+import { hasKey } from "./edits.mjs";
+import { placeOfRows } from "./filters.mjs";
+import { primaryKey } from "./schema.mjs";
+import { integer, joined, literal, quoted, sql, where } from "./sql.mjs";
+import { writesAfter } from "./triggers.mjs";
+import { counted, difference, isSame, shown } from "./values.mjs";
+
+/** @typedef {Step & { error?: string }} Blocked Without an error, the statement has found no row. */
+
+const ROWS_SHOWN = 20;
+
+/** An error ends a rehearsal, so each row that SQLite refuses costs one. */
+const REHEARSALS_MAX = 25;
+
+const DEFER = sql`PRAGMA defer_foreign_keys = ON`;
+
+/**
+ * Tells the steps that would go through from those that would not.
+ * @param {Page} page
+ * @param {Step[]} all
+ */
+export async function sortOut(page, all) {
+  /** @type {Blocked[]} */
+  const blocked = [];
+  let steps = all;
+  for (let round = 0; round < REHEARSALS_MAX && steps.length > 0; round++) {
+    try {
+      const { results } = await run(page, [DEFER, ...steps.map((it) => it.sql)], { dry_run: true });
+      const unfound = new Set(steps.filter((_, at) => results[at + 1].changes !== 1));
+      if (unfound.size === 0) return { steps, blocked };
+      blocked.push(...unfound);
+      steps = steps.filter((it) => !unfound.has(it));
+    } catch (error) {
+      const isOfRow = error instanceof Problem && error.code.startsWith("SQLITE_CONSTRAINT");
+      const [, number, text] = (isOfRow && /^statement (\d+): (.*)/s.exec(error.message)) || [];
+      const refused = steps[Number(number) - 2];
+      if (!refused) throw error;
+      blocked.push({ ...refused, error: text });
+      steps = steps.filter((it) => it !== refused);
+    }
+  }
+  return { steps: [], blocked };
+}
+
+/**
+ * Returns the statements of the commit. Where no trigger writes, no further row may change.
+ * @param {Schema} schema
+ * @param {Step[]} steps
+ * @returns {Statement[]}
+ */
+export function checked(schema, steps) {
+  const firing = distinctChanges(steps).filter((it) => writesAfter(schema, [it]).length > 0);
+  const statements = steps.map((step) => {
+    const fires = firing.some(({ table, verb }) => table === step.table && verb === step.verb);
+    return { sql: step.sql, expect_changes: 1, ...(!fires && { expect_total_changes: 1 }) };
+  });
+  return [{ sql: DEFER }, ...statements];
+}
+
+/** @param {Step[]} steps */
+export const distinctChanges = (steps) => [...new Map(steps.map((it) => [`${it.verb} ${it.table.name}`, it])).values()];
+
+/**
+ * @param {string} database
+ * @param {Step} step
+ */
+function rowLink(database, { table, expected }) {
+  const key = primaryKey(table);
+  const names = key.length > 0 ? key : table.key.map((it) => it.name);
+  const values = names.map((name) => expected.get(name) ?? null);
+  const text = `${table.name} ${names.map((name, at) => `${name} = ${literal(values[at]).slice(0, 60)}`).join(", ")}`;
+  const place = key.length > 0 && placeOfRows(database, table, key, values);
+  return place ? link(text, place, { target: "_blank" }) : text;
+}
+
+/**
+ * Says why a row stands in the way.
+ * @param {Page} page
+ * @param {Blocked} step
+ */
+async function reason(page, { table, expected, error }) {
+  if (error) return error;
+  const names = [...expected.keys()];
+  const query = sql`SELECT ${joined(names.map((it) => quoted(it)))} FROM ${quoted(table.name)}${where(hasKey(table, expected))}`;
+  const now = (await run(page, [query])).results[0].rows.at(0);
+  if (!now) return "It was deleted since.";
+  const changes = names.flatMap((name, at) =>
+    isSame(expected.get(name), now[at])
+      ? []
+      : [bar(`${name} has changed since:`, difference(expected.get(name), now[at]))],
+  );
+  return changes.length > 0
+    ? element("div", {}, ...changes)
+    : "Other rows refer to it, or a trigger keeps it as it is.";
+}
+
+/**
+ * @param {Page} page
+ * @param {Blocked[]} blocked
+ */
+export async function showBlocked(page, blocked) {
+  if (blocked.length === 0) return [];
+  const rows = [];
+  for (const step of blocked.slice(0, ROWS_SHOWN)) rows.push([rowLink(page.database, step), await reason(page, step)]);
+  const rest =
+    blocked.length > rows.length ? [note(`Not shown: ${counted(blocked.length - rows.length, "row")}.`)] : [];
+  return [warning(`${counted(blocked.length, "row")} cannot be undone.`), grid(["Row", "Why"], rows, "rows"), ...rest];
+}
+
+/**
+ * Returns the statements that log what triggers write to a table, and the query for that log. They make
+ * temporary triggers, which end with the rehearsal.
+ * @param {Table} table
+ * @param {Write[]} writes
+ * @param {number} number
+ */
+function watching(table, writes, number) {
+  const log = quoted(`quire log ${number}`);
+  const names = table.columns.filter((it) => !it.isGenerated).map((it) => it.name);
+  const places = ["old", "new"].flatMap((side) => names.map((_, at) => quoted(`${side} ${at}`)));
+  /** @type {(side: string | null) => Sql[]} */
+  const valuesOf = (side) => names.map((name) => (side ? sql`${quoted(side, name)}` : sql`NULL`));
+
+  // The undo's own update changes a column that no trigger sets.
+  const isSet = (/** @type {string} */ name) => writes.some((it) => it.columns.includes(name));
+  const same = (/** @type {string} */ name) => sql`${quoted("old", name)} IS ${quoted("new", name)}`;
+  const isByTrigger = joined(
+    [sql`NOT (${joined(names.map(same), " AND ")})`, ...names.filter((it) => !isSet(it)).map(same)],
+    " AND ",
+  );
+  const events = {
+    INSERT: [sql`INSERT`, sql`1`, sql`'inserted'`, joined([...valuesOf(null), ...valuesOf("new")])],
+    UPDATE: [sql`UPDATE`, isByTrigger, sql`'updated'`, joined([...valuesOf("old"), ...valuesOf("new")])],
+    DELETE: [sql`DELETE`, sql`1`, sql`'deleted'`, joined([...valuesOf("old"), ...valuesOf(null)])],
+  };
+  const triggers = [...new Set(writes.map((it) => it.verb))].map((verb) => {
+    const [event, when, kind, values] = events[verb];
+    return sql`CREATE TEMP TRIGGER ${quoted(`quire watch ${number} ${verb}`)} AFTER ${event} ON ${quoted("main", table.name)}
+      WHEN ${when} BEGIN INSERT INTO ${log} VALUES (${kind}, ${values}); END`;
+  });
+  const query = sql`SELECT count(*) OVER (), * FROM ${log} LIMIT ${integer(ROWS_SHOWN)}`;
+  return { table, names, setUp: [sql`CREATE TEMP TABLE ${log}(kind, ${joined(places)})`, ...triggers], query };
+}
+
+/**
+ * Shows the rows that triggers would write.
+ * @param {Page} page
+ * @param {Schema} schema
+ * @param {Step[]} steps
+ */
+export async function showTriggers(page, schema, steps) {
+  const writes = writesAfter(schema, distinctChanges(steps));
+  if (writes.length === 0) return [note("No trigger writes, and no other row changes.")];
+  const writesTo = (/** @type {Table} */ table) => writes.filter((it) => it.table === table);
+  const byWhom = (/** @type {Table} */ table) => [...new Set(writesTo(table).map((it) => it.trigger))].join(", ");
+  const tables = [...new Set(writes.map((it) => it.table))];
+
+  const logs = tables.filter((it) => it.type === "table").map((table, at) => watching(table, writesTo(table), at));
+  const statements = [
+    DEFER,
+    ...logs.flatMap((it) => it.setUp),
+    ...steps.map((it) => it.sql),
+    ...logs.map((it) => it.query),
+  ];
+  const { results } =
+    logs.length > 0 ? await run(page, statements, { dry_run: true, value_limit: 100 }) : { results: [] };
+
+  const parts = logs.flatMap(({ table, names }, at) => {
+    const found = results[results.length - logs.length + at].rows;
+    if (found.length === 0) return [note(`As things stand, ${byWhom(table)} would change no row of ${table.name}.`)];
+    const rows = found.map(([, kind, ...values]) => [
+      span(String(kind), "badge"),
+      ...names.map((_, column) => {
+        const [before, after] = [values[column], values[names.length + column]];
+        return kind === "updated" ? difference(before, after) : shown(before ?? after);
+      }),
+    ]);
+    const total = Number(/** @type {{ number: string }} */ (found[0][0]).number);
+    return [
+      warning(`${byWhom(table)} will write ${counted(total, "row")} of ${table.name}.`),
+      grid(["", ...names], rows, "rows single effects"),
+    ];
+  });
+  const virtual = tables
+    .filter((it) => it.type === "virtual")
+    .map((it) => note(`${byWhom(it)} will bring ${it.name} up to date.`));
+  return [heading("What triggers will do"), ...virtual, ...parts];
+}
