@@ -12,6 +12,7 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use super::requests::{REPLAY_MAX, ReplayTurn};
+pub(crate) use super::rows::ChangeKind;
 use super::rows::{self, Room, TableChange};
 use super::status;
 use super::waiting::{flush_all, listed};
@@ -41,6 +42,23 @@ pub(crate) enum Wanted {
     Around { ms: u64 },
     /// The commit that made this version, with its rows.
     RowsOf(u64),
+}
+
+/// Chooses the commits that have changed one table.
+#[derive(Clone)]
+pub(crate) struct Filter {
+    pub table: String,
+    /// Only rows with this change count. `None` stands for any.
+    pub change: Option<ChangeKind>,
+    pub rows_min: u64,
+}
+
+impl Filter {
+    /// A table whose rows were not compared may have any number of changed ones.
+    fn admits(&self, change: &TableChange) -> bool {
+        change.name.eq_ignore_ascii_case(&self.table)
+            && change.count(self.change).is_none_or(|rows| rows >= self.rows_min)
+    }
 }
 
 #[derive(Default, Serialize)]
@@ -74,12 +92,11 @@ struct Commit {
     tables: Option<Vec<TableChange>>,
 }
 
-/// With `table`, lists only the commits that have changed its rows.
 pub(crate) async fn list(
     member: &Arc<Member>,
     name: &DatabaseName,
     wanted: Wanted,
-    table: Option<&str>,
+    filter: Option<&Filter>,
 ) -> Result<Listing, Failure> {
     let store = member.existing(name).await?;
     let version = store.applied().version;
@@ -93,10 +110,10 @@ pub(crate) async fn list(
         let _ = timeout(FLUSH_MAX, flush_all(member, std::slice::from_ref(archive))).await;
     }
 
-    let mut found = read(member, archive, wanted, table).await;
+    let mut found = read(member, archive, wanted, filter).await;
     if found.as_ref().is_err_and(is_outdated) {
         // The archiver has merged some of the listed files.
-        found = read(member, archive, wanted, table).await;
+        found = read(member, archive, wanted, filter).await;
     }
     let noted = |error| Listing { note: Some(format!("{error:#}")), ..Listing::default() };
     Ok(Listing { archive: Some(health(member, archive)), version, ..found.unwrap_or_else(noted) })
@@ -114,7 +131,7 @@ async fn read(
     member: &Member,
     archive: &Archive,
     wanted: Wanted,
-    table: Option<&str>,
+    filter: Option<&Filter>,
 ) -> Result<Listing> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let place = Place::parse(&archive.destination).await?;
@@ -125,9 +142,9 @@ async fn read(
 
     let turn = ReplayTurn::wait(member).await.context(TOO_SLOW)?;
     let data_dir = member.config().data_dir.clone();
-    let table = table.map(str::to_owned);
+    let filter = filter.cloned();
     let work = move || async move {
-        timeout(REPLAY_MAX, replay(&lines, wanted, table.as_deref(), &data_dir)).await
+        timeout(REPLAY_MAX, replay(&lines, wanted, filter.as_ref(), &data_dir)).await
     };
     turn.run(work).await?.ok().context(TOO_SLOW)?
 }
@@ -135,7 +152,7 @@ async fn read(
 async fn replay(
     lines: &[Line],
     wanted: Wanted,
-    table: Option<&str>,
+    filter: Option<&Filter>,
     data_dir: &Path,
 ) -> Result<Listing> {
     let last = match wanted {
@@ -144,8 +161,8 @@ async fn replay(
         Wanted::RowsOf(version) => Some(version),
     };
     let Some(last) = last else { return Ok(Listing::default()) };
-    if let Some(table) = table {
-        return search(lines, last, table, data_dir).await;
+    if let Some(filter) = filter {
+        return search(lines, last, filter, data_dir).await;
     }
     let wants_rows = matches!(wanted, Wanted::RowsOf(_));
     let walk = Walk::plan(lines, last, if wants_rows { 1 } else { COMMITS_MAX }).await?;
@@ -173,7 +190,7 @@ async fn replay(
 /// A walk runs forwards, so the search goes back in stretches. These grow, because a table with few
 /// commits needs long ones, and a busy table must not get them. When the time is up, the listing's
 /// `next` says where to go on.
-async fn search(lines: &[Line], last: u64, table: &str, data_dir: &Path) -> Result<Listing> {
+async fn search(lines: &[Line], last: u64, filter: &Filter, data_dir: &Path) -> Result<Listing> {
     let began = Instant::now();
     let scratch = quire_backup::scratch::directory(Some(data_dir));
     let mut listing = Listing { next: Some(last), ..Listing::default() };
@@ -187,13 +204,13 @@ async fn search(lines: &[Line], last: u64, table: &str, data_dir: &Path) -> Resu
         let mut visit = |Step { version, time_ms, pages, connection, sql, tables }| {
             ensure!(length.is_none() || began.elapsed() < REPLAY_MAX / 2, TOO_SLOW);
             let tables = rows::compare(&connection, tables, Room::NONE);
-            if tables.iter().any(|change| change.name.eq_ignore_ascii_case(table)) {
+            if tables.iter().any(|change| filter.admits(change)) {
                 found.push(Commit { version, time_ms, pages, sql, tables: Some(tables) });
             }
             Ok(())
         };
         let stretch = async {
-            let walk = Walk::plan(lines, end, COMMITS_MAX).await?.of_table(table, length);
+            let walk = Walk::plan(lines, end, COMMITS_MAX).await?.of_table(&filter.table, length);
             walk.run(&scratch, &mut visit).await?;
             anyhow::Ok(walk.start())
         };

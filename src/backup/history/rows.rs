@@ -58,6 +58,25 @@ pub(super) struct TableChange {
     rows: Vec<RowChange>,
 }
 
+#[derive(Clone, Copy)]
+pub(crate) enum ChangeKind {
+    Inserted,
+    Updated,
+    Deleted,
+}
+
+impl TableChange {
+    /// Returns the number of rows with a kind of change, or with any. `None` if it is unknown.
+    pub(super) fn count(&self, kind: Option<ChangeKind>) -> Option<u64> {
+        self.is_compared.then(|| match kind {
+            Some(ChangeKind::Inserted) => self.inserted,
+            Some(ChangeKind::Updated) => self.updated,
+            Some(ChangeKind::Deleted) => self.deleted,
+            None => self.inserted + self.updated + self.deleted,
+        })
+    }
+}
+
 #[derive(Serialize)]
 struct RowChange {
     rowid: Option<i64>,

@@ -124,6 +124,8 @@ async function openNewestOfUsr(changes) {
   await press("Undo this commit…");
 }
 
+const commitWith = (changes) => page.getByRole("row", { name: changes }).getByRole("link");
+
 const INDEX_IS_SOUND = "INSERT INTO words(words, rank) VALUES('integrity-check', 1)";
 
 async function aWrongUpdateIsUndoneBesideAWriter() {
@@ -145,7 +147,7 @@ async function aWrongUpdateIsUndoneBesideAWriter() {
   await cell("usr id = 7");
   await sees("plan has changed since");
   await sees("reindexes will bring words up to date");
-  await sees(/touch will write \d+ rows of usr/);
+  await sees(/touch will make \d+ changes to usr/);
   await look("undo");
   await press("Undo the other 99 rows");
   await sees("is undone in 99 rows, and stays in 1 row");
@@ -164,13 +166,67 @@ async function triggersLookAfterTheirOwnRows() {
   await sql("INSERT INTO usr(id, team) VALUES(101, 1)");
   await openNewestOfUsr("usr 2 deleted");
   await sees("Leave to the triggers: members of team");
-  await sees("joins will write 2 rows of team");
+  await sees("joins will make 2 changes to team");
   await look("undo-triggers");
   await press("Undo");
   await sees("are undone");
   assert.deepEqual(await sql("SELECT * FROM usr WHERE id <= 100"), before);
   assert.deepEqual(await sql("SELECT members, (SELECT count(*) FROM audit) FROM team WHERE id = 1"), [[6, 2]]);
   await sql(INDEX_IS_SOUND);
+}
+
+/** Each sale has raised a counter and lowered a stock. When the sales come back, neither may happen again. */
+async function triggersDoNotWorkTwice() {
+  await sql(`CREATE TABLE buyer(id INTEGER PRIMARY KEY, first_name, last_name, sales DEFAULT 0);
+    CREATE TABLE tea(stock); CREATE TABLE sale(id INTEGER PRIMARY KEY, buyer REFERENCES buyer ON DELETE CASCADE);
+    CREATE TRIGGER sells AFTER INSERT ON sale BEGIN
+      UPDATE buyer SET sales = sales + 1 WHERE id = new.buyer; UPDATE tea SET stock = stock - 1; END;
+    CREATE TRIGGER cancels AFTER DELETE ON sale BEGIN UPDATE buyer SET sales = sales - 1 WHERE id = old.buyer; END;
+    INSERT INTO tea VALUES(100); INSERT INTO buyer VALUES(1, 'Eva', 'Müller', 0), (2, 'Bob', 'Ng', 0);
+    INSERT INTO sale(buyer) VALUES(1), (1), (2), (2)`);
+  await sql("DELETE FROM buyer WHERE id = 1; DELETE FROM sale WHERE id = 3");
+  await sql("INSERT INTO sale(buyer) VALUES(2)");
+
+  await visit({ page: "History", table: "sale" });
+  await input("Kind of change").selectOption("deleted");
+  await leave(() => press("Filter"));
+  await commitWith("sale 3 deleted").waitFor();
+  await look("history-filter");
+  assert.equal(await commitWith("sale 1 inserted").count(), 0);
+  await leave(() => commitWith("sale 3 deleted").click());
+  await press("Undo this commit…");
+  await sees("Keep triggers from updating tea");
+  await sees("sells will make 1 change to buyer");
+  await look("undo-shields");
+  await press("Undo");
+  await sees("are undone");
+  assert.deepEqual(await sql("SELECT sales, stock FROM buyer, tea"), [
+    [2, 95],
+    [3, 95],
+  ]);
+
+  await sql("INSERT INTO sale(buyer) VALUES(1)");
+  assert.deepEqual(await sql("SELECT sales, stock FROM buyer, tea WHERE id = 1"), [[3, 94]]);
+  await visit({ page: "Data", table: "sale", search: "müller, eva" });
+  assert.deepEqual(await column(1), ["1", "2", "6"]);
+}
+
+/** Here the program keeps updated_at, and no trigger tells the console of that. */
+async function theOtherColumnsOfARowCanBeUndone() {
+  await sql("CREATE TABLE doc(title, views, updated_at); INSERT INTO doc VALUES('a', 0, 0), ('b', 0, 0)");
+  await sql("UPDATE doc SET title = 'wrong', updated_at = 1");
+  await sql("UPDATE doc SET views = 1, updated_at = 2 WHERE rowid = 1");
+  await visit({ page: "History", table: "doc", rows: "2", change: "updated" });
+  await leave(() => commitWith("doc 2 updated").click());
+  await press("Undo this commit…");
+  await sees("updated_at has changed since");
+  await main.getByLabel("undo the other columns").check();
+  await press("Undo");
+  await sees("Columns that have changed since stay");
+  assert.deepEqual(await sql("SELECT * FROM doc"), [
+    ["a", 1, 2],
+    ["b", 0, 0],
+  ]);
 }
 
 async function anEditLinksToItsCommit() {
@@ -201,6 +257,8 @@ await play([
   queriesHaveParametersAndLinks,
   aWrongUpdateIsUndoneBesideAWriter,
   triggersLookAfterTheirOwnRows,
+  triggersDoNotWorkTwice,
+  theOtherColumnsOfARowCanBeUndone,
   anEditLinksToItsCommit,
   backupsShowTheArchive,
 ]);

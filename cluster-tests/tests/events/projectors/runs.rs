@@ -144,7 +144,7 @@ pub async fn bad_arguments_are_named(test: TestDb) -> Result<()> {
         (|it| it.report.stream.clear(), "invalid argument: streamName"),
         (|it| it.report.handled = &[], "invalid argument: eventHandlers"),
         (|it| it.options.events_per_commit = 0, "invalid argument: eventsPerCommit"),
-        (|it| it.report.handled = &["other"], "unknown payload type provided"),
+        (|it| it.report.handled = &["other"], "unknown payload type provided: other"),
         (|it| it.report.stream.push('x'), "unknown stream"),
     ];
     let mut bank = Bank::open(&test, Kind::Stream, &[]).await?;

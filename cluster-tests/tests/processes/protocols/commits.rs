@@ -102,6 +102,8 @@ async fn the_history_of_one_table_has_each_of_its_commits() -> Result<()> {
         anyhow::Ok(found)
     };
     assert_eq!(versions("t").await?, expected);
+    assert_eq!(versions("t&change=deleted").await?, expected[..1]);
+    assert_eq!(versions("t&rows=9").await?, expected[2..]);
     assert_eq!((versions("visit").await?.len(), versions("typo").await?.len()), (90, 0));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `/db/NAME/commits`: the archived commits of a database, and the rows that they have changed.
 
 use crate::access::Need;
-use crate::backup::history::commits::{self, Wanted};
+use crate::backup::history::commits::{self, ChangeKind, Filter, Wanted};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
@@ -15,7 +15,24 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
         (None, Some(time)) => Wanted::Around { ms: number("around_ms", &time)? },
         _ => return Err(Problem::bad("BAD_REQUEST", "give either until or around_ms")),
     };
-    answer(&call, &name, wanted, call.option("table").as_deref()).await
+    answer(&call, &name, wanted, filter_of(&call)?.as_ref()).await
+}
+
+fn filter_of(call: &HttpRequest) -> Result<Option<Filter>, Problem> {
+    let bad = |why| Err(Problem::bad("BAD_REQUEST", why));
+    let rows_min = call.option("rows").map(|rows| number("rows", &rows)).transpose()?;
+    let change = match call.option("change").as_deref() {
+        None => None,
+        Some("inserted") => Some(ChangeKind::Inserted),
+        Some("updated") => Some(ChangeKind::Updated),
+        Some("deleted") => Some(ChangeKind::Deleted),
+        Some(_) => return bad("change must be inserted, updated or deleted"),
+    };
+    let Some(table) = call.option("table") else {
+        let is_narrowed = rows_min.is_some() || change.is_some();
+        return if is_narrowed { bad("rows and change need a table") } else { Ok(None) };
+    };
+    Ok(Some(Filter { table: table.to_string(), change, rows_min: rows_min.unwrap_or(1) }))
 }
 
 pub(super) async fn show(
@@ -40,8 +57,8 @@ async fn answer(
     call: &HttpRequest,
     name: &DatabaseName,
     wanted: Wanted,
-    table: Option<&str>,
+    filter: Option<&Filter>,
 ) -> Answer {
-    let list = || async { Ok(json(&commits::list(call.member(), name, wanted, table).await?)) };
+    let list = || async { Ok(json(&commits::list(call.member(), name, wanted, filter).await?)) };
     call.at_leader(list).await
 }

@@ -60,6 +60,7 @@ const FILES: &[(&str, &str)] = &files![
     "review.mjs",
     "row.mjs",
     "schema.mjs",
+    "shields.mjs",
     "sql.mjs",
     "tabs.mjs",
     "triggers.mjs",

@@ -122,9 +122,12 @@ async fn embedded_migrations_run_once() -> Result<()> {
         "{status}"
     );
 
-    let gates = embed_migrations!("$CARGO_MANIFEST_DIR/../crates/schema/sql").module("app");
-    let on_disk =
-        Module::read("app", concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/schema/sql").as_ref());
+    let gates =
+        embed_migrations!("$CARGO_MANIFEST_DIR/data/releases/0.15/uses/first").module("app");
+    let on_disk = Module::read(
+        "app",
+        concat!(env!("CARGO_MANIFEST_DIR"), "/data/releases/0.15/uses/first").as_ref(),
+    );
     assert_eq!(gates?.len(), on_disk?.len());
     Ok(())
 }

@@ -103,7 +103,8 @@ async fn the_usual_queries_work() -> Result<()> {
 
     let rows = [new("tea", Some(1)), new("salt", None), new("rice", Some(2)), new("oil", Some(3))];
     let upsert = diesel::insert_into(item::table).values(&rows).on_conflict(item::name).do_update();
-    let stocks = upsert.set(item::stock.eq(item::stock + excluded(item::stock))).returning(item::stock);
+    let stocks =
+        upsert.set(item::stock.eq(item::stock + excluded(item::stock))).returning(item::stock);
     assert_eq!(stocks.get_results::<i32>(shop)?, [8, 7, 2, 3]);
     assert_eq!(diesel::insert_or_ignore_into(item::table).values(&rows).execute(shop)?, 0);
     assert_eq!(diesel::insert_into(item::table).values(&rows[..0]).execute(shop)?, 0);

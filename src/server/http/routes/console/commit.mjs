@@ -2,17 +2,17 @@
 
 /** @import { Page } from "./api.mjs" */
 /** @import { Schema } from "./schema.mjs" */
-/** @import { Part, Share, Step } from "./undo.mjs" */
+/** @import { Choices, Part, Share, Step } from "./undo.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { json, pathOf } from "./api.mjs";
 import { bar, button, dialog, element, fill, heading, note, span, table, warning } from "./dom.mjs";
 import { presentParents } from "./parents.mjs";
-import { checked, distinctChanges, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
+import { checked, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
 import { commitButton, sqlText } from "./review.mjs";
 import { readSchema } from "./schema.mjs";
 import { writesAfter } from "./triggers.mjs";
-import { obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
+import { distinctChanges, obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
 import { counted, difference, time } from "./values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
@@ -92,10 +92,13 @@ function staleTables(schema, commit, steps) {
  * @param {Schema} schema
  * @param {Commit} commit
  * @param {Step[]} all
+ * @param {Choices} choices
+ * @param {HTMLElement} byColumn The box of that choice. It appears when an updated row stands in the way.
  */
-async function reviewUndo(page, schema, commit, all) {
-  const { steps, blocked } = await sortOut(page, all);
+async function reviewUndo(page, schema, commit, all, { spared, isByColumn }, byColumn) {
+  const { steps, blocked } = await sortOut(page, schema, all, spared);
   const obstacles = await showBlocked(page, blocked);
+  byColumn.hidden = !isByColumn && !blocked.some(({ columns = [] }) => columns.length > 1);
   if (steps.length === 0)
     return [
       ...obstacles,
@@ -103,21 +106,22 @@ async function reviewUndo(page, schema, commit, all) {
     ];
 
   const rows = counted(steps.length, "row");
+  const success =
+    blocked.length > 0
+      ? `Version ${commit.version} is undone in ${rows}, and stays in ${counted(blocked.length, "row")}.`
+      : `The changes of version ${commit.version} are undone.`;
   const undo = commitButton(page, {
     position: schema.position,
-    statements: checked(schema, steps),
+    statements: checked(schema, steps, spared),
     verb: blocked.length > 0 ? `Undo the other ${rows}` : "Undo",
-    success:
-      blocked.length > 0
-        ? `Version ${commit.version} is undone in ${rows}, and stays in ${counted(blocked.length, "row")}.`
-        : `The changes of version ${commit.version} are undone.`,
+    success: isByColumn ? `${success} Columns that have changed since stay as they are.` : success,
     mismatch: "Nothing was saved. A row has changed since this dialog was opened. Open it again to see which one.",
   });
   return [
     ...obstacles,
     ...staleTables(schema, commit, steps),
     ...(await presentParents(page, schema, commit)),
-    ...(await showTriggers(page, schema, steps)),
+    ...(await showTriggers(page, schema, steps, spared)),
     sqlText(steps.map((it) => it.sql)),
     note("This is one new transaction, and later commits stay."),
     undo,
@@ -127,7 +131,7 @@ async function reviewUndo(page, schema, commit, all) {
 /** @type {(name: string, share: Share) => string} */
 function describeShare(name, { inserted, deleted, columns }) {
   const pieces = [inserted && "the inserted rows", deleted && "the deleted rows", columns.join(", ")];
-  return ` Leave to the triggers: ${pieces.filter(Boolean).join(" and ")} of ${name}`;
+  return `Leave to the triggers: ${pieces.filter(Boolean).join(" and ")} of ${name}`;
 }
 
 /**
@@ -136,30 +140,49 @@ function describeShare(name, { inserted, deleted, columns }) {
  * @param {Commit} commit
  */
 function askToUndo(page, schema, commit) {
-  const parts = partsOf(schema, commit);
-  /** @type {Set<Part>} */
-  const left = new Set(parts.filter((it) => it.share));
+  const { parts, bystanders } = partsOf(schema, commit);
+  /** @type {Choices} */
+  const choices = {
+    leftToTriggers: new Set(parts.filter((it) => it.share)),
+    spared: new Set(bystanders),
+    isByColumn: false,
+  };
   // If the triggers of two tables write to each other, someone has still made the first change.
-  if (undoing(schema, parts, left).length === 0) left.clear();
+  if (undoing(schema, parts, choices).length === 0) choices.leftToTriggers.clear();
 
   const place = element("div");
   const show = () => {
     // An earlier review may still be at work, and must not fill the new one.
     const output = element("div", { className: "stack" });
     place.replaceChildren(output);
-    fill(output, () => reviewUndo(page, schema, commit, undoing(schema, parts, left)));
+    fill(output, () => reviewUndo(page, schema, commit, undoing(schema, parts, choices), choices, byColumn));
   };
-  const choices = parts.flatMap((part) => {
-    if (!part.share) return [];
-    const box = element("input", { type: "checkbox", checked: left.has(part) });
+  /** @type {(text: string, isChecked: boolean, choose: (isChecked: boolean) => unknown) => HTMLElement} */
+  const choice = (text, isChecked, choose) => {
+    const box = element("input", { type: "checkbox", checked: isChecked });
     box.onchange = () => {
-      if (box.checked) left.add(part);
-      else left.delete(part);
+      choose(box.checked);
       show();
     };
-    return [element("label", {}, box, describeShare(part.table.name, part.share))];
+    return element("label", {}, box, ` ${text}`);
+  };
+  /** @type {<T>(text: string, set: Set<T>, item: T) => HTMLElement} */
+  const member = (text, set, item) => choice(text, set.has(item), (isIn) => (isIn ? set.add(item) : set.delete(item)));
+
+  const byColumn = choice("Where a column has changed since, undo the other columns", false, (isChecked) => {
+    choices.isByColumn = isChecked;
   });
-  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...choices, place);
+  byColumn.hidden = true;
+  const boxes = [
+    ...parts.flatMap((it) =>
+      it.share ? [member(describeShare(it.table.name, it.share), choices.leftToTriggers, it)] : [],
+    ),
+    ...bystanders.map((it) =>
+      member(`Keep triggers from updating ${it.name}, which the commit did not change`, choices.spared, it),
+    ),
+    byColumn,
+  ];
+  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...boxes, place);
   show();
 }
 

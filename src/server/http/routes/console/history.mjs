@@ -27,6 +27,8 @@ import { figure, time } from "./values.mjs";
 /** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string, line: string }} Span */
 /** @typedef {{ version: number, time_ms: number, pages: number, changes_schema: boolean, line: string, sql: string | null, tables: string[] | null }} Notable */
 
+const FILTER = ["table", "rows", "change"];
+
 const RECENT = "Each commit";
 const NOTABLE = "Schema changes and large commits";
 
@@ -43,6 +45,25 @@ function changesOf({ sql, tables }) {
   if (!tables) lines.push(bar(span("Open it to see its rows.", "faint")));
   if (sql) lines.unshift(bar(code(sql)));
   return lines.length > 0 ? element("div", {}, ...lines) : span("No rows of your tables", "faint");
+}
+
+/**
+ * Lets the user leave out the everyday commits of a busy table.
+ * @param {Record<string, string>} here
+ */
+function narrowing(here) {
+  const kinds = ["inserted", "updated", "deleted"].map((it) => new Option(it, it, false, it === here.change));
+  const change = element("select", { ariaLabel: "Kind of change" }, new Option("changed", ""), ...kinds);
+  const rows = element("input", {
+    type: "number",
+    min: "1",
+    required: true,
+    value: here.rows ?? "1",
+    ariaLabel: "Rows",
+  });
+  const { page, database, table } = here;
+  const narrow = () => go({ page, database, table, rows: rows.value, ...(change.value && { change: change.value }) });
+  return form(narrow, "At least", rows, "rows", change, element("button", {}, "Filter"));
 }
 
 /**
@@ -68,6 +89,7 @@ function jumps(here, tables) {
   const toTime = () => go({ ...here, around_ms: String(new Date(moment.value).getTime()) });
   return bar(
     chooser,
+    ...(here.table ? [narrowing(here)] : []),
     form(toVersion, version, element("button", {}, "Go to version")),
     form(toTime, moment, element("button", {}, "Go to time")),
   );
@@ -77,8 +99,9 @@ function jumps(here, tables) {
 async function recent(page) {
   const { database, place, signal } = page;
   const only = place.get("table");
-  const here = { page: "History", database, ...(only && { table: only }) };
-  const options = new URLSearchParams([...place].filter(([name]) => ["until", "around_ms", "table"].includes(name)));
+  const given = (/** @type {string[]} */ names) => [...place].filter(([name]) => names.includes(name));
+  const here = { page: "History", database, ...Object.fromEntries(given(FILTER)) };
+  const options = new URLSearchParams(given(["until", "around_ms", ...FILTER]));
   /** @type {Listing} */
   const {
     archive,
@@ -104,7 +127,7 @@ async function recent(page) {
   const rows = commits.map((it) => [commitLink(database, it.version), changesOf(it), span(time(it.time_ms), "moment")]);
   const names = (await readSchema(page)).tables.filter((it) => it.type === "table").map((it) => it.name);
   const none = only
-    ? `No commit ${next === null ? "up to here" : `after version ${next}`} has changed ${only}.`
+    ? `No commit ${next === null ? "up to here" : `after version ${next}`} has changed ${only}${place.has("rows") ? " in that way" : ""}.`
     : "The archive has no commit up to here.";
   parts.push(jumps(here, names), rows.length > 0 ? table(["Commit", "Changes", "Time"], rows) : note(none));
   if (next === null)

@@ -4,7 +4,7 @@
 /** @import { Sql } from "./sql.mjs" */
 /** @import { Value } from "./values.mjs" */
 
-import { holdsText, labelColumn } from "./schema.mjs";
+import { holdsText, namingColumns } from "./schema.mjs";
 import { integer, joined, quoted, sql } from "./sql.mjs";
 import { readNumber } from "./values.mjs";
 
@@ -145,20 +145,20 @@ export function condition(column, operator, text) {
 }
 
 /**
- * Returns a condition for each word of a search. The word must be in a column, or in the label of a parent
+ * Returns a condition for each word of a search. The word must be in a column, or in a name of a parent
  * row. Words in double quotes stay together.
  * @param {Table} table
  * @param {string} search
  */
 export function wordConditions(table, search) {
-  const words = [...search.matchAll(/"([^"]+)"|\S+/g)].map(([word, phrase]) => phrase ?? word);
+  const words = [...search.matchAll(/"([^"]+)"|\S+/g)].map(([word, phrase]) => phrase ?? word.replace(/(?<=.),$/, ""));
   return words.map((word) => {
     const places = table.columns.map((it) => contains(sql`t.${quoted(it.name)}`, word));
     for (const key of table.foreignKeys) {
-      const label = labelColumn(key);
-      if (label === undefined) continue;
+      const names = namingColumns(key).map((name) => contains(sql`p.${quoted(name)}`, word));
+      if (names.length === 0) continue;
       places.push(sql`t.${quoted(key.from[0])} IN (SELECT p.${quoted(key.to[0])} FROM ${quoted(key.parent.name)} AS p
-        WHERE ${contains(sql`p.${quoted(label)}`, word)})`);
+        WHERE ${joined(names, " OR ")})`);
     }
     return sql`(${joined(places, " OR ")})`;
   });

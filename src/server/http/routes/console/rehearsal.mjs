@@ -11,8 +11,10 @@ import { bar, element, heading, link, note, span, table as grid, warning } from 
 import { hasKey } from "./edits.mjs";
 import { placeOfRows } from "./filters.mjs";
 import { primaryKey } from "./schema.mjs";
+import { shieldsOf } from "./shields.mjs";
 import { integer, joined, literal, quoted, sql, where } from "./sql.mjs";
-import { writesAfter } from "./triggers.mjs";
+import { kindOf, writesAfter } from "./triggers.mjs";
+import { distinctChanges, namesOfKey } from "./undo.mjs";
 import { counted, difference, isSame, shown } from "./values.mjs";
 
 /** @typedef {Step & { error?: string }} Blocked Without an error, the statement has found no row. */
@@ -27,23 +29,26 @@ const DEFER = sql`PRAGMA defer_foreign_keys = ON`;
 /**
  * Tells the steps that would go through from those that would not.
  * @param {Page} page
+ * @param {Schema} schema
  * @param {Step[]} all
+ * @param {Set<Table>} spared
  */
-export async function sortOut(page, all) {
+export async function sortOut(page, schema, all, spared) {
   /** @type {Blocked[]} */
   const blocked = [];
   let steps = all;
   for (let round = 0; round < REHEARSALS_MAX && steps.length > 0; round++) {
+    const before = [DEFER, ...shieldsOf(schema, steps, spared).before];
     try {
-      const { results } = await run(page, [DEFER, ...steps.map((it) => it.sql)], { dry_run: true });
-      const unfound = new Set(steps.filter((_, at) => results[at + 1].changes !== 1));
+      const { results } = await run(page, [...before, ...steps.map((it) => it.sql)], { dry_run: true });
+      const unfound = new Set(steps.filter((_, at) => results[before.length + at].changes !== 1));
       if (unfound.size === 0) return { steps, blocked };
       blocked.push(...unfound);
       steps = steps.filter((it) => !unfound.has(it));
     } catch (error) {
       const isOfRow = error instanceof Problem && error.code.startsWith("SQLITE_CONSTRAINT");
       const [, number, text] = (isOfRow && /^statement (\d+): (.*)/s.exec(error.message)) || [];
-      const refused = steps[Number(number) - 2];
+      const refused = steps[Number(number) - 1 - before.length];
       if (!refused) throw error;
       blocked.push({ ...refused, error: text });
       steps = steps.filter((it) => it !== refused);
@@ -56,19 +61,21 @@ export async function sortOut(page, all) {
  * Returns the statements of the commit. Where no trigger writes, no further row may change.
  * @param {Schema} schema
  * @param {Step[]} steps
+ * @param {Set<Table>} spared
  * @returns {Statement[]}
  */
-export function checked(schema, steps) {
-  const firing = distinctChanges(steps).filter((it) => writesAfter(schema, [it]).length > 0);
+export function checked(schema, steps, spared) {
+  const firing = distinctChanges(steps)
+    .filter((it) => writesAfter(schema, [it]).length > 0)
+    .map(kindOf);
   const statements = steps.map((step) => {
-    const fires = firing.some(({ table, verb }) => table === step.table && verb === step.verb);
+    const fires = firing.includes(kindOf(step));
     return { sql: step.sql, expect_changes: 1, ...(!fires && { expect_total_changes: 1 }) };
   });
-  return [{ sql: DEFER }, ...statements];
+  const { before, after } = shieldsOf(schema, steps, spared);
+  const unchecked = (/** @type {Sql[]} */ list) => list.map((it) => ({ sql: it }));
+  return [...unchecked([DEFER, ...before]), ...statements, ...unchecked(after)];
 }
-
-/** @param {Step[]} steps */
-export const distinctChanges = (steps) => [...new Map(steps.map((it) => [`${it.verb} ${it.table.name}`, it])).values()];
 
 /**
  * @param {string} database
@@ -76,7 +83,7 @@ export const distinctChanges = (steps) => [...new Map(steps.map((it) => [`${it.v
  */
 function rowLink(database, { table, expected }) {
   const key = primaryKey(table);
-  const names = key.length > 0 ? key : table.key.map((it) => it.name);
+  const names = namesOfKey(table);
   const values = names.map((name) => expected.get(name) ?? null);
   const text = `${table.name} ${names.map((name, at) => `${name} = ${literal(values[at]).slice(0, 60)}`).join(", ")}`;
   const place = key.length > 0 && placeOfRows(database, table, key, values);
@@ -157,8 +164,9 @@ function watching(table, writes, number) {
  * @param {Page} page
  * @param {Schema} schema
  * @param {Step[]} steps
+ * @param {Set<Table>} spared
  */
-export async function showTriggers(page, schema, steps) {
+export async function showTriggers(page, schema, steps, spared) {
   const writes = writesAfter(schema, distinctChanges(steps));
   if (writes.length === 0) return [note("No trigger writes, and no other row changes.")];
   const writesTo = (/** @type {Table} */ table) => writes.filter((it) => it.table === table);
@@ -168,6 +176,7 @@ export async function showTriggers(page, schema, steps) {
   const logs = tables.filter((it) => it.type === "table").map((table, at) => watching(table, writesTo(table), at));
   const statements = [
     DEFER,
+    ...shieldsOf(schema, steps, spared).before,
     ...logs.flatMap((it) => it.setUp),
     ...steps.map((it) => it.sql),
     ...logs.map((it) => it.query),
@@ -178,17 +187,22 @@ export async function showTriggers(page, schema, steps) {
   const parts = logs.flatMap(({ table, names }, at) => {
     const found = results[results.length - logs.length + at].rows;
     if (found.length === 0) return [note(`As things stand, ${byWhom(table)} would change no row of ${table.name}.`)];
+    // Of updated rows, the key and the changed columns say all.
+    const isTelling = (/** @type {number} */ column) =>
+      namesOfKey(table).includes(names[column]) ||
+      found.some(([, kind, ...values]) => kind !== "updated" || !isSame(values[column], values[names.length + column]));
+    const columns = [...names.keys()].filter(isTelling);
     const rows = found.map(([, kind, ...values]) => [
       span(String(kind), "badge"),
-      ...names.map((_, column) => {
+      ...columns.map((column) => {
         const [before, after] = [values[column], values[names.length + column]];
         return kind === "updated" ? difference(before, after) : shown(before ?? after);
       }),
     ]);
     const total = Number(/** @type {{ number: string }} */ (found[0][0]).number);
     return [
-      warning(`${byWhom(table)} will write ${counted(total, "row")} of ${table.name}.`),
-      grid(["", ...names], rows, "rows single effects"),
+      note(`${byWhom(table)} will make ${counted(total, "change")} to ${table.name}.`),
+      grid(["", ...columns.map((column) => names[column])], rows, "rows single effects"),
     ];
   });
   const virtual = tables

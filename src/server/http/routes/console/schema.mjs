@@ -130,6 +130,15 @@ export function labelColumn({ parent, to }) {
 }
 
 /**
+ * Returns the columns by which a user knows the parent: its label, and such as first_name or LastName.
+ * @param {ForeignKey} key
+ */
+export function namingColumns({ parent, to }) {
+  const isNaming = (/** @type {string} */ name) => LABELS.some((it) => name.toLowerCase().endsWith(it));
+  return to.length === 1 ? parent.columns.map((it) => it.name).filter(isNaming) : [];
+}
+
+/**
  * Returns an expression for the label of the parent of the row `t`.
  * @param {ForeignKey} key
  */

@@ -6,7 +6,7 @@ import { folded } from "./schema.mjs";
 import { tokens } from "./sql.mjs";
 
 /** @typedef {"INSERT" | "UPDATE" | "DELETE"} Verb */
-/** @typedef {{ table: Table, verb: Verb }} Change */
+/** @typedef {{ table: Table, verb: Verb, columns?: string[] }} Change An update sets `columns`, or else any. */
 
 /**
  * A statement of a trigger. `columns` are those that it sets, and `origin` is the table whose change fires it.
@@ -64,14 +64,19 @@ function changesOf(schema, words) {
 }
 
 /**
- * Returns the statements of a trigger, or none if `verb` does not fire it.
+ * Returns the statements of a trigger, or none if the change does not fire it.
  * @param {string} definition
- * @param {Verb} verb
+ * @param {Change} change
  */
-function statementsOn(definition, verb) {
+function statementsOn(definition, { verb, columns }) {
   const words = tokens(definition);
   const upper = words.map((it) => it.toUpperCase());
-  if (upper.find((it) => VERBS.includes(it)) !== verb) return [];
+  const event = upper.findIndex((it) => VERBS.includes(it));
+  if (upper[event] !== verb) return [];
+  if (columns && upper[event + 1] === "OF") {
+    const watched = words.slice(event + 2, upper.indexOf("ON", event)).map(nameOf);
+    if (!columns.some((name) => watched.includes(folded(name)))) return [];
+  }
 
   // A column may be named "begin", but no statement follows that.
   const begin = upper.findIndex((it, at) => it === "BEGIN" && [...VERBS, "REPLACE", "SELECT"].includes(upper[at + 1]));
@@ -85,6 +90,12 @@ function statementsOn(definition, verb) {
 }
 
 /**
+ * Changes of one kind fire the same triggers.
+ * @param {Change} change
+ */
+export const kindOf = ({ table, verb, columns }) => JSON.stringify([table.name, verb, columns]);
+
+/**
  * Returns all that triggers may write after these changes, also through further triggers.
  * @param {Schema} schema
  * @param {Change[]} changes
@@ -95,11 +106,11 @@ export function writesAfter(schema, changes) {
   const writes = [];
   for (const first of changes) {
     const queue = [first];
-    for (const { table, verb } of queue) {
-      for (const { name, definition } of table.triggers) {
-        for (const change of statementsOn(definition, verb).flatMap((words) => changesOf(schema, words))) {
+    for (const cause of queue) {
+      for (const { name, definition } of cause.table.triggers) {
+        for (const change of statementsOn(definition, cause).flatMap((words) => changesOf(schema, words))) {
           writes.push({ ...change, trigger: name, origin: first.table });
-          if (!queue.some((it) => it.table === change.table && it.verb === change.verb)) queue.push(change);
+          if (!queue.some((it) => kindOf(it) === kindOf(change))) queue.push(change);
         }
       }
     }

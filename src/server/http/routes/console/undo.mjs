@@ -17,7 +17,7 @@ import { acts } from "./cascades.mjs";
 import { deletion, insertion, update } from "./edits.mjs";
 import { primaryKey } from "./schema.mjs";
 import { joined, quoted, sql } from "./sql.mjs";
-import { writesAfter } from "./triggers.mjs";
+import { kindOf, writesAfter } from "./triggers.mjs";
 import { isSame } from "./values.mjs";
 
 /**
@@ -32,11 +32,25 @@ import { isSame } from "./values.mjs";
 
 /** @typedef {{ table: Table, change: TableChange, share: Share | null }} Part */
 
+/**
+ * @typedef {object} Choices
+ * @property {Set<Part>} leftToTriggers The parts whose shares are left out.
+ * @property {Set<Table>} spared The tables in which triggers update no row.
+ * @property {boolean} isByColumn If a column has changed again, the other columns of its row are still undone.
+ */
+
 /** @type {Share} */
 const NO_SHARE = { inserted: false, deleted: false, columns: [] };
 
 /** @param {Commit} commit */
 export const ownTables = (commit) => (commit.tables ?? []).filter((it) => !it.is_shadow);
+
+/** @param {Step[]} steps */
+export const distinctChanges = (steps) => [...new Map(steps.map((it) => [kindOf(it), it])).values()];
+
+/** @param {Table} table */
+export const namesOfKey = (table) =>
+  primaryKey(table).length > 0 ? primaryKey(table) : table.key.map((it) => it.name);
 
 /**
  * Returns the reason why a commit cannot be undone, or null.
@@ -85,10 +99,11 @@ function shareOf(table, { inserted, deleted, columns, rows }, done, undone) {
 }
 
 /**
- * Returns the changed tables of a commit, with the children first.
+ * Returns the changed tables of a commit, with the children first. `bystanders` are the tables that
+ * triggers would update in the undo, although none could in the commit.
  * @param {Schema} schema
  * @param {Commit} commit One without an obstacle.
- * @returns {Part[]}
+ * @returns {{ parts: Part[], bystanders: Table[] }}
  */
 export function partsOf(schema, commit) {
   const parts = childrenFirst(schema).flatMap((table) => {
@@ -97,19 +112,28 @@ export function partsOf(schema, commit) {
   });
   /** @type {(ofInserted: Verb, ofDeleted: Verb) => Write[]} */
   const writes = (ofInserted, ofDeleted) => {
-    const changes = parts.flatMap(({ table, change: { inserted, updated, deleted } }) => {
+    const changes = parts.flatMap(({ table, change: { inserted, updated, deleted, columns, rows } }) => {
+      const changed = [...new Set(rows.flatMap((row) => changedIn(columns, row)))];
       /** @type {[number, Verb][]} */
       const counts = [
         [inserted, ofInserted],
         [updated, "UPDATE"],
         [deleted, ofDeleted],
       ];
-      return counts.filter(([rows]) => rows > 0).map(([, verb]) => ({ table, verb }));
+      return counts.filter(([count]) => count > 0).map(([, verb]) => ({ table, verb, columns: changed }));
     });
     return writesAfter(schema, changes).filter((it) => it.origin !== it.table);
   };
   const [done, undone] = [writes("INSERT", "DELETE"), writes("DELETE", "INSERT")];
-  return parts.map(({ table, change }) => ({ table, change, share: shareOf(table, change, done, undone) }));
+  const isBystander = (/** @type {Table} */ table) =>
+    table.type === "table" &&
+    writesTo(undone, table, "UPDATE").length > 0 &&
+    writesTo(done, table, "UPDATE").length === 0 &&
+    !parts.some((it) => it.table === table);
+  return {
+    parts: parts.map(({ table, change }) => ({ table, change, share: shareOf(table, change, done, undone) })),
+    bystanders: schema.tables.filter(isBystander),
+  };
 }
 
 /**
@@ -171,8 +195,9 @@ function withoutChildren(schema, table, columns) {
  * @param {Table} table
  * @param {TableChange} change
  * @param {Share} share What to leave out.
+ * @param {boolean} isByColumn
  */
-function stepsOf(schema, table, { columns, rows }, share) {
+function stepsOf(schema, table, { columns, rows }, share, isByColumn) {
   const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
   const identity = [...table.key.map((it) => it.name), ...primaryKey(table)];
   /** @type {(values: Value[]) => Values} */
@@ -184,7 +209,8 @@ function stepsOf(schema, table, { columns, rows }, share) {
     (it) => it.columns,
   );
   const hasOtherChanges = rows.some((row) => changedIn(columns, row).some((name) => !stamped.includes(name)));
-  const isStamp = (/** @type {string} */ name) => hasOtherChanges && stamped.includes(name) && !identity.includes(name);
+  const mayStay = (/** @type {string} */ name) =>
+    (isByColumn || (hasOtherChanges && stamped.includes(name))) && !identity.includes(name);
 
   /** @type {Record<Verb, Step[]>} */
   const steps = { UPDATE: [], DELETE: [], INSERT: [] };
@@ -196,17 +222,17 @@ function stepsOf(schema, table, { columns, rows }, share) {
     const changed = changedIn(columns, row).filter((name) => !share.columns.includes(name));
     if (changed.length > 0) {
       const expected = new Map(
-        [...now].filter(([name]) => identity.includes(name) || (changed.includes(name) && !isStamp(name))),
+        [...now].filter(([name]) => identity.includes(name) || (changed.includes(name) && !mayStay(name))),
       );
       const settings = changed.map((name) => {
         const [before, after] = [old.get(name) ?? null, now.get(name) ?? null];
         return /** @type {const} */ ([
           name,
-          isStamp(name) ? sql`iif(${quoted(name)} IS ${after}, ${before}, ${quoted(name)})` : before,
+          mayStay(name) ? sql`iif(${quoted(name)} IS ${after}, ${before}, ${quoted(name)})` : before,
         ]);
       });
       const statement = sql`${update(table, { values: expected }, new Map(settings))}${withoutChildren(schema, table, changed)}`;
-      steps.UPDATE.push({ table, verb: "UPDATE", sql: statement, expected });
+      steps.UPDATE.push({ table, verb: "UPDATE", columns: changed, sql: statement, expected });
     } else if (!row.before && !share.inserted) {
       const statement = sql`${deletion(table, { values: now })}${withoutChildren(schema, table, null)}`;
       // In a table that refers to itself, the later row is usually the child.
@@ -225,11 +251,13 @@ function stepsOf(schema, table, { columns, rows }, share) {
 /**
  * @param {Schema} schema
  * @param {Part[]} parts
- * @param {Set<Part>} leftToTriggers The parts whose shares are left out.
+ * @param {Choices} choices
  * @returns {Step[]}
  */
-export function undoing(schema, parts, leftToTriggers) {
-  const all = parts.map((it) => stepsOf(schema, it.table, it.change, (leftToTriggers.has(it) && it.share) || NO_SHARE));
+export function undoing(schema, parts, { leftToTriggers, isByColumn }) {
+  const all = parts.map((it) =>
+    stepsOf(schema, it.table, it.change, (leftToTriggers.has(it) && it.share) || NO_SHARE, isByColumn),
+  );
   // Updates let go of the rows that are then deleted, and deletions free the unique values of the old rows.
   return [
     ...all.flatMap((it) => it.UPDATE),
