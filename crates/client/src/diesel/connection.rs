@@ -2,13 +2,19 @@
 
 use std::fmt;
 
+use diesel::associations::{HasTable, Identifiable};
 use diesel::connection::{
     CacheSize, Connection, ConnectionSealed, DynInstrumentation, Instrumentation,
     InstrumentationEvent, LoadConnection, SimpleConnection, StrQueryHelper,
     TransactionManager as _,
 };
+use diesel::dsl::{Find, Update};
 use diesel::expression::QueryMetadata;
-use diesel::query_builder::{Query, QueryFragment, QueryId};
+use diesel::query_builder::{
+    AsChangeset, AsQuery, IntoUpdateTarget, Query, QueryFragment, QueryId,
+};
+use diesel::query_dsl::methods::{ExecuteDsl, FindDsl};
+use diesel::query_dsl::{LoadQuery, RunQueryDsl as _, UpdateAndFetchResults};
 use diesel::r2d2::R2D2Connection;
 use diesel::{ConnectionError, ConnectionResult, QueryResult};
 use tokio::runtime::Handle;
@@ -201,6 +207,21 @@ impl LoadConnection for QuireConnection {
     {
         let rows = self.run_query(&query)?.rows.into_iter().map(|row| Ok(QuireRow(row)));
         Ok(rows.collect::<Vec<_>>().into_iter())
+    }
+}
+
+/// Gives `save_changes`. As on SQLite, it returns the row as the triggers have left it.
+impl<'b, Changes, Output> UpdateAndFetchResults<Changes, Output> for QuireConnection
+where
+    Changes: Copy + Identifiable + IntoUpdateTarget,
+    Changes: AsChangeset<Target = <Changes as HasTable>::Table>,
+    Changes::Table: FindDsl<Changes::Id>,
+    Update<Changes, Changes>: AsQuery + ExecuteDsl<QuireConnection>,
+    Find<Changes::Table, Changes::Id>: LoadQuery<'b, QuireConnection, Output>,
+{
+    fn update_and_fetch(&mut self, changes: Changes) -> QueryResult<Output> {
+        diesel::update(changes).set(changes).execute(self)?;
+        Changes::table().find(changes.id()).get_result(self)
     }
 }
 

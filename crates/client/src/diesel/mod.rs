@@ -49,6 +49,10 @@
 //! - The SQL types are `Bool`, `SmallInt`, `Integer`, `BigInt`, `Float`, `Double`, `Text` and
 //!   `Binary`. The features `chrono` and `time` add `Date`, `Time` and `Timestamp`, and
 //!   `serde_json` adds `Json`. A `Timestamp` is written as `2027-01-02 03:04:05`.
+//! - To write a `DateTime<Utc>` or an `OffsetDateTime`, give the column the type `Timestamptz`. It
+//!   is stored like a `Timestamp`, in UTC.
+//! - Many rows are inserted by one statement only while they set the same columns. So sort a large
+//!   batch whose rows have `None` in different places.
 //! - A value that does not fit its Rust type is an error. Diesel's SQLite would cut a large number,
 //!   or read a text as 0.
 //! - What Diesel offers for `Sqlite` alone is missing: its JSON functions, `Jsonb`, `Numeric`,

@@ -104,8 +104,8 @@ reads_text!(Text Date Time Timestamp);
 
 #[cfg(feature = "chrono")]
 mod of_chrono {
-    use chrono::{NaiveDate, NaiveDateTime, NaiveTime};
-    use diesel::sql_types::{Date, Time, Timestamp};
+    use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Utc};
+    use diesel::sql_types::{Date, Time, Timestamp, Timestamptz};
 
     use super::*;
     use crate::SqliteTime;
@@ -115,19 +115,22 @@ mod of_chrono {
         NaiveDate as Date: Value::from;
         NaiveTime as Time: Value::from;
         NaiveDateTime as Timestamp: |time: &NaiveDateTime| SqliteTime(*time);
+        DateTime<Utc> as Timestamptz: |time: &DateTime<Utc>| SqliteTime(*time);
     }
 
     reads! {
         NaiveDate as Date: |value| text(value).and_then(|text| text.parse().ok());
         NaiveTime as Time: |value| text(value).and_then(|text| text.parse().ok());
         NaiveDateTime as Timestamp: |value| date_time(value).map(|time| time.naive_utc());
+        DateTime<Utc> as Timestamp: |value| date_time(value).map(|time| time.to_utc());
+        DateTime<Utc> as Timestamptz: |value| date_time(value).map(|time| time.to_utc());
     }
 }
 
 #[cfg(feature = "time")]
 mod of_time {
-    use diesel::sql_types::{Date, Time, Timestamp};
-    use time::PrimitiveDateTime;
+    use diesel::sql_types::{Date, Time, Timestamp, Timestamptz};
+    use time::{OffsetDateTime, PrimitiveDateTime};
 
     use super::*;
     use crate::SqliteTime;
@@ -137,12 +140,15 @@ mod of_time {
         time::Date as Date: Value::from;
         time::Time as Time: Value::from;
         PrimitiveDateTime as Timestamp: |time: &PrimitiveDateTime| SqliteTime(*time);
+        OffsetDateTime as Timestamptz: |time: &OffsetDateTime| SqliteTime(*time);
     }
 
     reads! {
         time::Date as Date: date;
         time::Time as Time: clock;
         PrimitiveDateTime as Timestamp: |value| date_time(value).and_then(in_utc);
+        OffsetDateTime as Timestamp: date_time;
+        OffsetDateTime as Timestamptz: date_time;
     }
 }
 

@@ -1,12 +1,13 @@
 //! Diesel on Quire. `commits.rs` also counts its lost COMMITs.
 
 use anyhow::Result;
-use chrono::NaiveDateTime;
+use chrono::{DateTime, NaiveDateTime, Utc};
 use cluster_tests::{Cluster, program};
 use diesel::connection::SimpleConnection as _;
 use diesel::prelude::*;
 use diesel::r2d2::{ConnectionManager, Pool};
 use diesel::result::{DatabaseErrorKind as Kind, Error};
+use diesel::sql_types::{Bool, Timestamptz};
 use diesel::upsert::excluded;
 use quire_client::Database;
 use quire_client::diesel::{Quire, QuireConnection};
@@ -89,7 +90,7 @@ async fn the_usual_queries_work() -> Result<()> {
         diesel::insert_into(item::table).values(new("tea", None)).get_result(shop)?;
     assert_eq!((tea.id, tea.stock, &tea.tags), (1, 7, &None));
     (tea.tags, tea.is_sold) = (Some(json!({ "kind": "green" })), Some(true));
-    assert_eq!(diesel::update(&tea).set(&tea).execute(shop)?, 1);
+    assert_eq!(tea.save_changes::<Item>(shop)?, tea);
     assert_eq!(
         item::table
             .filter(item::added_at.eq(tea.added_at))
@@ -100,6 +101,11 @@ async fn the_usual_queries_work() -> Result<()> {
     let by_hand = diesel::sql_query("SELECT * FROM item WHERE id = ?")
         .bind::<diesel::sql_types::Integer, _>(1);
     assert_eq!(by_hand.get_result::<Item>(shop)?, tea);
+    let added_at = tea.added_at.and_utc();
+    let with_zone = item::table
+        .select(item::added_at)
+        .filter(diesel::dsl::sql::<Bool>("added_at = ").bind::<Timestamptz, _>(added_at));
+    assert_eq!(with_zone.first::<DateTime<Utc>>(shop)?, added_at);
 
     let rows = [new("tea", Some(1)), new("salt", None), new("rice", Some(2)), new("oil", Some(3))];
     let upsert = diesel::insert_into(item::table).values(&rows).on_conflict(item::name).do_update();
