@@ -3,7 +3,10 @@
 use anyhow::Result;
 use quire_base::{Randomness as _, SplitMix};
 use quire_events::db::{self, PoolOptions};
-use quire_events::projections::{CancellationToken, StreamProjector, admin};
+use quire_events::payload::Registry;
+use quire_events::projections::{
+    CancellationToken, EventStore as _, Message, SqlEventStore, StreamProjector, admin,
+};
 
 use super::bank::*;
 use crate::engines::TestDb;
@@ -33,6 +36,14 @@ impl Bank {
             self.status().await.active.lag
         })
         .await
+    }
+
+    /// Appends what only another program can write: a truth value under this name, for account 1.
+    pub async fn append_flag(&self, name: &str) -> Result<()> {
+        let other =
+            SqlEventStore::new(self.db.clone(), Registry::default().register::<bool>(name)?);
+        let message = Message::new(true).with_aggregate("account", id(1), 1);
+        Ok(other.append_to(self.name(), &[message]).await?)
     }
 
     /// Appends a deposit and a credit for each number, to three accounts.
@@ -66,6 +77,22 @@ pub async fn an_old_build_stands_back_while_a_new_one_runs(test: TestDb) -> Resu
         for task in old {
             task.stop().await?;
         }
+    }
+    Ok(())
+}
+
+/// The old build's registry lacks the new types. Only the one that the new build handles is missed.
+pub async fn a_type_that_the_old_build_does_not_know_stalls_nothing(test: TestDb) -> Result<()> {
+    for kind in KINDS {
+        let mut bank = Bank::open(&test, kind, &[1]).await?;
+        bank.build(NEW).run().await?;
+        bank.append_flag("frozen").await?;
+        bank.append(0, &[-2, 3]).await?;
+
+        let deposits = Registry::default().register::<Deposited>("deposited")?;
+        bank.store = SqlEventStore::new(test.db.clone(), deposits);
+        bank.build(OLD).run().await?;
+        assert_eq!((bank.seen(1).await, bank.passed().await), (vec![1, 3], credits(1)));
     }
     Ok(())
 }

@@ -2,7 +2,6 @@
 
 use anyhow::Result;
 use quire_events::projections::admin::{self, Generation, Status};
-use quire_events::projections::{EventStore as _, Message, SqlEventStore};
 
 use super::bank::*;
 use crate::engines::TestDb;
@@ -125,21 +124,20 @@ pub async fn a_failing_generation_is_not_swapped_in(test: TestDb) -> Result<()> 
     Ok(())
 }
 
-/// One aggregate has an event of an unknown type, so a rebuild cannot end. The other aggregate goes
+/// One aggregate has an unreadable event, so a rebuild cannot end. The other aggregate goes
 /// on in the active generation. The operator and the metrics learn of the event.
 pub async fn a_failing_rebuild_holds_no_aggregate_up(test: TestDb) -> Result<()> {
     let bank = Bank::open(&test, Kind::Aggregate, &[1]).await?;
     bank.run().await?;
-    let newer = SqlEventStore::new(test.db.clone(), registry().register::<bool>("frozen")?);
-    newer.append_to(bank.name(), &[Message::new(true).with_aggregate("account", id(1), 1)]).await?;
+    bank.append_flag("deposited").await?;
     admin::rebuild(&*test.db, bank.name()).await?;
     bank.append(0, &[3]).await?;
-    assert_eq!(refusal(bank.run().await), "goengine: unknown payload type provided: frozen");
+    assert!(refusal(bank.run().await).contains("deposited"));
     let active = Generation { number: 1, position: 3, lag: 1, failed: 1 };
     assert_eq!((bank.status().await.active, bank.seen(1).await), (active, vec![1, 3]));
     let poison = admin::poison(&*test.db, bank.name()).await?;
     let shown = Vec::from_iter(poison.iter().map(|it| (it.generation, it.position, &*it.kind)));
-    assert_eq!(shown, [(1, 2, "frozen"), (2, 2, "frozen")]);
-    assert_eq!(bank.metrics.lines("poison")[0], "poison 2 frozen stopped");
+    assert_eq!(shown, [(1, 2, "deposited"), (2, 2, "deposited")]);
+    assert_eq!(bank.metrics.lines("poison")[0], "poison 2 deposited stopped");
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use quire_events::projections::{
     AggregateProjector, Error, EventStore as _, Matcher, Message, ReadOnlyEventStore as _,
-    SqlEventStore, StreamListener, admin,
+    StreamListener, admin,
 };
 
 use super::bank::*;
@@ -171,21 +171,16 @@ pub async fn bad_arguments_are_named(test: TestDb) -> Result<()> {
     Ok(())
 }
 
-/// A newer program has appended an event that this one does not know. The projector commits the
-/// events before it, and does not skip it.
-pub async fn an_unknown_payload_is_not_skipped(test: TestDb) -> Result<()> {
+/// A newer program has appended an event that this one cannot read, of a type that it handles. The
+/// projector commits the events before it, and does not skip it.
+pub async fn an_unreadable_payload_is_not_skipped(test: TestDb) -> Result<()> {
     for kind in KINDS {
-        let mut bank = Bank::open(&test, kind, &[1]).await?;
-        let newer = SqlEventStore::new(test.db.clone(), registry().register::<bool>("frozen")?);
-        let message = Message::new(true).with_aggregate("account", id(1), 1);
-        newer.append_to(bank.name(), &[message]).await?;
+        let bank = Bank::open(&test, kind, &[1]).await?;
+        bank.append_flag("deposited").await?;
         bank.append(1, &[2]).await?;
         let ended = bank.run().await;
-        assert!(matches!(&ended, Err(Error::UnknownPayload(it)) if it == "frozen"), "{ended:?}");
+        assert!(matches!(&ended, Err(Error::Payload(_))), "{ended:?}");
         assert_eq!(bank.seen(1).await, [1]);
-        bank.store = newer;
-        bank.run().await?;
-        assert_eq!(bank.seen(1).await, [1, 2]);
     }
     Ok(())
 }

@@ -78,7 +78,7 @@ enum ProjectionsCommand {
         #[arg(long, value_name = "TEXT")]
         why: String,
     },
-    /// Do without the events that an older build has passed, instead of rebuilding
+    /// Do without the events that another build has passed, instead of rebuilding
     Accept(Target),
     /// Empty a projection now; readers see partial results until it has caught up
     Reset(Target),
@@ -231,7 +231,7 @@ async fn warn_of_passed(db: &dyn Database, database: &str, name: &str) -> Result
         let lacking = format!("warning: generation {generation} of {name}");
         if *passed > 0 {
             note(format_args!(
-                "{lacking} lacks {} of the type {kind}, which an older build did not handle",
+                "{lacking} lacks {} of the type {kind}, which another build did not handle",
                 events(*passed)
             ));
         }
@@ -246,9 +246,9 @@ async fn warn_of_passed(db: &dyn Database, database: &str, name: &str) -> Result
     if !all.is_empty() {
         let name = shell_word(name);
         note(format_args!(
-            "to bring them in, stop the older build and run `quire projections rebuild {database} \
-             {name}`; if nothing that you need is missing, run `quire projections accept {database} \
-             {name}`"
+            "to bring them in, start a build that handles them, and then run `quire projections \
+             rebuild {database} {name}`; if nothing that you need is missing, run `quire \
+             projections accept {database} {name}`"
         ));
     }
     Ok(())

@@ -261,7 +261,7 @@ impl<P: Projection> Core<P> {
         let action = match &error {
             _ if will_park || poison.state == State::Parked => Some(ProjectionErrorAction::Retry),
             Error::ProjectionHandler(cause) => Some((self.options.on_error)(cause, notification)),
-            // An unknown payload is no failure of the projection: a newer program may handle it.
+            // An unreadable payload is no failure of the projection: a newer program may read it.
             _ => None,
         };
         let is_due = action.is_some_and(|it| it != ProjectionErrorAction::Fail);

@@ -31,7 +31,7 @@ type Items = BoxStream<'static, Result<Item, Error>>;
 pub(super) enum Source {
     /// Only the events of these types are read.
     Feed(SqlFeed, Vec<String>),
-    /// Every event is decoded, by the store's strategy.
+    /// Every event of a registered type is decoded, by the store's strategy.
     Store(SqlEventStore, String),
     Loader(EventStreamLoader),
 }
@@ -65,8 +65,7 @@ impl Source {
                     let numbers = after.saturating_add(1)..=last;
                     let matcher: Matcher = matcher.unwrap_or_default();
                     let all = store.load_each(name, numbers, usize::MAX, &matcher).await?;
-                    all.map_ok(|(no, kind, message)| Item { no, kind, message: Some(message) })
-                        .boxed()
+                    all.map_ok(|(no, kind, message)| of_store(no, kind, message)).boxed()
                 }
                 Source::Loader(loader) => {
                     let registry = registry.clone();
@@ -81,6 +80,13 @@ impl Source {
             })
         })
     }
+}
+
+/// A newer program may have appended a type that this one does not know. The projection does not
+/// handle it, because each of its types is registered. If another build does, its tally counts.
+fn of_store(no: u64, kind: String, message: Result<Message, Error>) -> Item {
+    let is_unknown = matches!(&message, Err(Error::UnknownPayload(name)) if *name == kind);
+    Item { no, kind, message: (!is_unknown).then_some(message) }
 }
 
 fn of_feed(feed: SqlFeed, registry: Arc<Registry>, filter: Filter, after: u64, last: u64) -> Items {
