@@ -5,7 +5,7 @@
 // The database `shop` is empty, and has an archive.
 
 import assert from "node:assert/strict";
-import { cell, column, exported, follow, input, leave, look, main, openRow, page } from "./browser.mjs";
+import { call, cell, column, exported, follow, input, leave, look, main, openRow, page } from "./browser.mjs";
 import { play, press, refused, run, sees, sql, visit } from "./browser.mjs";
 
 const ids = async (condition) => (await sql(`SELECT id FROM usr WHERE ${condition}`)).map(([id]) => String(id));
@@ -159,14 +159,14 @@ async function aWrongUpdateIsUndoneBesideAWriter() {
   await sql(INDEX_IS_SOUND);
 }
 
-/** The undo must not take back the counter, because the trigger does that. The log keeps the mistake. */
-async function triggersLookAfterTheirOwnRows() {
+/** The counter has changed again meanwhile. The log keeps the mistake. */
+async function countersKeepLaterChanges() {
   const before = await sql("SELECT * FROM usr");
   await sql("DELETE FROM usr WHERE id <= 2");
   await sql("INSERT INTO usr(id, team) VALUES(101, 1)");
   await openNewestOfUsr("usr 2 deleted");
-  await sees("Leave to the triggers: members of team");
-  await sees("joins will make 2 changes to team");
+  await sees("audit is a log");
+  await sees("these counters: members of team");
   await look("undo-triggers");
   await press("Undo");
   await sees("are undone");
@@ -195,8 +195,7 @@ async function triggersDoNotWorkTwice() {
   assert.equal(await commitWith("sale 1 inserted").count(), 0);
   await leave(() => commitWith("sale 3 deleted").click());
   await press("Undo this commit…");
-  await sees("Keep triggers from updating tea");
-  await sees("sells will make 1 change to buyer");
+  await sees("these counters: sales of buyer");
   await look("undo-shields");
   await press("Undo");
   await sees("are undone");
@@ -209,6 +208,59 @@ async function triggersDoNotWorkTwice() {
   assert.deepEqual(await sql("SELECT sales, stock FROM buyer, tea WHERE id = 1"), [[3, 94]]);
   await visit({ page: "Data", table: "sale", search: "müller, eva" });
   assert.deepEqual(await column(1), ["1", "2", "6"]);
+}
+
+const DEPOT = `CREATE TABLE good(id INTEGER PRIMARY KEY, stock, last_line); INSERT INTO good VALUES(1, 100, 0), (2, 100, 0);
+  CREATE TABLE cart(id INTEGER PRIMARY KEY, state, total DEFAULT 0);
+  CREATE TABLE line(id INTEGER PRIMARY KEY, cart REFERENCES cart ON DELETE CASCADE, n);
+  CREATE TABLE note(id INTEGER PRIMARY KEY, cart REFERENCES cart ON DELETE CASCADE, text);
+  CREATE TRIGGER opens AFTER INSERT ON cart BEGIN INSERT INTO note(cart, text) VALUES(new.id, 'default'); END;
+  CREATE TRIGGER adds AFTER INSERT ON line BEGIN
+    UPDATE good SET stock = stock - new.n, last_line = new.id WHERE id = 1;
+    UPDATE cart SET total = (SELECT total(n) FROM line WHERE cart = new.cart) WHERE id = new.cart; END;
+  CREATE TRIGGER removes AFTER DELETE ON line BEGIN
+    UPDATE good SET stock = stock + old.n WHERE id = 1;
+    UPDATE cart SET total = (SELECT total(n) FROM line WHERE cart = old.cart) WHERE id = old.cart; END;
+  CREATE TRIGGER returns AFTER UPDATE OF state ON cart WHEN new.state = 'cancelled' BEGIN
+    UPDATE good SET stock = stock + new.total WHERE id = 1; END;
+  INSERT INTO cart(id) VALUES(1), (2); INSERT INTO line VALUES(1, 1, 3), (2, 1, 4), (3, 2, 5); UPDATE note SET text = 'mine'`;
+
+/** After each undo, the rows must be those of a database that only had the later write. */
+async function anUndoEqualsNoMistake() {
+  await sql(DEPOT);
+  const tables = ["good", "cart", "line", "note"].map((name) => ({ sql: `SELECT * FROM ${name}` }));
+  const rowsAfter = async (...writes) => {
+    const statements = [...writes.map((sql) => ({ sql })), ...tables];
+    const { results } = await call("POST", "/db/shop/query", { statements, each: true, dry_run: true });
+    return results.slice(writes.length).map((it) => it.rows);
+  };
+  const newest = async () => (await call("GET", "/db/shop/commits")).version;
+
+  let lines = 100;
+  let commit;
+  for (const mistake of [
+    "UPDATE cart SET state = 'cancelled' WHERE id = 1",
+    "INSERT INTO cart(id) VALUES(3); INSERT INTO line VALUES(4, 3, 6)",
+    "INSERT INTO line VALUES(5, 2, 7); UPDATE good SET stock = 0 WHERE id = 2",
+    "DELETE FROM cart WHERE id = 1",
+    "DELETE FROM line WHERE id = 3",
+  ]) {
+    const later = `INSERT INTO line VALUES(${lines++}, 2, 1)`;
+    const expected = await rowsAfter(later);
+    await sql(mistake);
+    commit = await newest();
+    await sql(later);
+    await visit({ page: "History", commit });
+    await press("Undo this commit…");
+    await press("Undo");
+    await sees(`version ${commit} are undone`);
+    assert.deepEqual(await rowsAfter(), expected, mistake);
+  }
+
+  // A second undo must not take the counter back again.
+  await press("Undo this commit…");
+  await sees("It is a counter");
+  await refused("Nothing is left to undo");
 }
 
 /** Here the program keeps updated_at, and no trigger tells the console of that. */
@@ -256,8 +308,9 @@ await play([
   csvKeepsPhoneNumbers,
   queriesHaveParametersAndLinks,
   aWrongUpdateIsUndoneBesideAWriter,
-  triggersLookAfterTheirOwnRows,
+  countersKeepLaterChanges,
   triggersDoNotWorkTwice,
+  anUndoEqualsNoMistake,
   theOtherColumnsOfARowCanBeUndone,
   anEditLinksToItsCommit,
   backupsShowTheArchive,

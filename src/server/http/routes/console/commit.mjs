@@ -2,7 +2,7 @@
 
 /** @import { Page } from "./api.mjs" */
 /** @import { Schema } from "./schema.mjs" */
-/** @import { Choices, Part, Share, Step } from "./undo.mjs" */
+/** @import { Roles, Step } from "./undo.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { json, pathOf } from "./api.mjs";
@@ -11,8 +11,8 @@ import { presentParents } from "./parents.mjs";
 import { checked, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
 import { commitButton, sqlText } from "./review.mjs";
 import { readSchema } from "./schema.mjs";
-import { writesAfter } from "./triggers.mjs";
-import { distinctChanges, obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
+import { distinctChanges, writesAfter } from "./triggers.mjs";
+import { obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
 import { counted, difference, time } from "./values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
@@ -87,17 +87,28 @@ function staleTables(schema, commit, steps) {
   );
 }
 
+/** @param {Step[]} steps */
+function noteCounters(steps) {
+  const names = new Set(
+    steps.flatMap(({ table, counters = [] }) => counters.map((name) => `${name} of ${table.name}`)),
+  );
+  return names.size > 0
+    ? [note(`Only the commit's difference is taken back from these counters: ${[...names].join(", ")}.`)]
+    : [];
+}
+
 /**
  * @param {Page} page
  * @param {Schema} schema
  * @param {Commit} commit
  * @param {Step[]} all
- * @param {Choices} choices
+ * @param {Roles} roles
+ * @param {boolean} isByColumn
  * @param {HTMLElement} byColumn The box of that choice. It appears when an updated row stands in the way.
  */
-async function reviewUndo(page, schema, commit, all, { spared, isByColumn }, byColumn) {
-  const { steps, blocked } = await sortOut(page, schema, all, spared);
-  const obstacles = await showBlocked(page, blocked);
+async function reviewUndo(page, schema, commit, all, roles, isByColumn, byColumn) {
+  const { steps, blocked } = await sortOut(page, schema, all, roles, isByColumn);
+  const obstacles = await showBlocked(page, schema, blocked);
   byColumn.hidden = !isByColumn && !blocked.some(({ columns = [] }) => columns.length > 1);
   if (steps.length === 0)
     return [
@@ -112,7 +123,7 @@ async function reviewUndo(page, schema, commit, all, { spared, isByColumn }, byC
       : `The changes of version ${commit.version} are undone.`;
   const undo = commitButton(page, {
     position: schema.position,
-    statements: checked(schema, steps, spared),
+    statements: checked(schema, steps, roles),
     verb: blocked.length > 0 ? `Undo the other ${rows}` : "Undo",
     success: isByColumn ? `${success} Columns that have changed since stay as they are.` : success,
     mismatch: "Nothing was saved. A row has changed since this dialog was opened. Open it again to see which one.",
@@ -121,17 +132,12 @@ async function reviewUndo(page, schema, commit, all, { spared, isByColumn }, byC
     ...obstacles,
     ...staleTables(schema, commit, steps),
     ...(await presentParents(page, schema, commit)),
-    ...(await showTriggers(page, schema, steps, spared)),
+    ...noteCounters(steps),
+    ...(await showTriggers(page, schema, steps, roles)),
     sqlText(steps.map((it) => it.sql)),
     note("This is one new transaction, and later commits stay."),
     undo,
   ];
-}
-
-/** @type {(name: string, share: Share) => string} */
-function describeShare(name, { inserted, deleted, columns }) {
-  const pieces = [inserted && "the inserted rows", deleted && "the deleted rows", columns.join(", ")];
-  return `Leave to the triggers: ${pieces.filter(Boolean).join(" and ")} of ${name}`;
 }
 
 /**
@@ -140,22 +146,18 @@ function describeShare(name, { inserted, deleted, columns }) {
  * @param {Commit} commit
  */
 function askToUndo(page, schema, commit) {
-  const { parts, bystanders } = partsOf(schema, commit);
-  /** @type {Choices} */
-  const choices = {
-    leftToTriggers: new Set(parts.filter((it) => it.share)),
-    spared: new Set(bystanders),
-    isByColumn: false,
-  };
+  const { parts, roles } = partsOf(schema, commit);
+  let isByColumn = false;
   // If the triggers of two tables write to each other, someone has still made the first change.
-  if (undoing(schema, parts, choices).length === 0) choices.leftToTriggers.clear();
+  if (undoing(schema, parts, roles, isByColumn).length === 0) roles.logs.clear();
 
   const place = element("div");
   const show = () => {
     // An earlier review may still be at work, and must not fill the new one.
     const output = element("div", { className: "stack" });
     place.replaceChildren(output);
-    fill(output, () => reviewUndo(page, schema, commit, undoing(schema, parts, choices), choices, byColumn));
+    const steps = undoing(schema, parts, roles, isByColumn);
+    fill(output, () => reviewUndo(page, schema, commit, steps, roles, isByColumn, byColumn));
   };
   /** @type {(text: string, isChecked: boolean, choose: (isChecked: boolean) => unknown) => HTMLElement} */
   const choice = (text, isChecked, choose) => {
@@ -166,23 +168,19 @@ function askToUndo(page, schema, commit) {
     };
     return element("label", {}, box, ` ${text}`);
   };
-  /** @type {<T>(text: string, set: Set<T>, item: T) => HTMLElement} */
-  const member = (text, set, item) => choice(text, set.has(item), (isIn) => (isIn ? set.add(item) : set.delete(item)));
 
   const byColumn = choice("Where a column has changed since, undo the other columns", false, (isChecked) => {
-    choices.isByColumn = isChecked;
+    isByColumn = isChecked;
   });
   byColumn.hidden = true;
-  const boxes = [
-    ...parts.flatMap((it) =>
-      it.share ? [member(describeShare(it.table.name, it.share), choices.leftToTriggers, it)] : [],
-    ),
-    ...bystanders.map((it) =>
-      member(`Keep triggers from updating ${it.name}, which the commit did not change`, choices.spared, it),
-    ),
-    byColumn,
-  ];
-  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...boxes, place);
+  const logs = parts
+    .filter((it) => roles.logs.has(it.table))
+    .map(({ table }) =>
+      choice(`${table.name} is a log: keep its rows of this commit`, true, (isLog) =>
+        isLog ? roles.logs.add(table) : roles.logs.delete(table),
+      ),
+    );
+  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...logs, byColumn, place);
   show();
 }
 

@@ -27,6 +27,7 @@ import { figure, time } from "./values.mjs";
 /** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string, line: string }} Span */
 /** @typedef {{ version: number, time_ms: number, pages: number, changes_schema: boolean, line: string, sql: string | null, tables: string[] | null }} Notable */
 
+const SEARCHES_MAX = 10;
 const FILTER = ["table", "rows", "change"];
 
 const RECENT = "Each commit";
@@ -95,21 +96,29 @@ function jumps(here, tables) {
   );
 }
 
+/**
+ * The node searches for a limited time. So this asks again while it has found nothing.
+ * @param {Page} page
+ * @param {URLSearchParams} options
+ */
+async function firstMatches({ database, signal }, options) {
+  for (let searches = 1; ; searches++) {
+    /** @type {Listing} */
+    const listing = await json(`${pathOf(database)}/commits?${options}`, { signal });
+    if (listing.commits.length > 0 || listing.next === null || searches === SEARCHES_MAX) return listing;
+    options.delete("around_ms");
+    options.set("until", String(listing.next));
+  }
+}
+
 /** @param {Page} page */
 async function recent(page) {
-  const { database, place, signal } = page;
+  const { database, place } = page;
   const only = place.get("table");
   const given = (/** @type {string[]} */ names) => [...place].filter(([name]) => names.includes(name));
   const here = { page: "History", database, ...Object.fromEntries(given(FILTER)) };
   const options = new URLSearchParams(given(["until", "around_ms", ...FILTER]));
-  /** @type {Listing} */
-  const {
-    archive,
-    version,
-    commits,
-    next,
-    note: why,
-  } = await json(`${pathOf(database)}/commits?${options}`, { signal });
+  const { archive, version, commits, next, note: why } = await firstMatches(page, options);
   if (!archive)
     return [warning("This database has no archive, so no mistake can be undone. See `quire archive on --help`.")];
 

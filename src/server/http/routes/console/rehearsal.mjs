@@ -4,17 +4,17 @@
 /** @import { Schema, Table } from "./schema.mjs" */
 /** @import { Sql } from "./sql.mjs" */
 /** @import { Write } from "./triggers.mjs" */
-/** @import { Step } from "./undo.mjs" */
+/** @import { Roles, Step } from "./undo.mjs" */
 
-import { Problem, run } from "./api.mjs";
+import { Problem, count, run } from "./api.mjs";
 import { bar, element, heading, link, note, span, table as grid, warning } from "./dom.mjs";
 import { hasKey } from "./edits.mjs";
 import { placeOfRows } from "./filters.mjs";
 import { primaryKey } from "./schema.mjs";
-import { shieldsOf } from "./shields.mjs";
+import { unshielded, withShields } from "./shields.mjs";
 import { integer, joined, literal, quoted, sql, where } from "./sql.mjs";
-import { kindOf, writesAfter } from "./triggers.mjs";
-import { distinctChanges, namesOfKey } from "./undo.mjs";
+import { distinctChanges, kindOf, writesAfter } from "./triggers.mjs";
+import { namesOfKey } from "./undo.mjs";
 import { counted, difference, isSame, shown } from "./values.mjs";
 
 /** @typedef {Step & { error?: string }} Blocked Without an error, the statement has found no row. */
@@ -24,31 +24,43 @@ const ROWS_SHOWN = 20;
 /** An error ends a rehearsal, so each row that SQLite refuses costs one. */
 const REHEARSALS_MAX = 25;
 
-const DEFER = sql`PRAGMA defer_foreign_keys = ON`;
+const NO_EFFECTS = "No trigger writes, and no other row changes.";
+const NO_SHARE = "It is a counter, and nothing tells which part of its change belongs to the rows that stay.";
 
 /**
  * Tells the steps that would go through from those that would not.
  * @param {Page} page
  * @param {Schema} schema
  * @param {Step[]} all
- * @param {Set<Table>} spared
+ * @param {Roles} roles
+ * @param {boolean} isByColumn
  */
-export async function sortOut(page, schema, all, spared) {
+export async function sortOut(page, schema, all, roles, isByColumn) {
   /** @type {Blocked[]} */
   const blocked = [];
   let steps = all;
   for (let round = 0; round < REHEARSALS_MAX && steps.length > 0; round++) {
-    const before = [DEFER, ...shieldsOf(schema, steps, spared).before];
+    if (isByColumn || blocked.length > 0) {
+      blocked.push(...steps.filter((it) => it.counters?.length).map((it) => ({ ...it, error: NO_SHARE })));
+      steps = steps.filter((it) => !it.counters?.length);
+      if (steps.length === 0) break;
+    }
+
+    const statements = withShields(schema, steps, roles);
     try {
-      const { results } = await run(page, [...before, ...steps.map((it) => it.sql)], { dry_run: true });
-      const unfound = new Set(steps.filter((_, at) => results[before.length + at].changes !== 1));
+      const { results } = await run(
+        page,
+        statements.map((it) => it.sql),
+        { dry_run: true },
+      );
+      const unfound = new Set(statements.flatMap(({ step }, at) => (step && results[at].changes !== 1 ? [step] : [])));
       if (unfound.size === 0) return { steps, blocked };
       blocked.push(...unfound);
       steps = steps.filter((it) => !unfound.has(it));
     } catch (error) {
       const isOfRow = error instanceof Problem && error.code.startsWith("SQLITE_CONSTRAINT");
       const [, number, text] = (isOfRow && /^statement (\d+): (.*)/s.exec(error.message)) || [];
-      const refused = steps[Number(number) - 1 - before.length];
+      const refused = statements[Number(number) - 1]?.step;
       if (!refused) throw error;
       blocked.push({ ...refused, error: text });
       steps = steps.filter((it) => it !== refused);
@@ -61,20 +73,17 @@ export async function sortOut(page, schema, all, spared) {
  * Returns the statements of the commit. Where no trigger writes, no further row may change.
  * @param {Schema} schema
  * @param {Step[]} steps
- * @param {Set<Table>} spared
+ * @param {Roles} roles
  * @returns {Statement[]}
  */
-export function checked(schema, steps, spared) {
+export function checked(schema, steps, roles) {
   const firing = distinctChanges(steps)
     .filter((it) => writesAfter(schema, [it]).length > 0)
     .map(kindOf);
-  const statements = steps.map((step) => {
-    const fires = firing.includes(kindOf(step));
-    return { sql: step.sql, expect_changes: 1, ...(!fires && { expect_total_changes: 1 }) };
+  return withShields(schema, steps, roles).map(({ sql, step }) => {
+    if (!step) return { sql };
+    return { sql, expect_changes: 1, ...(!firing.includes(kindOf(step)) && { expect_total_changes: 1 }) };
   });
-  const { before, after } = shieldsOf(schema, steps, spared);
-  const unchecked = (/** @type {Sql[]} */ list) => list.map((it) => ({ sql: it }));
-  return [...unchecked([DEFER, ...before]), ...statements, ...unchecked(after)];
 }
 
 /**
@@ -93,9 +102,10 @@ function rowLink(database, { table, expected }) {
 /**
  * Says why a row stands in the way.
  * @param {Page} page
+ * @param {Schema} schema
  * @param {Blocked} step
  */
-async function reason(page, { table, expected, error }) {
+async function reason(page, schema, { table, expected, error }) {
   if (error) return error;
   const names = [...expected.keys()];
   const query = sql`SELECT ${joined(names.map((it) => quoted(it)))} FROM ${quoted(table.name)}${where(hasKey(table, expected))}`;
@@ -106,19 +116,28 @@ async function reason(page, { table, expected, error }) {
       ? []
       : [bar(`${name} has changed since:`, difference(expected.get(name), now[at]))],
   );
-  return changes.length > 0
-    ? element("div", {}, ...changes)
-    : "Other rows refer to it, or a trigger keeps it as it is.";
+  if (changes.length > 0) return element("div", {}, ...changes);
+
+  const children = [];
+  for (const { parent, child, from, to } of schema.foreignKeys) {
+    if (parent !== table) continue;
+    const refers = from.map((name, at) => sql`${quoted(name)} = ${expected.get(to[at]) ?? null}`);
+    const rows = await count(page, sql`SELECT count(*) FROM ${quoted(child.name)}${where(refers)}`);
+    if (rows > 0) children.push(`${counted(rows, "row")} of ${child.name}`);
+  }
+  return children.length > 0 ? `Other rows refer to it: ${children.join(", ")}.` : "A trigger keeps it as it is.";
 }
 
 /**
  * @param {Page} page
+ * @param {Schema} schema
  * @param {Blocked[]} blocked
  */
-export async function showBlocked(page, blocked) {
+export async function showBlocked(page, schema, blocked) {
   if (blocked.length === 0) return [];
   const rows = [];
-  for (const step of blocked.slice(0, ROWS_SHOWN)) rows.push([rowLink(page.database, step), await reason(page, step)]);
+  for (const step of blocked.slice(0, ROWS_SHOWN))
+    rows.push([rowLink(page.database, step), await reason(page, schema, step)]);
   const rest =
     blocked.length > rows.length ? [note(`Not shown: ${counted(blocked.length - rows.length, "row")}.`)] : [];
   return [warning(`${counted(blocked.length, "row")} cannot be undone.`), grid(["Row", "Why"], rows, "rows"), ...rest];
@@ -164,21 +183,19 @@ function watching(table, writes, number) {
  * @param {Page} page
  * @param {Schema} schema
  * @param {Step[]} steps
- * @param {Set<Table>} spared
+ * @param {Roles} roles
  */
-export async function showTriggers(page, schema, steps, spared) {
-  const writes = writesAfter(schema, distinctChanges(steps));
-  if (writes.length === 0) return [note("No trigger writes, and no other row changes.")];
+export async function showTriggers(page, schema, steps, roles) {
+  const writes = unshielded(schema, steps, roles);
+  if (writes.length === 0) return [note(NO_EFFECTS)];
   const writesTo = (/** @type {Table} */ table) => writes.filter((it) => it.table === table);
   const byWhom = (/** @type {Table} */ table) => [...new Set(writesTo(table).map((it) => it.trigger))].join(", ");
   const tables = [...new Set(writes.map((it) => it.table))];
 
   const logs = tables.filter((it) => it.type === "table").map((table, at) => watching(table, writesTo(table), at));
   const statements = [
-    DEFER,
-    ...shieldsOf(schema, steps, spared).before,
     ...logs.flatMap((it) => it.setUp),
-    ...steps.map((it) => it.sql),
+    ...withShields(schema, steps, roles).map((it) => it.sql),
     ...logs.map((it) => it.query),
   ];
   const { results } =
@@ -186,7 +203,7 @@ export async function showTriggers(page, schema, steps, spared) {
 
   const parts = logs.flatMap(({ table, names }, at) => {
     const found = results[results.length - logs.length + at].rows;
-    if (found.length === 0) return [note(`As things stand, ${byWhom(table)} would change no row of ${table.name}.`)];
+    if (found.length === 0) return [];
     // Of updated rows, the key and the changed columns say all.
     const isTelling = (/** @type {number} */ column) =>
       namesOfKey(table).includes(names[column]) ||
@@ -208,5 +225,6 @@ export async function showTriggers(page, schema, steps, spared) {
   const virtual = tables
     .filter((it) => it.type === "virtual")
     .map((it) => note(`${byWhom(it)} will bring ${it.name} up to date.`));
-  return [heading("What triggers will do"), ...virtual, ...parts];
+  const effects = [...virtual, ...parts];
+  return effects.length > 0 ? [heading("What triggers will do"), ...effects] : [note(NO_EFFECTS)];
 }

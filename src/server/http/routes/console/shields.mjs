@@ -1,70 +1,69 @@
-// Keeps the triggers that run during an undo from doing their work a second time.
-//
-// A row that comes back has all its old values, such as a counter that already includes its children. And a
-// trigger that has lowered a stock for a new row must not lower it again when that row comes back.
+// Keeps triggers from writing during an undo, because it takes back their rows itself.
 //
 // Invariant: a shield is a temporary trigger, and ends within the undo's transaction.
 
-/** @import { Schema, Table } from "./schema.mjs" */
+/** @import { Schema } from "./schema.mjs" */
 /** @import { Sql } from "./sql.mjs" */
-/** @import { Step } from "./undo.mjs" */
+/** @import { Change, Write } from "./triggers.mjs" */
+/** @import { Roles, Step } from "./undo.mjs" */
 
-import { joined, quoted, sql } from "./sql.mjs";
-import { writesAfter } from "./triggers.mjs";
-import { distinctChanges, namesOfKey } from "./undo.mjs";
+import { quoted, sql } from "./sql.mjs";
+import { distinctChanges, writesAfter } from "./triggers.mjs";
 
-/** @typedef {{ before: Sql[], after: Sql[] }} Shields The statements that stand around the steps. */
+/** This table names the kind of write that the undo itself is making. */
+const TURN = quoted("quire turn");
 
-/**
- * @param {string} name
- * @param {Table} table
- * @param {Sql} condition
- * @returns {Shields}
- */
-function ignoringUpdates(name, table, condition) {
-  const create = sql`CREATE TEMP TRIGGER ${quoted(name)} BEFORE UPDATE ON ${quoted("main", table.name)}
-    WHEN ${condition} BEGIN SELECT RAISE(IGNORE); END`;
-  return { before: [create], after: [sql`DROP TRIGGER ${quoted("temp", name)}`] };
-}
+const EVENTS = { INSERT: sql`INSERT`, UPDATE: sql`UPDATE`, DELETE: sql`DELETE` };
+
+/** @param {Change} change */
+const turnOf = ({ table, verb }) => `${verb} ${table.name}`;
+
+/** @type {(write: Write, roles: Roles) => boolean} */
+const needsNoShield = ({ table, verb }, { logs, recomputed }) =>
+  table.type !== "table" || (verb === "INSERT" && logs.has(table)) || (verb === "UPDATE" && recomputed.has(table));
 
 /**
- * The keys stand in a table, because a trigger would read a list again for each row.
- * @param {string} name
- * @param {Table} table
- * @param {Step[]} insertions
- * @returns {Shields}
- */
-function ofRows(name, table, insertions) {
-  const keys = quoted(`${name} keys`);
-  const names = namesOfKey(table);
-  const places = names.map((_, at) => quoted(`key ${at}`));
-  const isSame = names.map((it, at) => sql`${places[at]} = +${quoted("old", it)}`);
-  const rows = insertions.map(({ expected }) => sql`(${joined(names.map((it) => expected.get(it) ?? null))})`);
-  const trigger = ignoringUpdates(name, table, sql`EXISTS (SELECT 1 FROM ${keys} WHERE ${joined(isSame, " AND ")})`);
-  return {
-    before: [
-      sql`CREATE TEMP TABLE ${keys}(${joined(places)}, UNIQUE(${joined(places)}))`,
-      sql`INSERT INTO ${keys} VALUES ${joined(rows)}`,
-      ...trigger.before,
-    ],
-    after: [...trigger.after, sql`DROP TABLE temp.${keys}`],
-  };
-}
-
-/**
+ * Returns what triggers may still write. A shield cannot tell the undo's update of a table from that of the
+ * table's own trigger, and so updated_at gets a new time.
  * @param {Schema} schema
  * @param {Step[]} steps
- * @param {Set<Table>} spared Triggers update no row of these.
- * @returns {Shields}
+ * @param {Roles} roles
  */
-export function shieldsOf(schema, steps, spared) {
-  const updates = writesAfter(schema, distinctChanges(steps)).filter((it) => it.verb === "UPDATE");
-  const tables = [...new Set(updates.map((it) => it.table))].filter((it) => it.type === "table");
-  const shields = tables.flatMap((table, at) => {
-    const name = `quire shield ${at}`;
-    if (spared.has(table)) return [ignoringUpdates(name, table, sql`1`)];
-    const insertions = steps.filter((it) => it.table === table && it.verb === "INSERT");
-    return insertions.length > 0 ? [ofRows(name, table, insertions)] : [];
+export function unshielded(schema, steps, roles) {
+  const writes = writesAfter(schema, distinctChanges(steps));
+  return writes.filter((it) => needsNoShield(it, roles) || turnOf(it) === turnOf(it.cause));
+}
+
+/**
+ * Returns all statements of an undo. Those without a `step` set the shields up, or take them down.
+ * @param {Schema} schema
+ * @param {Step[]} steps
+ * @param {Roles} roles
+ * @returns {{ sql: Sql, step?: Step }[]}
+ */
+export function withShields(schema, steps, roles) {
+  const defer = { sql: sql`PRAGMA defer_foreign_keys = ON` };
+  const writes = writesAfter(schema, distinctChanges(steps)).filter((it) => !needsNoShield(it, roles));
+  const shields = [...new Map(writes.map((it) => [turnOf(it), it])).values()];
+  if (shields.length === 0) return [defer, ...steps.map((step) => ({ sql: step.sql, step }))];
+
+  const nameOf = (/** @type {number} */ number) => quoted(`quire shield ${number}`);
+  // A trigger can have no parameters, so a turn is known by the number of its shield.
+  const numberOf = (/** @type {Change} */ change) => ({
+    number: String(shields.findIndex((it) => turnOf(it) === turnOf(change))),
   });
-  return { before: shields.flatMap((it) => it.before), after: shields.flatMap((it) => it.after) };
+  const setUp = [
+    sql`CREATE TEMP TABLE ${TURN} AS SELECT -1 AS shield`,
+    ...shields.map(
+      (it, at) => sql`CREATE TEMP TRIGGER ${nameOf(at)} BEFORE ${EVENTS[it.verb]} ON ${quoted("main", it.table.name)}
+        WHEN (SELECT shield FROM ${TURN}) <> ${numberOf(it)} BEGIN SELECT RAISE(IGNORE); END`,
+    ),
+  ];
+  const work = steps.flatMap((step, at) => {
+    const isNewTurn = at === 0 || turnOf(step) !== turnOf(steps[at - 1]);
+    const turn = isNewTurn ? [{ sql: sql`UPDATE ${TURN} SET shield = ${numberOf(step)}` }] : [];
+    return [...turn, { sql: step.sql, step }];
+  });
+  const takeDown = [...shields.map((_, at) => sql`DROP TRIGGER temp.${nameOf(at)}`), sql`DROP TABLE temp.${TURN}`];
+  return [defer, ...setUp.map((it) => ({ sql: it })), ...work, ...takeDown.map((it) => ({ sql: it }))];
 }

@@ -9,8 +9,16 @@ import { tokens } from "./sql.mjs";
 /** @typedef {{ table: Table, verb: Verb, columns?: string[] }} Change An update sets `columns`, or else any. */
 
 /**
- * A statement of a trigger. `columns` are those that it sets, and `origin` is the table whose change fires it.
- * @typedef {Change & { columns: string[], trigger: string, origin: Table }} Write
+ * How a trigger sets a column. A counter adds to its own value, a recomputed one has a SELECT, and any other
+ * is a stamp, such as a time or the id of the last order.
+ * @typedef {"counter" | "recomputed" | "stamp"} Setting
+ */
+
+/** @typedef {Change & { columns: string[], settings: Map<string, Setting> }} Effect */
+
+/**
+ * A statement of a trigger. `cause` is the change that fires it, perhaps through other triggers.
+ * @typedef {Effect & { trigger: string, cause: Change }} Write
  */
 
 const VERBS = ["INSERT", "UPDATE", "DELETE"];
@@ -23,27 +31,46 @@ function nameOf(token) {
 }
 
 /**
- * Returns the names before each `=` of the list that follows SET.
+ * Returns each name before a `=` of the list that follows SET, with the words of its value.
  * @param {string[]} words
  */
-function namesSet(words) {
-  const names = [];
+function assignments(words) {
+  /** @type {Map<string, string[]>} */
+  const values = new Map();
+  /** @type {string[]} */
+  let value = [];
   let [depth, isInValue] = [0, false];
   for (const word of words) {
     if (depth === 0 && ["WHERE", "ON"].includes(word.toUpperCase())) break;
     if (word === "(" || word === ")") depth += word === "(" ? 1 : -1;
-    else if (word === "," || word === "=") isInValue = depth === 0 ? word === "=" : isInValue;
-    else if (!isInValue) names.push(nameOf(word));
+    else if (depth === 0 && word === ",") [value, isInValue] = [[], false];
+    else if (isInValue) value.push(nameOf(word));
+    else if (word === "=") isInValue = true;
+    else if (word !== ",") values.set(nameOf(word), value);
   }
-  return names;
+  return values;
+}
+
+/**
+ * @param {string} name
+ * @param {string[]} value
+ * @returns {Setting}
+ */
+function settingOf(name, value) {
+  const isOwn = (/** @type {string} */ word, /** @type {number} */ at) =>
+    word === name && !(value[at - 1] === "." && ["new", "old", "excluded"].includes(value[at - 2]));
+  const select = value.indexOf("select");
+  const outside = select < 0 ? value : value.slice(0, select);
+  if (outside.some(isOwn) && outside.some((word) => word === "+" || word === "-")) return "counter";
+  return select < 0 ? "stamp" : "recomputed";
 }
 
 /**
  * @param {Schema} schema
  * @param {string[]} words One statement.
- * @returns {(Change & { columns: string[] })[]}
+ * @returns {Effect[]}
  */
-function changesOf(schema, words) {
+function effectsOf(schema, words) {
   const upper = words.map((it) => it.toUpperCase());
   const verb = /** @type {Verb} */ (upper[0] === "REPLACE" ? "INSERT" : upper[0]);
   const name = words.find((_, at) => at > (upper[1] === "OR" ? 2 : 0) && !["INTO", "FROM"].includes(upper[at]));
@@ -51,16 +78,18 @@ function changesOf(schema, words) {
   if (!VERBS.includes(verb) || !table) return [];
 
   const all = table.columns.map((it) => it.name);
-  /** @type {(Change & { columns: string[] })[]} */
-  const changes = verb === "UPDATE" ? [] : [{ table, verb, columns: [] }];
+  /** @type {Effect[]} */
+  const effects = verb === "UPDATE" ? [] : [{ table, verb, columns: [], settings: new Map() }];
   if (upper.includes("SET")) {
-    const set = namesSet(words.slice(upper.indexOf("SET") + 1));
-    changes.push({ table, verb: "UPDATE", columns: all.filter((it) => set.includes(folded(it))) });
+    const values = assignments(words.slice(upper.indexOf("SET") + 1));
+    const columns = all.filter((it) => values.has(folded(it)));
+    const settings = new Map(columns.map((it) => [it, settingOf(folded(it), values.get(folded(it)) ?? [])]));
+    effects.push({ table, verb: "UPDATE", columns, settings });
   }
   // To a reader of the table, a replaced row is an updated one.
   if (verb === "INSERT" && [upper[0], upper[2]].includes("REPLACE"))
-    changes.push({ table, verb: "UPDATE", columns: all });
-  return changes;
+    effects.push({ table, verb: "UPDATE", columns: all, settings: new Map() });
+  return effects;
 }
 
 /**
@@ -95,6 +124,9 @@ function statementsOn(definition, { verb, columns }) {
  */
 export const kindOf = ({ table, verb, columns }) => JSON.stringify([table.name, verb, columns]);
 
+/** @param {Change[]} changes */
+export const distinctChanges = (changes) => [...new Map(changes.map((it) => [kindOf(it), it])).values()];
+
 /**
  * Returns all that triggers may write after these changes, also through further triggers.
  * @param {Schema} schema
@@ -108,8 +140,8 @@ export function writesAfter(schema, changes) {
     const queue = [first];
     for (const cause of queue) {
       for (const { name, definition } of cause.table.triggers) {
-        for (const change of statementsOn(definition, cause).flatMap((words) => changesOf(schema, words))) {
-          writes.push({ ...change, trigger: name, origin: first.table });
+        for (const change of statementsOn(definition, cause).flatMap((words) => effectsOf(schema, words))) {
+          writes.push({ ...change, trigger: name, cause: first });
           if (!queue.some((it) => kindOf(it) === kindOf(change))) queue.push(change);
         }
       }

@@ -1,52 +1,44 @@
 // Makes the transaction that takes back the rows of one commit.
 //
-// Triggers run during an undo, as they do during an edit. So the undo leaves to them what they look after:
-// taking back a counter that a trigger then corrects as well would count twice.
+// The rows that triggers wrote are among them. So triggers must not work during the undo (shields.mjs): some
+// would count twice, and others work in one direction only. They still feed logs and virtual tables.
 //
-// Invariant: each statement changes one row, and only while the columns that the commit has changed still
-// have its values. No foreign key acts. So only a trigger can overwrite a later change, and the dialog shows that.
+// Invariant: each statement changes one row, and overwrites no later change. No foreign key acts.
 
 /** @import { Commit, RowChange, TableChange } from "./commit.mjs" */
 /** @import { Values } from "./edits.mjs" */
 /** @import { Schema, Table } from "./schema.mjs" */
 /** @import { Sql } from "./sql.mjs" */
-/** @import { Change, Verb, Write } from "./triggers.mjs" */
+/** @import { Change, Setting, Verb, Write } from "./triggers.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { acts } from "./cascades.mjs";
 import { deletion, insertion, update } from "./edits.mjs";
 import { primaryKey } from "./schema.mjs";
 import { joined, quoted, sql } from "./sql.mjs";
-import { kindOf, writesAfter } from "./triggers.mjs";
+import { writesAfter } from "./triggers.mjs";
 import { isSame } from "./values.mjs";
 
 /**
  * One statement of an undo. `expected` has the key of its row, and the values that the row must still have.
- * @typedef {Change & { sql: Sql, expected: Values }} Step
+ * Of its `counters`, it takes back the commit's difference, whatever they are now.
+ * @typedef {Change & { sql: Sql, expected: Values, counters?: string[] }} Step
  */
 
 /**
- * The part of a table's changes that the triggers of other tables look after.
- * @typedef {{ inserted: boolean, deleted: boolean, columns: string[] }} Share
+ * The tables that are left to triggers.
+ * @typedef {object} Roles
+ * @property {Set<Table>} logs They keep the rows of the mistake, and get those of the undo.
+ * @property {Set<Table>} recomputed Triggers compute columns of them anew, which is never done too often.
  */
-
-/** @typedef {{ table: Table, change: TableChange, share: Share | null }} Part */
 
 /**
- * @typedef {object} Choices
- * @property {Set<Part>} leftToTriggers The parts whose shares are left out.
- * @property {Set<Table>} spared The tables in which triggers update no row.
- * @property {boolean} isByColumn If a column has changed again, the other columns of its row are still undone.
+ * A changed table. `settings` has the columns that the triggers of other tables may have set in the commit.
+ * @typedef {{ table: Table, change: TableChange, settings: Map<string, Setting> }} Part
  */
-
-/** @type {Share} */
-const NO_SHARE = { inserted: false, deleted: false, columns: [] };
 
 /** @param {Commit} commit */
 export const ownTables = (commit) => (commit.tables ?? []).filter((it) => !it.is_shadow);
-
-/** @param {Step[]} steps */
-export const distinctChanges = (steps) => [...new Map(steps.map((it) => [kindOf(it), it])).values()];
 
 /** @param {Table} table */
 export const namesOfKey = (table) =>
@@ -80,59 +72,57 @@ const changedIn = (columns, { before, after }) =>
 const writesTo = (writes, table, verb) => writes.filter((it) => it.table === table && it.verb === verb);
 
 /**
- * @param {Table} table
- * @param {TableChange} change
- * @param {Write[]} done What the triggers of other tables may have written in the commit.
- * @param {Write[]} undone What they may write in the undo.
- * @returns {Share | null}
- */
-function shareOf(table, { inserted, deleted, columns, rows }, done, undone) {
-  const changed = new Set(rows.flatMap((row) => changedIn(columns, row)));
-  const kept = writesTo(undone, table, "UPDATE").flatMap((it) => it.columns);
-  const share = {
-    // Such rows are a log, which should keep the mistake, or a copy, which a trigger removes again.
-    inserted: inserted > 0 && writesTo(done, table, "INSERT").length > 0,
-    deleted: deleted > 0 && writesTo(done, table, "DELETE").length > 0 && writesTo(undone, table, "INSERT").length > 0,
-    columns: [...changed].filter((name) => kept.includes(name)),
-  };
-  return share.inserted || share.deleted || share.columns.length > 0 ? share : null;
-}
-
-/**
- * Returns the changed tables of a commit, with the children first. `bystanders` are the tables that
- * triggers would update in the undo, although none could in the commit.
+ * Returns the changed tables of a commit, with the children first, and the roles that the schema suggests.
  * @param {Schema} schema
  * @param {Commit} commit One without an obstacle.
- * @returns {{ parts: Part[], bystanders: Table[] }}
+ * @returns {{ parts: Part[], roles: Roles }}
  */
 export function partsOf(schema, commit) {
-  const parts = childrenFirst(schema).flatMap((table) => {
-    const change = ownTables(commit).find((it) => it.name === table.name);
+  const changeOf = (/** @type {Table} */ table) => ownTables(commit).find((it) => it.name === table.name);
+  const changed = childrenFirst(schema).flatMap((table) => {
+    const change = changeOf(table);
     return change ? [{ table, change }] : [];
   });
   /** @type {(ofInserted: Verb, ofDeleted: Verb) => Write[]} */
   const writes = (ofInserted, ofDeleted) => {
-    const changes = parts.flatMap(({ table, change: { inserted, updated, deleted, columns, rows } }) => {
-      const changed = [...new Set(rows.flatMap((row) => changedIn(columns, row)))];
+    const changes = changed.flatMap(({ table, change: { inserted, updated, deleted, columns, rows } }) => {
+      const set = [...new Set(rows.flatMap((row) => changedIn(columns, row)))];
       /** @type {[number, Verb][]} */
       const counts = [
         [inserted, ofInserted],
         [updated, "UPDATE"],
         [deleted, ofDeleted],
       ];
-      return counts.filter(([count]) => count > 0).map(([, verb]) => ({ table, verb, columns: changed }));
+      return counts.filter(([count]) => count > 0).map(([, verb]) => ({ table, verb, columns: set }));
     });
-    return writesAfter(schema, changes).filter((it) => it.origin !== it.table);
+    return writesAfter(schema, changes).filter((it) => it.cause.table !== it.table);
   };
   const [done, undone] = [writes("INSERT", "DELETE"), writes("DELETE", "INSERT")];
-  const isBystander = (/** @type {Table} */ table) =>
-    table.type === "table" &&
-    writesTo(undone, table, "UPDATE").length > 0 &&
-    writesTo(done, table, "UPDATE").length === 0 &&
-    !parts.some((it) => it.table === table);
+
+  /** @param {Table} table */
+  const isLog = (table) => {
+    const { inserted = 0, updated = 0, deleted = 0 } = changeOf(table) ?? {};
+    const isOnlyAddedTo = [...done, ...undone].every((it) => it.table !== table || it.verb === "INSERT");
+    // The default settings of a new user must go with that user.
+    const hasNewParent = schema.foreignKeys.some((it) => it.child === table && changeOf(it.parent)?.inserted);
+    const isByTrigger = inserted === 0 || (writesTo(done, table, "INSERT").length > 0 && !hasNewParent);
+    return isOnlyAddedTo && isByTrigger && updated + deleted === 0;
+  };
+  /** @param {Table} table */
+  const isRecomputed = (table) => {
+    const settingsIn = (/** @type {Write[]} */ all) => writesTo(all, table, "UPDATE").flatMap((it) => [...it.settings]);
+    const anew = settingsIn(undone)
+      .filter(([, setting]) => setting === "recomputed")
+      .map(([name]) => name);
+    const isCovered = settingsIn(done).every(([name, setting]) => setting === "stamp" || anew.includes(name));
+    return anew.length > 0 && isCovered && settingsIn(undone).every(([, setting]) => setting !== "counter");
+  };
+
+  const settingsOf = (/** @type {Table} */ table) =>
+    new Map(writesTo(done, table, "UPDATE").flatMap((it) => [...it.settings]));
   return {
-    parts: parts.map(({ table, change }) => ({ table, change, share: shareOf(table, change, done, undone) })),
-    bystanders: schema.tables.filter(isBystander),
+    parts: changed.map(({ table, change }) => ({ table, change, settings: settingsOf(table) })),
+    roles: { logs: new Set(schema.tables.filter(isLog)), recomputed: new Set(schema.tables.filter(isRecomputed)) },
   };
 }
 
@@ -190,27 +180,67 @@ function withoutChildren(schema, table, columns) {
   return joined(conditions, "");
 }
 
+/** @param {Value | undefined} value */
+const isNumber = (value) => typeof value === "object" && value !== null && "number" in value;
+
 /**
+ * Returns the function that makes the statement for an updated row of a table.
  * @param {Schema} schema
- * @param {Table} table
- * @param {TableChange} change
- * @param {Share} share What to leave out.
+ * @param {Part} part
  * @param {boolean} isByColumn
  */
-function stepsOf(schema, table, { columns, rows }, share, isByColumn) {
-  const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
+function updating(schema, { table, change: { columns, rows }, settings }, isByColumn) {
   const identity = [...table.key.map((it) => it.name), ...primaryKey(table)];
-  /** @type {(values: Value[]) => Values} */
-  const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
 
   // A column such as updated_at changes with each later write, which must not stand in the way. It only
   // counts if the commit has changed nothing else.
-  const stamped = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE").flatMap(
-    (it) => it.columns,
-  );
-  const hasOtherChanges = rows.some((row) => changedIn(columns, row).some((name) => !stamped.includes(name)));
-  const mayStay = (/** @type {string} */ name) =>
-    (isByColumn || (hasOtherChanges && stamped.includes(name))) && !identity.includes(name);
+  const own = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE").flatMap((it) => it.columns);
+  const hasOtherChanges = rows.some((row) => changedIn(columns, row).some((name) => !own.includes(name)));
+  const isStamp = (/** @type {string} */ name) =>
+    (hasOtherChanges && own.includes(name)) || settings.get(name) === "stamp";
+
+  /** @type {(changed: string[], old: Values, now: Values) => Step} */
+  return (changed, old, now) => {
+    const counters = changed.filter(
+      (name) => settings.get(name) === "counter" && isNumber(old.get(name)) && isNumber(now.get(name)),
+    );
+    const mayDiffer = (/** @type {string} */ name) =>
+      !identity.includes(name) && (isByColumn || isStamp(name) || counters.includes(name));
+    const expected = new Map(
+      [...now].filter(([name]) => identity.includes(name) || (changed.includes(name) && !mayDiffer(name))),
+    );
+
+    /** @param {string} name */
+    const valueOf = (name) => {
+      const [column, before, after] = [quoted(name), old.get(name) ?? null, now.get(name) ?? null];
+      if (!mayDiffer(name)) return before;
+      const later = counters.includes(name) ? sql`${column} - (${after} - (${before}))` : column;
+      return sql`iif(${column} IS ${after}, ${before}, ${later})`;
+    };
+    const statement = update(table, { values: expected }, new Map(changed.map((name) => [name, valueOf(name)])));
+    const guarded = sql`${statement}${withoutChildren(schema, table, changed)}`;
+    return { table, verb: "UPDATE", columns: changed, sql: guarded, expected, counters };
+  };
+}
+
+/**
+ * @param {Schema} schema
+ * @param {Part} part
+ * @param {Roles} roles
+ * @param {boolean} isByColumn
+ */
+function stepsOf(schema, part, roles, isByColumn) {
+  const {
+    table,
+    change: { columns, rows },
+  } = part;
+  const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
+  /** @type {(values: Value[]) => Values} */
+  const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
+  const recomputed = roles.recomputed.has(table)
+    ? columns.filter((name) => part.settings.get(name) === "recomputed")
+    : [];
+  const updateOf = updating(schema, part, isByColumn);
 
   /** @type {Record<Verb, Step[]>} */
   const steps = { UPDATE: [], DELETE: [], INSERT: [] };
@@ -219,25 +249,16 @@ function stepsOf(schema, table, { columns, rows }, share, isByColumn) {
     const rowid = { number: String(row.rowid) };
     if (hiddenRowid) now.set(hiddenRowid, rowid);
 
-    const changed = changedIn(columns, row).filter((name) => !share.columns.includes(name));
+    const changed = changedIn(columns, row).filter((name) => !recomputed.includes(name));
     if (changed.length > 0) {
-      const expected = new Map(
-        [...now].filter(([name]) => identity.includes(name) || (changed.includes(name) && !mayStay(name))),
-      );
-      const settings = changed.map((name) => {
-        const [before, after] = [old.get(name) ?? null, now.get(name) ?? null];
-        return /** @type {const} */ ([
-          name,
-          mayStay(name) ? sql`iif(${quoted(name)} IS ${after}, ${before}, ${quoted(name)})` : before,
-        ]);
-      });
-      const statement = sql`${update(table, { values: expected }, new Map(settings))}${withoutChildren(schema, table, changed)}`;
-      steps.UPDATE.push({ table, verb: "UPDATE", columns: changed, sql: statement, expected });
-    } else if (!row.before && !share.inserted) {
+      steps.UPDATE.push(updateOf(changed, old, now));
+    } else if (!row.before && !roles.logs.has(table)) {
+      // The children go first, and their triggers may then set columns of this row.
+      for (const name of roles.recomputed.has(table) ? part.settings.keys() : []) now.delete(name);
       const statement = sql`${deletion(table, { values: now })}${withoutChildren(schema, table, null)}`;
       // In a table that refers to itself, the later row is usually the child.
       steps.DELETE.unshift({ table, verb: "DELETE", sql: statement, expected: now });
-    } else if (!row.after && !share.deleted) {
+    } else if (!row.after) {
       /** @type {Map<string, Value | Sql>} */
       const values = new Map(old);
       if (hiddenRowid) values.set(hiddenRowid, rowidFor(schema, table, old, rowid));
@@ -245,19 +266,23 @@ function stepsOf(schema, table, { columns, rows }, share, isByColumn) {
       steps.INSERT.push({ table, verb: "INSERT", sql: insertion(table, values), expected });
     }
   }
+
+  // A row with only stamps comes last. The table's own trigger may have taken it back by then.
+  const comparesNothing = (/** @type {Step} */ { columns = [], expected }) =>
+    Number(!columns.some((name) => expected.has(name)));
+  steps.UPDATE.sort((one, other) => comparesNothing(one) - comparesNothing(other));
   return steps;
 }
 
 /**
  * @param {Schema} schema
  * @param {Part[]} parts
- * @param {Choices} choices
+ * @param {Roles} roles
+ * @param {boolean} isByColumn If a column has changed again, the other columns of its row are still undone.
  * @returns {Step[]}
  */
-export function undoing(schema, parts, { leftToTriggers, isByColumn }) {
-  const all = parts.map((it) =>
-    stepsOf(schema, it.table, it.change, (leftToTriggers.has(it) && it.share) || NO_SHARE, isByColumn),
-  );
+export function undoing(schema, parts, roles, isByColumn) {
+  const all = parts.map((it) => stepsOf(schema, it, roles, isByColumn));
   // Updates let go of the rows that are then deleted, and deletions free the unique values of the old rows.
   return [
     ...all.flatMap((it) => it.UPDATE),
