@@ -64,6 +64,9 @@ impl Migrations {
     /// Applies all pending files in one transaction, and returns their names. Several instances may
     /// do so at once: one applies the files, and the others wait for it. Warnings go to `tracing`.
     ///
+    /// If a newer build has applied further files, and none of this build's is pending, nothing
+    /// runs. So an old build starts during a deployment, and after a rollback.
+    ///
     /// The history is that of `quire migrate`. So use the command once for what needs its other
     /// options, such as a baseline.
     ///
@@ -73,7 +76,8 @@ impl Migrations {
     pub async fn run(&self, database: &quire_client::Database) -> Result<Vec<String>, Error> {
         let selection =
             Selection { allows_out_of_order: self.allows_out_of_order, ..Selection::default() };
-        let folder = Folder::read_at(&Location::embedded(self.folder), &selection)?;
+        let mut folder = Folder::read_at(&Location::embedded(self.folder), &selection)?;
+        folder.is_embedded = true;
         let migration = Migration {
             folder: &folder,
             baseline: None,

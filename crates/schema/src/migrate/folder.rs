@@ -57,6 +57,8 @@ pub struct Folder {
     pub(super) is_reordered: bool,
     pub(super) is_prisma: bool,
     pub(super) allows_out_of_order: bool,
+    /// True for a part of a program. A newer build of that may have applied further files.
+    pub(crate) is_embedded: bool,
     pub down_files: Vec<String>,
     /// The other entries that do not run.
     pub skipped: Vec<String>,

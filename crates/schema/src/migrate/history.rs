@@ -219,6 +219,12 @@ impl Comparison {
         }
     }
 
+    /// True if the history has each numbered file of the folder, and further ones.
+    pub(super) fn is_ahead_of(&self, folder: &Folder) -> bool {
+        let numbered = &self.files[..folder.files.len()];
+        !self.missing.is_empty() && numbered.iter().all(|entry| entry.state == State::Applied)
+    }
+
     /// Returns all entries in order, each missing file before the first higher number.
     pub(super) fn into_entries(self) -> Vec<Entry> {
         let mut entries = self.files;

@@ -31,6 +31,10 @@ impl<'a> Plan<'a> {
         let applied = history::read(tx).await?;
         let is_first_run = applied.is_empty();
         let comparison = Comparison::of(folder, applied);
+        if folder.is_embedded && comparison.is_ahead_of(folder) {
+            // The repeatable files of this build would replace those of the newer one.
+            return Ok(Plan { pending: Vec::new(), lacks_history: false, warnings: Vec::new() });
+        }
         let mut others = Others::read(tx, folder, &comparison).await?;
 
         // An empty database gets all files, so that one command line serves old and new ones.

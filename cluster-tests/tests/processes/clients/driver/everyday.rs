@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use cluster_tests::{Options, program};
+use cluster_tests::{Options, copy_dir, program};
 use parking_lot::Mutex;
 use quire_client::testing::TestNode;
 use quire_client::{Database, DriverError, Executor, MemoryStore, Server};
@@ -121,6 +121,15 @@ async fn embedded_migrations_run_once() -> Result<()> {
         2,
         "{status}"
     );
+
+    // A newer build applies one more file, and is rolled back.
+    let dir = tempfile::tempdir()?;
+    let newer = dir.path().join("migrations");
+    copy_dir(folder.as_ref(), &newer)?;
+    std::fs::create_dir(newer.join("2027-02-01-000000_more"))?;
+    std::fs::write(newer.join("2027-02-01-000000_more/up.sql"), "ALTER TABLE item ADD more")?;
+    quire(&format!("migrate shop {} --server {}", newer.display(), address_of(&node)))?;
+    assert_eq!(MIGRATIONS.run(&node.database("shop")?).await?, [""; 0]);
 
     let gates =
         embed_migrations!("$CARGO_MANIFEST_DIR/data/releases/0.15/uses/first").module("app");
