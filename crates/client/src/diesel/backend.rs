@@ -35,7 +35,7 @@ macro_rules! has_sql_types {
     )*};
 }
 
-has_sql_types!(Bool SmallInt Integer BigInt Float Double Text Binary Date Time Timestamp Timestamptz Json);
+has_sql_types!(Bool SmallInt Integer BigInt Float Double Numeric Text Binary Date Time Timestamp Timestamptz Json);
 
 impl SqlDialect for Quire {
     type ReturningClause = SqliteSyntax;

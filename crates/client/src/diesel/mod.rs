@@ -53,9 +53,10 @@
 //!   is stored like a `Timestamp`, in UTC.
 //! - Many rows are inserted by one statement only while they set the same columns. So sort a large
 //!   batch whose rows have `None` in different places.
+//! - The results of `sum` and `avg` can be read as `i64` or `f64`.
 //! - A value that does not fit its Rust type is an error. Diesel's SQLite would cut a large number,
 //!   or read a text as 0.
-//! - What Diesel offers for `Sqlite` alone is missing: its JSON functions, `Jsonb`, `Numeric`,
+//! - What Diesel offers for `Sqlite` alone is missing: its JSON functions, `Jsonb`, `BigDecimal`,
 //!   `TimestamptzSqlite`, casts, collations, batch updates, an upsert from a SELECT, and functions
 //!   that are written in Rust. `diesel::dsl::sql` can name whatever SQL has.
 //! - `diesel_migrations` and the command `diesel` do not connect. `quire migrate` and

@@ -4,7 +4,7 @@
 
 use diesel::deserialize::{self, FromSql, FromSqlRef};
 use diesel::serialize::{self, IsNull, Output, ToSql};
-use diesel::sql_types::{BigInt, Binary, Bool, Double, Float, Integer, SmallInt, Text};
+use diesel::sql_types::{BigInt, Binary, Bool, Double, Float, Integer, Numeric, SmallInt, Text};
 
 use super::backend::Quire;
 use super::row::QuireValue;
@@ -55,6 +55,8 @@ reads! {
     i64 as BigInt: integer;
     f32 as Float: |value| float(value).map(|number| number as f32);
     f64 as Double: float;
+    i64 as Numeric: integer;
+    f64 as Numeric: float;
 }
 
 fn integer<T: TryFrom<i64>>(value: &Value) -> Option<T> {
@@ -115,6 +117,7 @@ mod of_chrono {
         NaiveDate as Date: Value::from;
         NaiveTime as Time: Value::from;
         NaiveDateTime as Timestamp: |time: &NaiveDateTime| SqliteTime(*time);
+        NaiveDateTime as Timestamptz: |time: &NaiveDateTime| SqliteTime(*time);
         DateTime<Utc> as Timestamptz: |time: &DateTime<Utc>| SqliteTime(*time);
     }
 
@@ -122,6 +125,7 @@ mod of_chrono {
         NaiveDate as Date: |value| text(value).and_then(|text| text.parse().ok());
         NaiveTime as Time: |value| text(value).and_then(|text| text.parse().ok());
         NaiveDateTime as Timestamp: |value| date_time(value).map(|time| time.naive_utc());
+        NaiveDateTime as Timestamptz: |value| date_time(value).map(|time| time.naive_utc());
         DateTime<Utc> as Timestamp: |value| date_time(value).map(|time| time.to_utc());
         DateTime<Utc> as Timestamptz: |value| date_time(value).map(|time| time.to_utc());
     }

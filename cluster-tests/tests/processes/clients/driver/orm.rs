@@ -124,6 +124,8 @@ async fn the_usual_queries_work() -> Result<()> {
         sold.order(item::name.desc()).limit(2).load::<(String, i64)>(shop)?,
         [("tea".into(), 1), ("salt".into(), 0)]
     );
+    let mean = item::table.select(diesel::dsl::avg(item::stock));
+    assert_eq!(mean.first::<Option<f64>>(shop)?, Some(5.0));
     let ids = item::table.select(item::id).order(item::id);
     assert_eq!(ids.offset(3).load::<i32>(shop)?, [4]);
     assert_eq!(ids.into_boxed().offset(1).limit(1).load::<i32>(shop)?, [2]);
