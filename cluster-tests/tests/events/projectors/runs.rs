@@ -145,12 +145,13 @@ pub async fn bad_arguments_are_named(test: TestDb) -> Result<()> {
         (|it| it.report.handled = &[], "invalid argument: eventHandlers"),
         (|it| it.options.events_per_commit = 0, "invalid argument: eventsPerCommit"),
         (|it| it.report.handled = &["other"], "unknown payload type provided: other"),
-        (|it| it.report.stream.push('x'), "unknown stream"),
+        (|it| it.report.stream.push('x'), "unknown stream: NAMEx"),
     ];
     let mut bank = Bank::open(&test, Kind::Stream, &[]).await?;
     let good = (bank.report.clone(), bank.options.clone());
     for (spoil, text) in cases {
         spoil(&mut bank);
+        let text = text.replace("NAME", &good.0.stream);
         for kind in KINDS {
             bank.kind = kind;
             assert_eq!(refusal(bank.run().await), format!("goengine: {text}"));
