@@ -92,6 +92,10 @@ impl Entry {
             State::Missing => "was applied, but is missing in the folder: put it back; if it was \
                                renamed, undo that, because under the new name it would run again"
                 .to_owned(),
+            State::OutOfOrder if folder.is_embedded => {
+                "is new, but comes before an applied file: `Migrations::out_of_order` runs it"
+                    .to_owned()
+            }
             State::OutOfOrder => {
                 "is new, but comes before an applied file: pass --out-of-order to run it".to_owned()
             }
