@@ -16,6 +16,8 @@ use diesel::query_builder::{
 use diesel::query_dsl::methods::{ExecuteDsl, FindDsl};
 use diesel::query_dsl::{LoadQuery, RunQueryDsl as _, UpdateAndFetchResults};
 use diesel::r2d2::R2D2Connection;
+use diesel::result::DatabaseErrorKind::SerializationFailure;
+use diesel::result::Error;
 use diesel::{ConnectionError, ConnectionResult, QueryResult};
 use tokio::runtime::Handle;
 
@@ -28,6 +30,9 @@ use crate::{Database, DriverError, Options, Row, Session, sql};
 
 /// SQLITE_TOOBIG.
 const TOO_BIG: u64 = 18;
+
+/// How often a query of several statements is run again after its transaction was lost.
+const REPEATS_MAX: u32 = 3;
 
 /// Diesel's connection to a database of a cluster. It follows the leader.
 pub struct QuireConnection {
@@ -98,6 +103,19 @@ impl QuireConnection {
                 answer => return answer.map_err(for_diesel),
             }
         }
+
+        // To a caller without a transaction this is one statement, which outlives a leader.
+        let is_alone = self.transactions.depth().is_none() && !self.session.in_transaction();
+        let mut repeats = if is_alone { REPEATS_MAX } else { 0 };
+        loop {
+            match self.run_in_transaction(statements) {
+                Err(Error::DatabaseError(SerializationFailure, _)) if repeats > 0 => repeats -= 1,
+                answer => return answer,
+            }
+        }
+    }
+
+    fn run_in_transaction(&mut self, statements: &[Statement]) -> QueryResult<Answer> {
         self.transaction(|connection| {
             let mut all = Answer::default();
             for statement in statements {

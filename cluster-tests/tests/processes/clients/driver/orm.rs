@@ -3,7 +3,7 @@
 use anyhow::Result;
 use chrono::{DateTime, NaiveDateTime, Utc};
 use cluster_tests::{Cluster, program};
-use diesel::connection::SimpleConnection as _;
+use diesel::connection::{InstrumentationEvent, SimpleConnection as _};
 use diesel::prelude::*;
 use diesel::r2d2::{ConnectionManager, Pool};
 use diesel::result::{DatabaseErrorKind as Kind, Error};
@@ -211,5 +211,26 @@ async fn a_pool_outlives_a_killed_leader() -> Result<()> {
     add(&mut *pool.get()?, "alone")?;
     shop.transaction(|shop| add(shop, "again"))?;
     assert_eq!(names(&mut shop)?, ["alone", "again"]);
+    Ok(())
+}
+
+/// These rows set different columns, so the connection needs a transaction of its own for them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_outlives_a_killed_leader() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let url = format!("quire://{}/shop?timeout=60s", cluster.servers());
+    MIGRATIONS.run(&Database::connect(&url)?).await?;
+    let mut shop = QuireConnection::establish(&url)?;
+    let mut leader = Some(cluster.wait_for_leader().await?);
+    shop.set_instrumentation(move |event: InstrumentationEvent<'_>| {
+        let is_commit = matches!(event, InstrumentationEvent::CommitTransaction { .. });
+        if let Some(leader) = leader.take_if(|_| is_commit) {
+            cluster.kill(leader).unwrap();
+        }
+    });
+
+    let rows = [new("tea", None), new("salt", Some(1))];
+    assert_eq!(diesel::insert_into(item::table).values(&rows).execute(&mut shop)?, 2);
+    assert_eq!(names(&mut shop)?, ["tea", "salt"]);
     Ok(())
 }
