@@ -214,6 +214,14 @@ const DEPOT = `CREATE TABLE good(id INTEGER PRIMARY KEY, stock, last_line); INSE
   CREATE TABLE cart(id INTEGER PRIMARY KEY, state, total DEFAULT 0);
   CREATE TABLE line(id INTEGER PRIMARY KEY, cart REFERENCES cart ON DELETE CASCADE, n);
   CREATE TABLE note(id INTEGER PRIMARY KEY, cart REFERENCES cart ON DELETE CASCADE, text);
+  CREATE TABLE pay(id INTEGER PRIMARY KEY, day, amount); CREATE TABLE daily(day PRIMARY KEY, sum);
+  CREATE TABLE debt(paid, state); INSERT INTO debt VALUES(0, 'open');
+  CREATE TRIGGER pays AFTER INSERT ON pay BEGIN
+    INSERT INTO daily VALUES(new.day, new.amount) ON CONFLICT DO UPDATE SET sum = sum + excluded.sum;
+    UPDATE debt SET paid = paid + new.amount, state = iif(paid + new.amount >= 100, 'paid', 'open'); END;
+  CREATE TRIGGER refunds AFTER DELETE ON pay BEGIN
+    UPDATE daily SET sum = sum - old.amount WHERE day = old.day;
+    UPDATE debt SET paid = paid - old.amount, state = iif(paid - old.amount >= 100, 'paid', 'open'); END;
   CREATE TRIGGER opens AFTER INSERT ON cart BEGIN INSERT INTO note(cart, text) VALUES(new.id, 'default'); END;
   CREATE TRIGGER adds AFTER INSERT ON line BEGIN
     UPDATE good SET stock = stock - new.n, last_line = new.id WHERE id = 1;
@@ -228,7 +236,9 @@ const DEPOT = `CREATE TABLE good(id INTEGER PRIMARY KEY, stock, last_line); INSE
 /** After each undo, the rows must be those of a database that only had the later write. */
 async function anUndoEqualsNoMistake() {
   await sql(DEPOT);
-  const tables = ["good", "cart", "line", "note"].map((name) => ({ sql: `SELECT * FROM ${name}` }));
+  const tables = ["good", "cart", "line", "note", "pay", "daily", "debt"].map((name) => ({
+    sql: `SELECT * FROM ${name}`,
+  }));
   const rowsAfter = async (...writes) => {
     const statements = [...writes.map((sql) => ({ sql })), ...tables];
     const { results } = await call("POST", "/db/shop/query", { statements, each: true, dry_run: true });
@@ -239,17 +249,18 @@ async function anUndoEqualsNoMistake() {
   let lines = 100;
   let commit;
   for (const mistake of [
+    "INSERT INTO pay VALUES(1, 'Monday', 99)",
     "UPDATE cart SET state = 'cancelled' WHERE id = 1",
     "INSERT INTO cart(id) VALUES(3); INSERT INTO line VALUES(4, 3, 6)",
     "INSERT INTO line VALUES(5, 2, 7); UPDATE good SET stock = 0 WHERE id = 2",
     "DELETE FROM cart WHERE id = 1",
     "DELETE FROM line WHERE id = 3",
   ]) {
-    const later = `INSERT INTO line VALUES(${lines++}, 2, 1)`;
-    const expected = await rowsAfter(later);
+    const later = [`INSERT INTO line VALUES(${++lines}, 2, 1)`, `INSERT INTO pay VALUES(${lines}, 'Monday', 1)`];
+    const expected = await rowsAfter(...later);
     await sql(mistake);
     commit = await newest();
-    await sql(later);
+    await sql(later.join(";"));
     await visit({ page: "History", commit });
     await press("Undo this commit…");
     await press("Undo");

@@ -2,7 +2,7 @@
 
 /** @import { Page } from "./api.mjs" */
 /** @import { Schema } from "./schema.mjs" */
-/** @import { Roles, Step } from "./undo.mjs" */
+/** @import { Part, Roles, Step } from "./undo.mjs" */
 /** @import { Value } from "./values.mjs" */
 
 import { json, pathOf } from "./api.mjs";
@@ -98,18 +98,40 @@ function noteCounters(steps) {
 }
 
 /**
+ * Tries the undo. If only rows of triggers stand in its way, such as the sum of a day that the commit
+ * has begun, it leaves their tables to the triggers.
+ * @param {Page} page
+ * @param {Schema} schema
+ * @param {Part[]} parts
+ * @param {Roles} roles
+ * @param {boolean} isByColumn
+ */
+async function tryUndo(page, schema, parts, roles, isByColumn) {
+  /** @param {Roles} roles */
+  const tryWith = async (roles) => ({
+    roles,
+    ...(await sortOut(page, schema, undoing(schema, parts, roles, isByColumn), roles, isByColumn)),
+  });
+  const first = await tryWith(roles);
+  const inTheWay = parts.filter(
+    (it) => it.hasMirror && first.blocked.some(({ table, counters }) => table === it.table && !counters?.length),
+  );
+  if (inTheWay.length === 0) return first;
+
+  const second = await tryWith({ ...roles, mirrored: new Set([...roles.mirrored, ...inTheWay.map((it) => it.table)]) });
+  return second.steps.length > 0 && second.blocked.length === 0 ? second : first;
+}
+
+/**
  * @param {Page} page
  * @param {Schema} schema
  * @param {Commit} commit
- * @param {Step[]} all
- * @param {Roles} roles
+ * @param {Awaited<ReturnType<typeof tryUndo>>} tried
  * @param {boolean} isByColumn
- * @param {HTMLElement} byColumn The box of that choice. It appears when an updated row stands in the way.
  */
-async function reviewUndo(page, schema, commit, all, roles, isByColumn, byColumn) {
-  const { steps, blocked } = await sortOut(page, schema, all, roles, isByColumn);
+async function reviewUndo(page, schema, commit, { steps, blocked, roles }, isByColumn) {
   const obstacles = await showBlocked(page, schema, blocked);
-  byColumn.hidden = !isByColumn && !blocked.some(({ columns = [] }) => columns.length > 1);
+
   if (steps.length === 0)
     return [
       ...obstacles,
@@ -133,6 +155,7 @@ async function reviewUndo(page, schema, commit, all, roles, isByColumn, byColumn
     ...staleTables(schema, commit, steps),
     ...(await presentParents(page, schema, commit)),
     ...noteCounters(steps),
+    ...[...roles.mirrored].map(({ name }) => note(`What triggers wrote to ${name} is left to the triggers.`)),
     ...(await showTriggers(page, schema, steps, roles)),
     sqlText(steps.map((it) => it.sql)),
     note("This is one new transaction, and later commits stay."),
@@ -149,15 +172,21 @@ function askToUndo(page, schema, commit) {
   const { parts, roles } = partsOf(schema, commit);
   let isByColumn = false;
   // If the triggers of two tables write to each other, someone has still made the first change.
-  if (undoing(schema, parts, roles, isByColumn).length === 0) roles.logs.clear();
+  if (undoing(schema, parts, roles, isByColumn).length === 0) {
+    roles.logs.clear();
+    roles.mirrored.clear();
+  }
 
   const place = element("div");
   const show = () => {
     // An earlier review may still be at work, and must not fill the new one.
     const output = element("div", { className: "stack" });
     place.replaceChildren(output);
-    const steps = undoing(schema, parts, roles, isByColumn);
-    fill(output, () => reviewUndo(page, schema, commit, steps, roles, isByColumn, byColumn));
+    fill(output, async () => {
+      const tried = await tryUndo(page, schema, parts, roles, isByColumn);
+      byColumn.hidden = !isByColumn && !tried.blocked.some(({ columns = [] }) => columns.length > 1);
+      return reviewUndo(page, schema, commit, tried, isByColumn);
+    });
   };
   /** @type {(text: string, isChecked: boolean, choose: (isChecked: boolean) => unknown) => HTMLElement} */
   const choice = (text, isChecked, choose) => {

@@ -19,8 +19,8 @@ const EVENTS = { INSERT: sql`INSERT`, UPDATE: sql`UPDATE`, DELETE: sql`DELETE` }
 const turnOf = ({ table, verb }) => `${verb} ${table.name}`;
 
 /** @type {(write: Write, roles: Roles) => boolean} */
-const needsNoShield = ({ table, verb }, { logs, recomputed }) =>
-  table.type !== "table" || (verb === "INSERT" && logs.has(table)) || (verb === "UPDATE" && recomputed.has(table));
+const needsNoShield = ({ table, verb }, { logs, mirrored }) =>
+  table.type !== "table" || mirrored.has(table) || (verb === "INSERT" && logs.has(table));
 
 /**
  * Returns what triggers may still write. A shield cannot tell the undo's update of a table from that of the

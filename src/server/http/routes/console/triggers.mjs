@@ -9,9 +9,9 @@ import { tokens } from "./sql.mjs";
 /** @typedef {{ table: Table, verb: Verb, columns?: string[] }} Change An update sets `columns`, or else any. */
 
 /**
- * How a trigger sets a column. A counter adds to its own value, a recomputed one has a SELECT, and any other
- * is a stamp, such as a time or the id of the last order.
- * @typedef {"counter" | "recomputed" | "stamp"} Setting
+ * How a trigger sets a column. A counter adds to its own value, and a derived one reads other stored values.
+ * Any other is a stamp, such as a time or the id of the last order.
+ * @typedef {"counter" | "derived" | "stamp"} Setting
  */
 
 /** @typedef {Change & { columns: string[], settings: Map<string, Setting> }} Effect */
@@ -54,15 +54,18 @@ function assignments(words) {
 /**
  * @param {string} name
  * @param {string[]} value
+ * @param {string[]} all The columns of the table.
  * @returns {Setting}
  */
-function settingOf(name, value) {
-  const isOwn = (/** @type {string} */ word, /** @type {number} */ at) =>
-    word === name && !(value[at - 1] === "." && ["new", "old", "excluded"].includes(value[at - 2]));
+function settingOf(name, value, all) {
   const select = value.indexOf("select");
   const outside = select < 0 ? value : value.slice(0, select);
-  if (outside.some(isOwn) && outside.some((word) => word === "+" || word === "-")) return "counter";
-  return select < 0 ? "stamp" : "recomputed";
+  const isOfCause = (/** @type {number} */ at) =>
+    value[at - 1] === "." && ["new", "old", "excluded"].includes(value[at - 2]);
+  const read = outside.filter((word, at) => all.includes(word) && !isOfCause(at) && value[at + 1] !== "(");
+  const adds = outside.some((word) => word === "+" || word === "-");
+  if (adds && read.length > 0 && read.every((word) => word === name)) return "counter";
+  return select < 0 && read.length === 0 ? "stamp" : "derived";
 }
 
 /**
@@ -83,7 +86,9 @@ function effectsOf(schema, words) {
   if (upper.includes("SET")) {
     const values = assignments(words.slice(upper.indexOf("SET") + 1));
     const columns = all.filter((it) => values.has(folded(it)));
-    const settings = new Map(columns.map((it) => [it, settingOf(folded(it), values.get(folded(it)) ?? [])]));
+    const settings = new Map(
+      columns.map((it) => [it, settingOf(folded(it), values.get(folded(it)) ?? [], all.map(folded))]),
+    );
     effects.push({ table, verb: "UPDATE", columns, settings });
   }
   // To a reader of the table, a replaced row is an updated one.

@@ -1,7 +1,8 @@
 // Makes the transaction that takes back the rows of one commit.
 //
 // The rows that triggers wrote are among them. So triggers must not work during the undo (shields.mjs): some
-// would count twice, and others work in one direction only. They still feed logs and virtual tables.
+// would count twice, and others work in one direction only. They still feed logs and virtual tables,
+// and look after what only they can take back.
 //
 // Invariant: each statement changes one row, and overwrites no later change. No foreign key acts.
 
@@ -29,12 +30,17 @@ import { isSame } from "./values.mjs";
  * The tables that are left to triggers.
  * @typedef {object} Roles
  * @property {Set<Table>} logs They keep the rows of the mistake, and get those of the undo.
- * @property {Set<Table>} recomputed Triggers compute columns of them anew, which is never done too often.
+ * @property {Set<Table>} mirrored What triggers wrote there is taken back by their counterparts.
  */
 
 /**
- * A changed table. `settings` has the columns that the triggers of other tables may have set in the commit.
- * @typedef {{ table: Table, change: TableChange, settings: Map<string, Setting> }} Part
+ * A changed table.
+ * @typedef {object} Part
+ * @property {Table} table
+ * @property {TableChange} change
+ * @property {Verb[]} verbs How the triggers of other tables may have written it in the commit.
+ * @property {Map<string, Setting>} settings The columns that they may have set.
+ * @property {boolean} hasMirror True if the undo fires counterparts of those triggers.
  */
 
 /** @param {Commit} commit */
@@ -108,23 +114,25 @@ export function partsOf(schema, commit) {
     const isByTrigger = inserted === 0 || (writesTo(done, table, "INSERT").length > 0 && !hasNewParent);
     return isOnlyAddedTo && isByTrigger && updated + deleted === 0;
   };
-  /** @param {Table} table */
-  const isRecomputed = (table) => {
-    const settingsIn = (/** @type {Write[]} */ all) => writesTo(all, table, "UPDATE").flatMap((it) => [...it.settings]);
-    const anew = settingsIn(undone)
-      .filter(([, setting]) => setting === "recomputed")
-      .map(([name]) => name);
-    const isCovered = settingsIn(done).every(([name, setting]) => setting === "stamp" || anew.includes(name));
-    return anew.length > 0 && isCovered && settingsIn(undone).every(([, setting]) => setting !== "counter");
-  };
 
-  const settingsOf = (/** @type {Table} */ table) =>
-    new Map(writesTo(done, table, "UPDATE").flatMap((it) => [...it.settings]));
-  return {
-    parts: changed.map(({ table, change }) => ({ table, change, settings: settingsOf(table) })),
-    roles: { logs: new Set(schema.tables.filter(isLog)), recomputed: new Set(schema.tables.filter(isRecomputed)) },
-  };
+  const parts = changed.map(({ table, change }) => {
+    const [forth, back] = [done, undone].map((all) => all.filter((it) => it.table === table));
+    const verbs = forth.map((it) => it.verb);
+    const settings = new Map(forth.flatMap((it) => [...it.settings]));
+    const isSetBack = (/** @type {string} */ name) =>
+      settings.get(name) === "stamp" || back.some((it) => it.columns.includes(name));
+    // A parent that comes back has counted its children already.
+    const getsRowsBack = change.deleted > 0 && !verbs.includes("DELETE");
+    const hasMirror = settings.size > 0 && back.length > 0 && [...settings.keys()].every(isSetBack) && !getsRowsBack;
+    return { table, change, verbs, settings, hasMirror };
+  });
+  // Only a trigger knows how to derive a value.
+  const mirrored = parts.filter((it) => it.hasMirror && isDerived(it)).map((it) => it.table);
+  return { parts, roles: { logs: new Set(schema.tables.filter(isLog)), mirrored: new Set(mirrored) } };
 }
+
+/** @param {Part} part */
+const isDerived = ({ settings }) => [...settings.values()].includes("derived");
 
 /**
  * Orders tables so that each comes before those that it refers to, unless they form a cycle.
@@ -189,7 +197,12 @@ const isNumber = (value) => typeof value === "object" && value !== null && "numb
  * @param {Part} part
  * @param {boolean} isByColumn
  */
-function updating(schema, { table, change: { columns, rows }, settings }, isByColumn) {
+function updating(schema, part, isByColumn) {
+  const {
+    table,
+    settings,
+    change: { columns, rows },
+  } = part;
   const identity = [...table.key.map((it) => it.name), ...primaryKey(table)];
 
   // A column such as updated_at changes with each later write, which must not stand in the way. It only
@@ -202,7 +215,8 @@ function updating(schema, { table, change: { columns, rows }, settings }, isByCo
   /** @type {(changed: string[], old: Values, now: Values) => Step} */
   return (changed, old, now) => {
     const counters = changed.filter(
-      (name) => settings.get(name) === "counter" && isNumber(old.get(name)) && isNumber(now.get(name)),
+      (name) =>
+        !isDerived(part) && settings.get(name) === "counter" && isNumber(old.get(name)) && isNumber(now.get(name)),
     );
     const mayDiffer = (/** @type {string} */ name) =>
       !identity.includes(name) && (isByColumn || isStamp(name) || counters.includes(name));
@@ -237,9 +251,9 @@ function stepsOf(schema, part, roles, isByColumn) {
   const hiddenRowid = table.key.find(({ name }) => !columns.includes(name))?.name;
   /** @type {(values: Value[]) => Values} */
   const named = (values) => new Map(columns.map((name, at) => [name, values[at]]));
-  const recomputed = roles.recomputed.has(table)
-    ? columns.filter((name) => part.settings.get(name) === "recomputed")
-    : [];
+  const isMirrored = roles.mirrored.has(table);
+  const leftColumns = isMirrored ? [...part.settings.keys()] : [];
+  const isLeft = (/** @type {Verb} */ verb) => isMirrored && part.verbs.includes(verb);
   const updateOf = updating(schema, part, isByColumn);
 
   /** @type {Record<Verb, Step[]>} */
@@ -249,16 +263,16 @@ function stepsOf(schema, part, roles, isByColumn) {
     const rowid = { number: String(row.rowid) };
     if (hiddenRowid) now.set(hiddenRowid, rowid);
 
-    const changed = changedIn(columns, row).filter((name) => !recomputed.includes(name));
+    const changed = changedIn(columns, row).filter((name) => !leftColumns.includes(name));
     if (changed.length > 0) {
       steps.UPDATE.push(updateOf(changed, old, now));
-    } else if (!row.before && !roles.logs.has(table)) {
+    } else if (!row.before && !roles.logs.has(table) && !isLeft("INSERT")) {
       // The children go first, and their triggers may then set columns of this row.
-      for (const name of roles.recomputed.has(table) ? part.settings.keys() : []) now.delete(name);
+      for (const name of leftColumns) now.delete(name);
       const statement = sql`${deletion(table, { values: now })}${withoutChildren(schema, table, null)}`;
       // In a table that refers to itself, the later row is usually the child.
       steps.DELETE.unshift({ table, verb: "DELETE", sql: statement, expected: now });
-    } else if (!row.after) {
+    } else if (!row.after && !isLeft("DELETE")) {
       /** @type {Map<string, Value | Sql>} */
       const values = new Map(old);
       if (hiddenRowid) values.set(hiddenRowid, rowidFor(schema, table, old, rowid));
