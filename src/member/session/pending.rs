@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::sqlite::{Connection, Published, Seen};
-use quire_base::Freshness;
 use quire_base::planted::{Bug, planted};
 use quire_base::wake_pipe::woken_by_pipe;
+use quire_base::{Freshness, ReadLevel};
 use quire_store::pages::{Resolution, Store, Waiting};
 
 use super::super::{Failure, Member};
@@ -114,6 +114,23 @@ impl PendingVersions {
         Ok(())
     }
 
+    /// Checks the read level after a read in `epoch`.
+    ///
+    /// A follower meets the level by catching up, which does not renew what was read before. So
+    /// this node must have led from the read until the end of the check.
+    async fn check_level_afterwards(
+        &mut self,
+        member: &Arc<Member>,
+        store: &Store,
+        level: Freshness,
+        epoch: u64,
+    ) -> Result<(), Failure> {
+        self.check_level(member, level).await?;
+        let may_be_stale = level.level == ReadLevel::Local && level.staleness_max.is_none();
+        let has_led = member.leading_term().is_ok() && store.epoch() == epoch;
+        if may_be_stale || has_led { Ok(()) } else { Err(Failure::NotLeader) }
+    }
+
     pub(crate) async fn wait_applied(
         &mut self,
         member: &Arc<Member>,
@@ -147,9 +164,14 @@ impl PendingVersions {
 
         // A committed write proves that this node still leads. A request that wrote nothing needs
         // the check to detect a new leader. Both waits take a round trip, so they overlap.
-        let needs_check = !seen.is_empty() && !any && !self.is_level_checked();
-        let checked =
-            async { if needs_check { self.check_level(member, level).await } else { Ok(()) } };
+        let needs_check = !any && !self.is_level_checked();
+        let read_in = seen.first().filter(|_| needs_check).map(|seen| seen.epoch);
+        let checked = async {
+            match read_in {
+                Some(epoch) => self.check_level_afterwards(member, store, level, epoch).await,
+                None => Ok(()),
+            }
+        };
         let applied = async {
             for seen in seen {
                 wait_version(store, seen, limit).await?;

@@ -417,7 +417,8 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
                 INSERT INTO t SELECT randomblob(1000) FROM n";
     writer.run(rows).await?;
     let (mut early, mut late) = (cluster.raw("parts").await?, cluster.raw("parts").await?);
-    for raw in [&mut early, &mut late] {
+    let mut slow = cluster.raw("parts").await?;
+    for raw in [&mut early, &mut late, &mut slow] {
         raw.run("BEGIN").await?;
     }
     // `early` reads only its first rows, so its query is still running when the leader changes.
@@ -430,17 +431,16 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     // would still find the leader's question, and rightly confirm the read before the election.
     writer.send(&[exec_sql("INSERT INTO t VALUES(1)")]).await?;
     late.send(&[query_sql("SELECT a FROM t")]).await?;
+    // This one ends when the node follows the new leader, whose word must not confirm an old read.
+    slow.send(&[query_sql("SELECT count(*) FROM t, generate_series(1, 2000)")]).await?;
     cluster.pause(leader)?;
     for id in &followers {
         cluster.restart(*id)?;
     }
     cluster.wait_for_leader().await?;
-    cluster.raw("parts").await?.run("DELETE FROM t").await?;
     cluster.resume(leader)?;
-    match late.answer().await? {
-        // The node was paused before it asked its voters. It has then asked the new leader.
-        Said::Rows(rows, _) => assert_eq!(rows.len(), 0),
-        said => assert_eq!(said.failure(), Some((10250, "not leader".to_owned()))),
+    for raw in [&mut late, &mut slow] {
+        assert_eq!(raw.answer().await?.failure(), Some((10250, "not leader".to_owned())));
     }
     loop {
         let Some(frame) = early.frame().await? else { break };
