@@ -47,9 +47,6 @@ impl Parameters {
     /// Returns the values for a statement. A parameter that is not set is NULL.
     pub(super) fn bind(&self, statement: &str) -> Vec<Value> {
         let mut values = Vec::new();
-        if self.0.is_empty() {
-            return values;
-        }
         for (name, number) in sql::parameter_list(statement) {
             // SQLite refuses a statement with any other number.
             if (1..=PARAMETERS_MAX).contains(&number) {
