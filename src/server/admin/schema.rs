@@ -33,11 +33,12 @@ impl SchemaReporter {
         // After the gate has opened, clients are refused until this replica has the new schema.
         let refusal = self.member.refusal_reason();
         let level = self.cluster.level().unwrap_or_default();
-        let (nodes, trouble) = match tokio::time::timeout(READ_MAX, self.nodes(&gate)).await {
-            Ok(Ok(nodes)) => (nodes, String::new()),
-            Ok(Err(error)) => (Vec::new(), error.to_string()),
-            Err(_) => (Vec::new(), "the leader did not answer in time".to_owned()),
-        };
+        let (nodes, trouble) =
+            match tokio::time::timeout(READ_MAX, self.nodes_at_any_leader(&gate)).await {
+                Ok(Ok(nodes)) => (nodes, String::new()),
+                Ok(Err(error)) => (Vec::new(), error.to_string()),
+                Err(_) => (Vec::new(), "the leader did not answer in time".to_owned()),
+            };
         SchemaStatus {
             node: self.member.id(),
             database: Text::from(self.database.as_str()),
@@ -47,6 +48,14 @@ impl SchemaReporter {
             gate: Text::from(refusal.unwrap_or_else(|| gate.to_string())),
             nodes,
             trouble: Text::from(trouble),
+        }
+    }
+
+    /// A leader whose gate closes hands over, and that ends a transaction.
+    async fn nodes_at_any_leader(&self, gate: &Gate) -> Result<Vec<SchemaNode>, Error> {
+        match self.nodes(gate).await {
+            Err(error) if error.is_transient() => self.nodes(gate).await,
+            read => read,
         }
     }
 
