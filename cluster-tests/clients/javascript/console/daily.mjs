@@ -166,7 +166,7 @@ async function countersKeepLaterChanges() {
   await sql("INSERT INTO usr(id, team) VALUES(101, 1)");
   await openNewestOfUsr("usr 2 deleted");
   await sees("audit is a log");
-  await sees("these counters: members of team");
+  await sees("members of team is a counter");
   await look("undo-triggers");
   await press("Undo");
   await sees("are undone");
@@ -195,7 +195,7 @@ async function triggersDoNotWorkTwice() {
   assert.equal(await commitWith("sale 1 inserted").count(), 0);
   await leave(() => commitWith("sale 3 deleted").click());
   await press("Undo this commit…");
-  await sees("these counters: sales of buyer");
+  await sees("sales of buyer is a counter");
   await look("undo-shields");
   await press("Undo");
   await sees("are undone");
@@ -274,6 +274,21 @@ async function anUndoEqualsNoMistake() {
   await refused("Nothing is left to undo");
 }
 
+async function numbersAreNotGivenOutTwice() {
+  await sql(`CREATE TABLE serial(n); INSERT INTO serial VALUES(0);
+    CREATE TABLE bill(text, revision DEFAULT 1); INSERT INTO bill(text) VALUES('right');
+    CREATE TRIGGER revises AFTER UPDATE OF text ON bill BEGIN
+      UPDATE bill SET revision = revision + 1 WHERE rowid = new.rowid; UPDATE serial SET n = n + 1; END`);
+  await sql("UPDATE bill SET text = 'wrong'");
+  await visit({ page: "History", table: "bill" });
+  await leave(() => commitWith("bill 1 updated").click());
+  await press("Undo this commit…");
+  await main.getByLabel("n of serial is a counter").uncheck();
+  await press("Undo");
+  await page.getByRole("dialog").waitFor({ state: "hidden" });
+  assert.deepEqual(await sql("SELECT * FROM bill, serial"), [["right", 3, 1]]);
+}
+
 /** Here the program keeps updated_at, and no trigger tells the console of that. */
 async function theOtherColumnsOfARowCanBeUndone() {
   await sql("CREATE TABLE doc(title, views, updated_at); INSERT INTO doc VALUES('a', 0, 0), ('b', 0, 0)");
@@ -322,6 +337,7 @@ await play([
   countersKeepLaterChanges,
   triggersDoNotWorkTwice,
   anUndoEqualsNoMistake,
+  numbersAreNotGivenOutTwice,
   theOtherColumnsOfARowCanBeUndone,
   anEditLinksToItsCommit,
   backupsShowTheArchive,

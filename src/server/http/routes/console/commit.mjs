@@ -12,7 +12,7 @@ import { checked, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
 import { commitButton, sqlText } from "./review.mjs";
 import { readSchema } from "./schema.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
-import { obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
+import { countersOf, obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
 import { counted, difference, time } from "./values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
@@ -87,16 +87,6 @@ function staleTables(schema, commit, steps) {
   );
 }
 
-/** @param {Step[]} steps */
-function noteCounters(steps) {
-  const names = new Set(
-    steps.flatMap(({ table, counters = [] }) => counters.map((name) => `${name} of ${table.name}`)),
-  );
-  return names.size > 0
-    ? [note(`Only the commit's difference is taken back from these counters: ${[...names].join(", ")}.`)]
-    : [];
-}
-
 /**
  * Tries the undo. If only rows of triggers stand in its way, such as the sum of a day that the commit
  * has begun, it leaves their tables to the triggers.
@@ -154,7 +144,6 @@ async function reviewUndo(page, schema, commit, { steps, blocked, roles }, isByC
     ...obstacles,
     ...staleTables(schema, commit, steps),
     ...(await presentParents(page, schema, commit)),
-    ...noteCounters(steps),
     ...[...roles.mirrored].map(({ name }) => note(`What triggers wrote to ${name} is left to the triggers.`)),
     ...(await showTriggers(page, schema, steps, roles)),
     sqlText(steps.map((it) => it.sql)),
@@ -202,6 +191,13 @@ function askToUndo(page, schema, commit) {
     isByColumn = isChecked;
   });
   byColumn.hidden = true;
+  const counters = parts.flatMap((part) =>
+    countersOf(part).map((name) =>
+      choice(`${name} of ${part.table.name} is a counter: take the commit's difference back`, true, (isUndone) =>
+        isUndone ? part.kept.delete(name) : part.kept.add(name),
+      ),
+    ),
+  );
   const logs = parts
     .filter((it) => roles.logs.has(it.table))
     .map(({ table }) =>
@@ -209,7 +205,7 @@ function askToUndo(page, schema, commit) {
         isLog ? roles.logs.add(table) : roles.logs.delete(table),
       ),
     );
-  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...logs, byColumn, place);
+  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...counters, ...logs, byColumn, place);
   show();
 }
 

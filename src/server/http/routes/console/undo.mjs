@@ -40,6 +40,7 @@ import { isSame } from "./values.mjs";
  * @property {TableChange} change
  * @property {Verb[]} verbs How the triggers of other tables may have written it in the commit.
  * @property {Map<string, Setting>} settings The columns that they may have set.
+ * @property {Set<string>} kept The counters that the user leaves as they are.
  * @property {boolean} hasMirror True if the undo fires counterparts of those triggers.
  */
 
@@ -124,11 +125,24 @@ export function partsOf(schema, commit) {
     // A parent that comes back has counted its children already.
     const getsRowsBack = change.deleted > 0 && !verbs.includes("DELETE");
     const hasMirror = settings.size > 0 && back.length > 0 && [...settings.keys()].every(isSetBack) && !getsRowsBack;
-    return { table, change, verbs, settings, hasMirror };
+    return { table, change, verbs, settings, hasMirror, kept: new Set() };
   });
   // Only a trigger knows how to derive a value.
   const mirrored = parts.filter((it) => it.hasMirror && isDerived(it)).map((it) => it.table);
   return { parts, roles: { logs: new Set(schema.tables.filter(isLog)), mirrored: new Set(mirrored) } };
+}
+
+/**
+ * Returns the counters of a table that the commit has changed.
+ * @param {Part} part
+ */
+export function countersOf(part) {
+  const {
+    settings,
+    change: { columns, rows },
+  } = part;
+  const changed = new Set(rows.flatMap((row) => changedIn(columns, row)));
+  return isDerived(part) ? [] : [...changed].filter((name) => settings.get(name) === "counter");
 }
 
 /** @param {Part} part */
@@ -207,13 +221,17 @@ function updating(schema, part, isByColumn) {
 
   // A column such as updated_at changes with each later write, which must not stand in the way. It only
   // counts if the commit has changed nothing else.
-  const own = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE").flatMap((it) => it.columns);
+  const ownWrites = writesTo(writesAfter(schema, [{ table, verb: "UPDATE" }]), table, "UPDATE");
+  const own = ownWrites.flatMap((it) => it.columns);
+  const isVersion = (/** @type {string} */ name) => ownWrites.some((it) => it.settings.get(name) === "counter");
   const hasOtherChanges = rows.some((row) => changedIn(columns, row).some((name) => !own.includes(name)));
   const isStamp = (/** @type {string} */ name) =>
     (hasOtherChanges && own.includes(name)) || settings.get(name) === "stamp";
 
   /** @type {(changed: string[], old: Values, now: Values) => Step} */
-  return (changed, old, now) => {
+  return (all, old, now) => {
+    // The table's own trigger raises a version number. Set back, it would come twice.
+    const changed = all.every((name) => own.includes(name)) ? all : all.filter((name) => !isVersion(name));
     const counters = changed.filter(
       (name) =>
         !isDerived(part) && settings.get(name) === "counter" && isNumber(old.get(name)) && isNumber(now.get(name)),
@@ -263,7 +281,7 @@ function stepsOf(schema, part, roles, isByColumn) {
     const rowid = { number: String(row.rowid) };
     if (hiddenRowid) now.set(hiddenRowid, rowid);
 
-    const changed = changedIn(columns, row).filter((name) => !leftColumns.includes(name));
+    const changed = changedIn(columns, row).filter((name) => !leftColumns.includes(name) && !part.kept.has(name));
     if (changed.length > 0) {
       steps.UPDATE.push(updateOf(changed, old, now));
     } else if (!row.before && !roles.logs.has(table) && !isLeft("INSERT")) {
