@@ -32,6 +32,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
+use tokio::time::Instant;
 
 use crate::member::Member;
 use crate::metrics::series;
@@ -67,6 +68,8 @@ pub struct Access {
     generation: AtomicU64,
     /// Set once this member has had all that the leader had committed.
     has_caught_up: AtomicBool,
+    /// Until when the last contact with a leader or a quorum keeps the rules fresh.
+    fresh_until: Mutex<Instant>,
     /// Held while the rules are read, so that older rules never replace newer ones.
     reading: tokio::sync::Mutex<()>,
     /// Held while the leader changes the rules.
@@ -92,6 +95,7 @@ impl Access {
             rules: watch::Sender::new(Arc::new(Rules::unknown())),
             generation: AtomicU64::new(0),
             has_caught_up: AtomicBool::new(false),
+            fresh_until: Mutex::new(Instant::now()),
             reading: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             passwords: passwords::Passwords::default(),
@@ -185,12 +189,22 @@ impl Access {
         Ok(())
     }
 
+    /// Remembers the contact, because the member's status forgets it when the member's role changes:
+    /// a new leader has heard no quorum yet, and a former one no other leader.
+    fn has_recent_contact(&self) -> bool {
+        let (heard, now) = (self.member.status().heard, Instant::now());
+        let mut fresh_until = self.fresh_until.lock();
+        if let Some(age) = heard {
+            *fresh_until = (now + limits::RULES_AGE_MAX.saturating_sub(age)).max(*fresh_until);
+        }
+        now < *fresh_until
+    }
+
     /// Reads the rules again if they may have changed.
     async fn refresh(&self) {
         let _one_at_a_time = self.reading.lock().await;
         // Judged first: the rules that are read afterwards are at least this fresh.
-        let is_fresh = self.has_caught_up.load(Ordering::Acquire)
-            && self.member.status().heard.is_some_and(|age| age < limits::RULES_AGE_MAX);
+        let is_fresh = self.has_caught_up.load(Ordering::Acquire) && self.has_recent_contact();
         let present = self.rules();
         let tables = match present.tables().read_newer(&self.member).await {
             Ok(newer) => newer.map_or_else(|| present.tables().clone(), Arc::new),

@@ -444,6 +444,35 @@ async fn a_refused_statement_is_logged_with_its_user_and_without_its_values() ->
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn each_member_knows_the_users_through_handovers() -> Result<()> {
+    let secure = Secure::start(Options::new(3)).await?;
+    let mut members = Vec::new();
+    for id in secure.cluster.running() {
+        let mut http = secure.http(id, &secure.admin)?;
+        wait_for("a ready member", async || Ok(http.ok("GET /readyz", "").await.ok())).await?;
+        members.push(http);
+    }
+    let handovers = async {
+        for _ in 0..6 {
+            secure.cluster.transfer(None).await?;
+        }
+        Ok(())
+    };
+    let probes = async {
+        loop {
+            for http in &mut members {
+                let answer = http.send("GET /readyz", "").await?.text();
+                ensure!(!answer.contains("users"), "{answer}");
+            }
+        }
+    };
+    tokio::select! {
+        done = handovers => done,
+        failed = probes => failed,
+    }
+}
+
 /// An employee leaves. Everything that is open under that name ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_user_loses_its_transaction_its_streams_and_its_password() -> Result<()> {
