@@ -139,8 +139,9 @@ impl<P: Projection> Core<P> {
         work: impl Future<Output = Result<(), Error>>,
     ) -> Result<(), Error> {
         let done = tokio::select! {
-            done = work => done,
+            biased;
             never = self.presence.stay() => match never {},
+            done = work => done,
         };
         self.presence.leave().await;
         done
